@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
+from capsize.diagnosis.legacy import read_verdict
 from capsize.diagnosis.root_cause import first_sentence
 from capsize.errors import StoreError
 from capsize.history import store
@@ -28,7 +29,7 @@ def check_library(folder: Path) -> Verdict:
         return Verdict(FOLDER, {}, figures=figures)
     reasons = [str(reason) for reason in invalid["because"]]
     try:
-        first = Verdict.from_json(store.read_json(folder / FOLDER / store.VERDICT)).anomalies[0]
+        first = read_verdict(store.read_json(folder / FOLDER / store.VERDICT)).anomalies[0]
         reasons, name, headline = list(first.because), first.name, first_sentence(first)
     except (StoreError, LookupError, TypeError, ValueError):  # it was not explained in time
         name, headline = anomaly_name(str(invalid["alarms"][0])), reasons[0]

@@ -1,4 +1,4 @@
-"""The reader of old verdicts, which have sentences instead of facts. Only this module parses a checker's sentences.
+"""Converts old verdicts, which have sentences instead of facts, when they are read. No other code parses sentences.
 
 The wording here is that of the releases that wrote these verdicts. Do not adapt it to today's checkers.
 """
@@ -8,9 +8,11 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 from string import ascii_uppercase
+from typing import Any
 
+from capsize.diagnosis.legacy_times import with_parsed_times
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Facts
+from capsize.history.verdict import Anomaly, Facts, Verdict, facts_of
 
 _AFTER = ", after it had "
 _TWO_STATES = re.compile(r"^(\S+) had state hash (\w+) after it applied index (\d+); (\S+) had (\w+) at")
@@ -31,22 +33,25 @@ _PLURALS = {
 }
 
 
-def facts_of(anomaly: Anomaly) -> Facts:
-    """Return the facts of an anomaly. If it has none, return what its details show, and its sentence if it is old.
+def read_verdict(data: object) -> Verdict:
+    """Return the verdict in the content of a verdict.json, in today's form whichever release wrote it."""
+    verdict = Verdict.from_json(data)
+    if verdict.diagnosis is not None:  # releases that diagnose also record facts
+        return verdict
+    anomalies = tuple(_with_facts(with_parsed_times(anomaly)) for anomaly in verdict.anomalies)
+    figures = _with_violations(JsonObject.of(verdict.figures))
+    if "raft-invariants" in figures:
+        figures["raft-invariants"] = _with_violations(JsonObject.of(figures["raft-invariants"]))
+    return replace(verdict, anomalies=anomalies, figures=figures)
 
-    In an old anomaly, `kind` and `after` are the two halves of the phrase in its detail "deed": see `describe`.
-    """
-    if anomaly.facts is not None:
-        return anomaly.facts
-    details = JsonObject(anomaly.details)
-    at_s = details.number("at_s")
-    facts = Facts(
-        nodes=tuple(node for node in details.texts("nodes") or [details.text("node")] if node),
-        time_ns=None if at_s is None else round(at_s * 1e9),
-    )
+
+def _with_facts(anomaly: Anomaly) -> Anomaly:
+    """Add the facts in its sentence. `kind` and `after` are the two halves of its detail "deed": see `describe`."""
     # Today's checkers give facts to every anomaly of these kinds.
-    is_old = "deed" in details or _cites_invariant(anomaly) or anomaly.name == "crashed"
-    return _with_parsed_sentence(facts, anomaly) if is_old else facts
+    needs_facts = "deed" in anomaly.details or _cites_invariant(anomaly) or anomaly.name == "crashed"
+    if anomaly.facts is not None or not needs_facts:
+        return anomaly
+    return replace(anomaly, facts=_with_parsed_sentence(facts_of(anomaly), anomaly))
 
 
 def _cites_invariant(anomaly: Anomaly) -> bool:
@@ -63,15 +68,22 @@ def _with_parsed_sentence(facts: Facts, anomaly: Anomaly) -> Facts:
     return replace(facts, kind=kind, after=after, summary=summary, hashes=tuple(letters))
 
 
-def violations_in(figures: JsonObject) -> list[JsonObject]:
-    """Return the old figure "deeds" of the invariants' checker in the form of today's figure "violations"."""
-    violations: list[JsonObject] = []
+def _with_violations(figures: JsonObject) -> dict[str, Any]:
+    """Return the figures of the invariants with "violations", if they have only "deeds"."""
+    if "violations" in figures or "deeds" not in figures:
+        return dict(figures)
+    violations: list[dict[str, Any]] = []
     by_invariant = figures.child("deeds")
     for invariant in by_invariant:
         for phrase, nodes in by_invariant.child(invariant).items():
             kind, after = _split(phrase)
-            violations.append(JsonObject({"invariant": invariant, "kind": kind, "after": after, "nodes": nodes}))
-    return violations
+            violations.append({"invariant": invariant, "kind": kind, "after": after, "nodes": nodes})
+    return {**figures, "violations": violations}
+
+
+def is_phrase(kind: str) -> bool:
+    """Return whether the kind of a violation is from an old verdict: today's kinds are identifiers."""
+    return " " in kind
 
 
 def describe(kind: str, after: str | None, nodes: int) -> str:

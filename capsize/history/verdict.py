@@ -246,6 +246,18 @@ class Verdict:
         )
 
 
+def facts_of(anomaly: Anomaly) -> Facts:
+    """Return the facts of an anomaly; if its checker gave none, the nodes and the time in its details."""
+    if anomaly.facts is not None:
+        return anomaly.facts
+    details = JsonObject(anomaly.details)
+    at_s = details.number("at_s")
+    return Facts(
+        nodes=tuple(node for node in details.texts("nodes") or [details.text("node")] if node),
+        time_ns=None if at_s is None else round(at_s * 1e9),
+    )
+
+
 def _finding(stored: JsonObject) -> Finding:
     valid, because = stored.get("valid"), tuple(stored.texts("because"))
     checkers = dict(zip(because, stored.texts("checkers"), strict=False))

@@ -10,10 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from capsize.diagnosis.kinds import CAUSE
-from capsize.diagnosis.legacy import facts_of
-from capsize.diagnosis.legacy_times import observed_at_s
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Diagnosis
+from capsize.history.verdict import Anomaly, Diagnosis, facts_of
 from capsize.text.formatting import visible
 from capsize.trace.logs.levels import Level
 from capsize.trace.logs.reader import LogLine, NodeLog, merged
@@ -48,7 +46,7 @@ def focus_of(anomaly: Anomaly, diagnosis: Sequence[Diagnosis] = ()) -> Focus | N
     details, facts = JsonObject(anomaly.details), facts_of(anomaly)
     wrong, stall = details.child("wrong"), details.child("stall")
     times = [time_ns for op in anomaly.operations for time_ns in (op.call_ns, op.return_ns) if time_ns is not None]
-    times += [round(at_s * 1e9) for event in anomaly.events if (at_s := observed_at_s(event)) is not None]
+    times += [round(at_s * 1e9) for event in anomaly.events if (at_s := JsonObject(event).number("at_s")) is not None]
     candidates = (wrong.whole("return_ns"), facts.time_ns, max(times, default=None))
     at_ns = next((time_ns for time_ns in candidates if time_ns is not None), None)
     if at_ns is None:

@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.diagnosis.legacy_times import with_spans_in_ms
+from capsize.diagnosis.legacy import read_verdict
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
 from capsize.history.store import RUN, VERDICT
@@ -52,11 +52,9 @@ class StoredRun:
         if data is not None and not word:
             problems.append(f"{where}{VERDICT} does not say whether the run is valid")
         try:
-            verdict = Verdict.from_json(data)
+            verdict = read_verdict(data)
         except RecursionError:
             return cls(facts, Verdict("", {}), word, (*problems, f"{where}{VERDICT} has values nested too deeply"))
-        if verdict.diagnosis is None:  # of an earlier release
-            verdict = with_spans_in_ms(verdict)
         return cls(facts, verdict, word, tuple(problems))
 
     @property

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from capsize.diagnosis.legacy import facts_of
-from capsize.diagnosis.legacy_times import observed_at_s, truncations_at_s
+from capsize.diagnosis.legacy import read_verdict
 from capsize.diagnosis.root_cause import find_root_cause, first_sentence
 from capsize.history.verdict import Anomaly, Facts, Verdict
 
@@ -18,11 +17,18 @@ TWO_STATES = Anomaly(
 )
 
 
+def read(anomaly: Anomaly) -> Anomaly:
+    """Return the anomaly as it is read from a verdict without a diagnosis; reading it again changes nothing."""
+    verdict = read_verdict(Verdict("run", {}, (anomaly,)).to_json())
+    assert read_verdict(verdict.to_json()) == verdict
+    return verdict.anomalies[0]
+
+
 def cause(deeds: dict[str, dict[str, int]]) -> str:
     details = {"invariant": "I21", "node": "n1", "deed": LATE, "event": 1}
     anomaly = {"name": "elected-without-a-majority", "because": ["?"], "details": details}
     figures = {"raft-invariants": {"nodes": ["n1", "n2", "n3"], "deeds": {"I21": deeds}}}
-    return find_root_cause(Verdict.from_json({"anomalies": [anomaly], "figures": figures})).sentence
+    return find_root_cause(read_verdict({"anomalies": [anomaly], "figures": figures})).sentence
 
 
 def test_the_phrases_of_an_old_verdict_make_its_root_cause() -> None:
@@ -32,25 +38,27 @@ def test_the_phrases_of_an_old_verdict_make_its_root_cause() -> None:
 
 
 def test_an_old_sentence_loses_its_invariant_and_its_hashes() -> None:
-    assert first_sentence(TWO_STATES) == "n1 had state hash A after it applied index 7; n2 had B at the same index."
-    assert facts_of(TWO_STATES).hashes == ("0xa", "0xb")
+    old = read(TWO_STATES)
+    assert first_sentence(old) == "n1 had state hash A after it applied index 7; n2 had B at the same index."
+    assert old.facts.hashes == ("0xa", "0xb")
 
 
 def test_the_time_of_an_old_simulated_crash_comes_from_its_sentence() -> None:
     crash = Anomaly("crashed", ("The core of n1 stopped itself after 1.250 s: boom",), details={"node": "n1"})
-    assert facts_of(crash) == Facts(nodes=("n1",), time_ns=1_250_000_000)
+    assert read(crash).facts == Facts(nodes=("n1",), time_ns=1_250_000_000)
 
 
 def test_the_sentence_of_an_anomaly_with_facts_is_not_read() -> None:
-    assert facts_of(replace(TWO_STATES, facts=Facts())) == Facts()
+    assert read(replace(TWO_STATES, facts=Facts())).facts == Facts()
 
 
 def test_only_an_old_loss_has_its_truncations_in_sentences() -> None:
     old = Anomaly("lost-write", ("Lost.", "n1 truncated its log at 2.500 s."), details={"proven_by": "wgl"})
-    assert truncations_at_s(old, "n1") == [2.5]
-    assert truncations_at_s(replace(old, details={"proven_by": "wgl", "truncations": []}), "n1") == []
-    assert truncations_at_s(replace(old, name="stale-read"), "n1") == []
+    assert read(old).details["truncations"] == [{"node": None, "at_s": 2.5}]
+    assert read(replace(old, details={"proven_by": "wgl", "truncations": []})).details["truncations"] == []
+    assert "truncations" not in read(replace(old, name="stale-read")).details
 
 
-def test_a_time_in_a_quoted_log_line_is_not_the_time_of_its_event() -> None:
-    assert observed_at_s({"ev": "logged: lease ended at 3.000 s", "at_s": None}) is None
+def test_an_old_event_gets_the_time_in_its_text_but_a_quoted_log_line_does_not() -> None:
+    events = ({"ev": "was polled at 9.161 s"}, {"ev": "logged: lease ended at 3.000 s", "at_s": None})
+    assert [event["at_s"] for event in read(Anomaly("mine", ("?",), events=events)).events] == [9.161, None]

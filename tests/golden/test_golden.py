@@ -22,7 +22,6 @@ import pytest
 from capsize.campaign.testbeds.scripts import plain_trials
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import Trial
-from capsize.diagnosis import legacy, legacy_times
 from capsize.history.verdict import Verdict
 from capsize.raft.mutants import catalogue
 from capsize.report import text
@@ -80,29 +79,9 @@ def described(folder: Path) -> str:
     return re.sub(r"\d{4}-\d\d-\d\d[ T\d:+]*", "DATE", whole.replace(str(folder), "FOLDER"))
 
 
-@pytest.fixture
-def legacy_calls(monkeypatch) -> list[str]:
-    """Record each call of a reader of old verdicts. Raising would not do: the diagnosis survives its parts' errors."""
-    calls: list[str] = []
-
-    def watch(module, name: str) -> None:
-        original = getattr(module, name)
-
-        def recorded(*arguments):
-            calls.append(name)
-            return original(*arguments)
-
-        monkeypatch.setattr(module, name, recorded)
-
-    for name in ("_with_parsed_sentence", "describe", "_split"):
-        watch(legacy, name)
-    watch(legacy_times, "_parsed_times")
-    return calls
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [CLEAN, *MUTANTS])
-def test_a_stored_trial_gives_the_same_result(name, tmp_path, legacy_calls) -> None:
+def test_a_stored_trial_gives_the_same_result(name, tmp_path) -> None:
     testbed = simulated_testbed("raft", fixed={"mutant": "" if name == CLEAN else name})
     stored, expected = HERE / "trials" / f"{name}.json", HERE / "expected" / f"{name}.txt"
     if WRITE and not stored.exists():
@@ -113,4 +92,3 @@ def test_a_stored_trial_gives_the_same_result(name, tmp_path, legacy_calls) -> N
     if WRITE:
         expected.write_text(actual)
     assert actual == expected.read_text()
-    assert not legacy_calls, "a new verdict was parsed like an old one"

@@ -10,6 +10,7 @@ from typing import Any
 from capsize.analysis.simulation.evidence import FACTS, incomplete
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker, checked
+from capsize.diagnosis.legacy import read_verdict
 from capsize.history import load_history, store
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict, merge
@@ -22,7 +23,7 @@ def stored_verdict(folder: Path, run: Mapping[str, Any], user_checkers: Sequence
     """
     if not (folder / store.VERDICT).is_file():
         raise incomplete(folder, f"it has neither {FACTS} nor {store.VERDICT}", run)
-    verdict = Verdict.from_json(store.read_json(folder / store.VERDICT))
+    verdict = read_verdict(store.read_json(folder / store.VERDICT))
     history = load_history(folder / store.HISTORY)
     figures = dict(verdict.figures)
     if user_checkers:

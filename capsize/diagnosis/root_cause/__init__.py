@@ -21,7 +21,7 @@ from capsize.diagnosis.root_cause.consequences import DISKS, ENDS, READS, STOPPE
 from capsize.diagnosis.root_cause.parts import plain_reasons, with_short_keys
 from capsize.diagnosis.root_cause.violations import Violation, describe, with_phrases
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
 from capsize.text.joining import joined
 
 MAX_NAMED = 3
@@ -241,7 +241,7 @@ def _later(cause: Anomaly, effect: Anomaly) -> bool:
 
 def _violation_of(verdict: Verdict, anomaly: Anomaly) -> Violation:
     """Return what the node did. What came before is left out if other nodes did the same without it: it is no cause."""
-    facts = legacy.facts_of(anomaly)
+    facts = facts_of(anomaly)
     before = {facts.after, *(counted.text("after") or None for counted in _counted(verdict, anomaly, facts.kind))}
     error = JsonObject(anomaly.details).text("error") if facts.kind else None
     return Violation(facts.kind, facts.after if len(before) == 1 else None, error or None)
@@ -253,8 +253,7 @@ def _invariant_figures(verdict: Verdict) -> JsonObject:
 
 def _counted(verdict: Verdict, anomaly: Anomaly, kind: str | None) -> list[JsonObject]:
     """Return the checker's counts of all violations of this kind of the anomaly's invariant."""
-    figures = _invariant_figures(verdict)
-    counts = figures.children("violations") if "violations" in figures else legacy.violations_in(figures)
+    counts = _invariant_figures(verdict).children("violations")
     invariant = anomaly.details.get("invariant")
     return [counted for counted in counts if (counted.get("invariant"), counted.get("kind")) == (invariant, kind)]
 
@@ -262,12 +261,12 @@ def _counted(verdict: Verdict, anomaly: Anomaly, kind: str | None) -> list[JsonO
 def _offenders(verdict: Verdict, violation: Violation, causes: Sequence[Anomaly]) -> set[str]:
     """Return the offending nodes: more than the anomalies name, because a checker keeps only the first few."""
     nodes = {node for counted in _counted(verdict, causes[0], violation.kind) for node in counted.child("nodes")}
-    return nodes or {node for cause in causes for node in legacy.facts_of(cause).nodes}
+    return nodes or {node for cause in causes for node in facts_of(cause).nodes}
 
 
 def _sentence(verdict: Verdict, violation: Violation, first: Anomaly, offenders: set[str]) -> str:
     """Return what the nodes did, in one sentence; for an unknown kind, what the first anomaly says."""
-    if first.facts is None and violation.kind:
+    if violation.kind and legacy.is_phrase(violation.kind):
         predicate: str | None = legacy.describe(violation.kind, violation.after, len(offenders))
     else:
         predicate = describe(violation, len(offenders))

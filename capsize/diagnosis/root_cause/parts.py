@@ -13,9 +13,8 @@ from string import ascii_uppercase
 from typing import NamedTuple
 
 from capsize.checker.models.model import plain
-from capsize.diagnosis.legacy import facts_of
 from capsize.history.operation import Operation, Value
-from capsize.history.verdict import Anomaly
+from capsize.history.verdict import Anomaly, facts_of
 from capsize.text.formatting import visible
 from capsize.text.graphemes import middle_out
 

@@ -7,12 +7,11 @@ from dataclasses import dataclass
 from functools import cache, cached_property
 from itertools import islice
 
-from capsize.diagnosis import legacy
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.root_cause import Problem
 from capsize.diagnosis.traces.circumstances import command_of
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Diagnosis
+from capsize.history.verdict import Anomaly, Diagnosis, facts_of
 from capsize.text.formatting import count, name_text, visible
 from capsize.text.joining import joined
 from capsize.trace.events import ROLES, STARTS, Entry, TraceEvent
@@ -147,7 +146,7 @@ def _repeats(node: str, applications: _Applications) -> str:
 
 def _equal_inputs(anomaly: Anomaly, applied: TraceEvent) -> str:
     """Return that one entry changed equal data in different ways, if I17 found so. Old verdicts have only the kind."""
-    by_kind = legacy.facts_of(anomaly).kind == "nondeterministic-apply"
+    by_kind = facts_of(anomaly).kind == "nondeterministic-apply"
     if not anomaly.details.get("changed_in_two_ways", by_kind) or not (entries := applied.entries()):
         return ""
     return f"Both times, the data was the same before entry {entries[-1].index}. The entry changed it in two ways."

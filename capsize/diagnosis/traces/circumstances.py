@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from capsize.diagnosis.kinds import line
-from capsize.diagnosis.legacy import facts_of
 from capsize.diagnosis.recorded import landed_faults
 from capsize.diagnosis.traces.commits import commits_of, how_leaders_counted
 from capsize.diagnosis.traces.event_text import vote_text
 from capsize.diagnosis.traces.leases import lease_use
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Diagnosis
+from capsize.history.verdict import Anomaly, Diagnosis, facts_of
 from capsize.text.formatting import answer_text, count, duration, middle_out, name_text, seconds, visible
 from capsize.text.joining import joined
 from capsize.trace.events import STARTS, Entry, TraceEvent

@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from capsize.diagnosis.legacy import facts_of
-from capsize.diagnosis.legacy_times import truncations_at_s
 from capsize.diagnosis.traces.circumstances import ROUNDED_NS, at_its_start
 from capsize.diagnosis.traces.event_text import state_text
 from capsize.diagnosis.traces.step import Step, step_of
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly
+from capsize.history.verdict import Anomaly, facts_of
 from capsize.text.formatting import visible
 from capsize.trace.events import TraceEvent
 from capsize.trace.nearby_events import SAME_INSTANT, SECOND_NS, Trail
@@ -79,8 +77,10 @@ def final_steps(nodes: Sequence[NodeTimeline], trail: Trail) -> Iterator[Step]:
 
 def truncation_steps(anomaly: Anomaly, nodes: Sequence[NodeTimeline]) -> Iterator[Step]:
     """Yield the truncations that the checker names: there a write was lost."""
+    truncations = JsonObject(anomaly.details).children("truncations")
     for node in nodes:
-        times = {f"{at_s:.3f}" for at_s in truncations_at_s(anomaly, node.name)}
+        own = (each for each in truncations if each.get("node") in (node.name, None))  # old verdicts name no node
+        times = {f"{each.number('at_s') or 0.0:.3f}" for each in own}
         for at_us, kind, text in node.marks:
             if kind == "truncate" and f"{at_us / 1e6:.3f}" in times:
                 yield Step(node.name, at_us * 1000, "context", text)

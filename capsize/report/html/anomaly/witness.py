@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
 
-from capsize.diagnosis.legacy_times import observed_at_s
 from capsize.diagnosis.root_cause.parts import Part, parts_of, plain_reasons, short_key
 from capsize.diagnosis.traces.event_text import event_text
 from capsize.history.columns import History
@@ -187,7 +186,7 @@ def _node_event(recorded: Mapping[str, Any], at_ns: int | None) -> NodeEvent:
     for position, text in ((event.state.last, "last entry"), (event.state.dur, "durable up to")):
         if position is not None:
             state.append(f"{text} {position[0]}" + (f" of term {position[1]}" if position[1] else ""))
-    at_s = observed_at_s(recorded) if at_ns is None else at_ns / 1e9
+    at_s = JsonObject(recorded).number("at_s") if at_ns is None else at_ns / 1e9
     what = event_text(event)
     return NodeEvent(
         None if at_s is None else round(at_s, 3), visible(event.node or "?", 40), what, ", ".join(filter(None, state))
