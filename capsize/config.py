@@ -365,7 +365,7 @@ class RunConfig:
     """Short: a client that waits for a write in a cut-off leader sends nothing to the next one meanwhile."""
     recovery_timeout_s: float = option(
         30.0,
-        "Seconds that the cluster has to answer again after the last fault; at startup, at least 30.",
+        "Seconds that a node has to serve again. The cluster has three times as long if it declares no election_s.",
         metavar="SECONDS",
         between=(1, 3_600),
     )

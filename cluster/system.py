@@ -91,7 +91,10 @@ class System(ABC):
     moments: Sequence[str] = ()
     """Regular expressions for log lines of further moments that trigger faults, such as the end of an election."""
     start_timeout_s: float = 0.0
-    """How long the cluster may take to start on a busy machine; it has at least 30 s, and two `election_s`."""
+    """How long the cluster may take to start on a busy machine; it has at least 30 s, and two `election_s`.
+
+    A restarted node has as long. 0: three times `--recovery-timeout`.
+    """
     stop_grace_s: float = 3.0
     """How long a server may take to end after SIGTERM, at the end of a run.
 
@@ -100,7 +103,8 @@ class System(ABC):
     election_s: float = 3.0
     """How long an election may take. A leader that is cut off stays so until another one leads, but not longer.
 
-    A majority that works must serve after three such times, but has at least 5 s (docs/explanation/verdicts.md).
+    If the adapter sets it, a majority that works must serve after three such times, but has at least 5 s. If not, it
+    has three times `--recovery-timeout` (docs/explanation/verdicts.md).
     0: the fault lasts for its random duration, with or without a new leader, and stalls under faults are not checked.
     """
     survives_partial_partitions: bool = False

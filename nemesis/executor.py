@@ -138,7 +138,7 @@ class Nemesis:
         for number, step in steps:
             injection = Injection(number, step, self._shared)
             if not self._wait_for(step):
-                injection.skip("the load ended before its turn")
+                injection.skip("the load ended before its turn; raise --time-limit")
             elif not step.optional or self._elapsed_s() < optional_until_s:
                 thread.name, self._threads[thread] = f"{number} ({step.kind})", step
                 injection.run()

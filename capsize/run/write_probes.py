@@ -51,7 +51,7 @@ def choose_limits(system: System, recovery_s: float, first_start_s: float) -> Li
         is_declared=declares_election_time(system) and system.election_s > 0,
         recovery_s=recovery_s,
         unknown_election_s=max(recovery_s, round(first_start_s, 1)),
-        start_timeout_s=system.start_timeout_s or max(DEFAULT_START_S, ELECTIONS * recovery_s),
+        start_timeout_s=max(DEFAULT_START_S, system.start_timeout_s or ELECTIONS * recovery_s),
         first_start_s=round(first_start_s, 1),
         claims=frozenset(condition for condition, attribute in CLAIMS.items() if getattr(system, attribute)),
     )

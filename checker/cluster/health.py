@@ -30,6 +30,7 @@ from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict
 
+SLOW_NODE = "; if it is only slow, raise --recovery-timeout"
 TRIES_THAT_SHOULD_DO = 20
 """An operation type that never succeeded in this many tries counts as untested."""
 
@@ -113,7 +114,7 @@ class Health:
         else:
             for node, missing in final.missing.items():
                 if missing:
-                    because.append(f"{missing} of {final.keys} keys were not read on {node} in the end")
+                    because.append(f"{missing} of {final.keys} keys were not read on {node} in the end{SLOW_NODE}")
         return Finding("unknown", tuple(because)) if because else Finding(True)
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from capsize.errors import DefiniteError
+from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, Value
 
 TRIES = 8
@@ -42,6 +42,8 @@ def nothing_written_yet() -> Generator[None]:
     """Turn every error inside into a DefiniteError: for the read before an operation's write."""
     try:
         yield
+    except NotLeader:
+        raise
     except Exception as error:  # a client call may raise anything
         raise DefiniteError(f"nothing was written: the read before it failed: {error}") from error
 

@@ -22,7 +22,7 @@ from capsize.cluster.protocols.http_client import HttpStatusError, post_json
 from capsize.cluster.protocols.revisions import change
 from capsize.cluster.system import NodeStatus, System, choice
 from capsize.cluster.systems.etcd.client import EtcdClient
-from capsize.errors import DefiniteError
+from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply
 
 NOT_STARTED = ("Quorum not available", "Not leader", "Leader is unavailable", "Server is stopping")
@@ -137,6 +137,8 @@ class AntietcdClient(EtcdClient):
         try:
             return self.http.post(path, body)
         except HttpStatusError as error:
+            if error.body == "Not leader":
+                raise NotLeader(error.body) from error
             if error.status < 500 or error.status == 501 or error.body in NOT_STARTED:
                 raise DefiniteError(str(error.body)) from error
             raise

@@ -24,7 +24,7 @@ from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.simulated_libraries import canonical_raft
 from capsize.cluster.system import Library, NodeStatus, System, choice
 from capsize.config import INFREQUENT_FAULTS
-from capsize.errors import DefiniteError
+from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, Value, freeze
 
 LEADER, OPEN, EXEC, QUERY = 0, 3, 8, 9
@@ -155,6 +155,8 @@ class DqliteClient(Client):
             try:
                 self.ask(OPEN, _text("capsize") + struct.pack("<Q", 0) + _text(""))
                 self.execute(TABLE)
+            except NotLeader:
+                raise
             except Exception as error:  # any error: the operation itself was not sent yet
                 raise DefiniteError(f"could not open the database: {error}") from error
             self.has_database = True
@@ -223,7 +225,7 @@ class DqliteClient(Client):
         if code == BUSY:
             raise BusyError(message)
         if code == NOT_LEADER:
-            raise DefiniteError(message)
+            raise NotLeader(message)
         raise OSError(f"{message} (code {code})")
 
     def _sql(self, sql: str) -> bytes:

@@ -113,6 +113,7 @@ for line in sys.stdin:
     except NotPrimaryError as error:  # also raised for a write that was made, but not replicated
         refused = error.details.get("code") in REFUSALS and "writeConcernError" not in error.details
         answer = {"type": "fail" if refused else "info", "error": error.details.get("errmsg", "")[:80]}
+        answer["not_leader"] = refused
     except Exception as error:
         answer = {"type": "info", "error": f"{type(error).__name__}: {error}"[:120]}
     print(json.dumps({"id": request["id"], **answer}), flush=True)

@@ -33,6 +33,7 @@ def short_limits(monkeypatch):
     monkeypatch.setattr(write_probes, "VITALS_PAUSE_S", 0.2)
     monkeypatch.setattr(FakeSystem, "election_s", 0.1, raising=False)
     monkeypatch.setattr(FakeSystem, "start_timeout_s", 1.0, raising=False)
+    monkeypatch.setattr(write_probes, "DEFAULT_START_S", 1.0)
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any, ClassVar, Protocol
 
 from capsize.cluster.client import Client
-from capsize.errors import DefiniteError
+from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply
 
 TRIES = 8
@@ -56,6 +56,8 @@ class OnMap(Client):
         for _ in range(TRIES):
             try:
                 read = self.of_map.invoke(Invocation("read", op.key))
+            except NotLeader:
+                raise
             except Exception as error:  # a client call: whatever went wrong, nothing has been written yet
                 raise DefiniteError(f"nothing was written, because the read before it failed: {error}") from error
             wanted, answer = self.workload.on_map(op, read.result, self.process)

@@ -39,6 +39,8 @@ type Answer struct {
 	Type   string `json:"type"`
 	Result any    `json:"result"`
 	Error  string `json:"error,omitempty"`
+	// NotLeader goes with "fail": the node refused because it does not lead.
+	NotLeader bool `json:"not_leader,omitempty"`
 }
 
 // Map is the replicated state machine.
@@ -161,7 +163,7 @@ func (s *Server) answer(asked Request) Answer {
 	case err == nil:
 		return Answer{ID: asked.ID, Type: "ok", Result: result}
 	case asked.F == "read", errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, errors.ErrUnsupported):
-		return Answer{ID: asked.ID, Type: "fail", Error: err.Error()} // it never came into the log
+		return Answer{ID: asked.ID, Type: "fail", Error: err.Error(), NotLeader: errors.Is(err, raft.ErrNotLeader)} // it never came into the log
 	default:
 		return Answer{ID: asked.ID, Type: "info", Error: err.Error()} // ErrLeadershipLost: the next leader may have it
 	}

@@ -28,6 +28,7 @@ CASES = [
     pytest.param("read.follower_local", "lasting-faults", marks=LONG),
     pytest.param("quorum.minority", "lasting-faults", marks=LONG),
     pytest.param("dedup.none", "short-faults", marks=LONG),
+    pytest.param("stall.forwarding_ends", None, marks=pytest.mark.slow),
     pytest.param("clean", None, marks=LONG),
 ]
 

@@ -16,6 +16,7 @@ import pytest
 from capsize.checker.checker import Checker
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.client import Client
+from capsize.cluster.protocols.json_lines import parse_answer
 from capsize.errors import DefiniteError
 from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
@@ -191,6 +192,16 @@ def test_a_final_read_says_whether_a_node_or_the_client_itself_was_the_reason(
     bench = Bench(tmp_path, lambda: Scripted(None, error))
     bench.worker.perform(READ, final=True)
     assert bench.events()[1].get("meta") == meta
+
+
+@pytest.mark.parametrize(("field", "meta"), [({"not_leader": True}, {"not_leader": True}), ({}, None)])
+def test_only_the_field_of_an_answer_says_that_a_node_does_not_lead(
+    tmp_path: Path, field: dict[str, bool], meta: object
+) -> None:
+    with pytest.raises(DefiniteError) as refusal:
+        parse_answer(json.dumps({"id": 1, "type": "fail", "error": "not the leader", **field}).encode(), 1)
+    bench = Bench(tmp_path, lambda: Scripted(None, refusal.value))
+    assert (bench.worker.perform(WRITE), bench.events()[1].get("meta")) == ("fail", meta)
 
 
 def test_meta_that_is_not_a_dictionary_is_refused(tmp_path: Path) -> None:

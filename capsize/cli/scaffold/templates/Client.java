@@ -63,6 +63,8 @@ public class Client {
         int status = reply.statusCode();
         if (f.equals("read") && status == 404) return ok("null");
         if (status < 300) return ok(reply.request().method().equals("GET") || f.equals("cas") ? reply.body().strip() : "null");
+        // a redirect to the leader; set not_leader for every refusal of that kind
+        if (status < 400) return error("fail", status + " " + reply.body()) + ", \"not_leader\": true";
         boolean certain = status < 500 && status != 408 && status != 429 && status != 499; // some servers answer these although they apply the write
         return error(certain ? "fail" : "info", status + " " + reply.body());
     }

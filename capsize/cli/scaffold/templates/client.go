@@ -50,6 +50,8 @@ type reply struct {
 	Type   string          `json:"type"`
 	Result json.RawMessage `json:"result,omitempty"`
 	Error  string          `json:"error,omitempty"`
+	// NotLeader goes with "fail": the node refused because it does not lead.
+	NotLeader bool `json:"not_leader,omitempty"`
 }
 
 var server = os.Args[1]
@@ -89,6 +91,8 @@ func answer(op operation) reply {
 		return reply{Type: "ok", Result: text}
 	case response.StatusCode < 300:
 		return reply{Type: "ok"}
+	case response.StatusCode < 400: // a redirect to the leader; set NotLeader for every refusal of that kind
+		return reply{Type: "fail", Error: response.Status + " " + string(text), NotLeader: true}
 	case response.StatusCode < 500 && response.StatusCode != 408 && response.StatusCode != 429 && response.StatusCode != 499:
 		// some servers answer these although they apply the write
 		return reply{Type: "fail", Error: response.Status + " " + string(text)}

@@ -44,7 +44,9 @@ impl Server {
             ("read" | "status" | "members" | "replica" | "cas", 200..=299) => ok(text.trim()),
             (_, 200..=299) => ok("null"),
             (_, 408 | 429 | 499) => error("info", &format!("{status} {text}")), // some servers answer these although they apply the write
-            (_, 300..=499) => error("fail", &format!("{status} {text}")),
+            // a redirect to the leader; set not_leader for every refusal of that kind
+            (_, 300..=399) => error("fail", &format!("{status} {text}")) + r#", "not_leader": true"#,
+            (_, 400..=499) => error("fail", &format!("{status} {text}")),
             _ => error("info", &format!("{status} {text}")),
         })
     }

@@ -67,7 +67,7 @@ impl Server {
         };
         match outcome {
             Ok(result) => json!({"id": id, "type": "ok", "result": result}),
-            Err((kind, error)) => json!({"id": id, "type": kind, "error": error}),
+            Err((kind, error)) => json!({"id": id, "type": kind, "error": error, "not_leader": !self.leads()}),
         }
     }
 

@@ -137,7 +137,9 @@ final class Server {
                 case "write":
                 case "cas":
                     if (!raft.getDivision(GROUP).getInfo().isLeader()) {
-                        return failure("fail", "not the leader");
+                        JsonObject refusal = failure("fail", "not the leader");
+                        refusal.addProperty("not_leader", true);
+                        return refusal;
                     }
                     return outcome(ask(request, RaftClientRequest.writeRequestType()));
                 default:

@@ -116,7 +116,9 @@ final class Server {
                 return asked.isOk() ? outcome("ok", JsonNull.INSTANCE) : outcome("fail", asked.getErrorMsg());
             default:
                 if (!node.isLeader()) {
-                    return outcome("fail", "not the leader");
+                    JsonObject refusal = outcome("fail", "not the leader");
+                    refusal.addProperty("not_leader", true);
+                    return refusal;
                 }
                 Store.Done done = new Store.Done(status -> answer.complete(outcome("info", status.getErrorMsg())), answer);
                 node.apply(new Task(Store.bytes(request), done));
