@@ -126,7 +126,7 @@ def _logs(logged: Sequence[str]) -> list[str]:
     """Return the section with quoted lines. Each begins with its time, so none can end the block of code."""
     if not logged:
         return []
-    about = "Lines from before the anomaly, chosen by time and level, each after its time in the run and its node:"
+    about = "Lines until the end of the anomaly, chosen by time and level, with their time in the run and their node:"
     return ["", "## What the nodes logged", "", about, "", "```", *logged, "```"]
 
 

@@ -18,7 +18,7 @@ from capsize.trace.logs.reader import LogLine, NodeLog, merged
 
 MAX_PROBLEMS = 8
 MAX_LAST = 3
-"""Lines of each node from just before the anomaly, whatever their level."""
+"""Lines of each node from just before and during the anomaly, whatever their level."""
 MAX_NODES = 3
 RECENT_NS = 5 * 10**9
 MAX_QUOTED = 300
@@ -65,7 +65,7 @@ def cause_details(diagnosis: Sequence[Diagnosis]) -> JsonObject:
 
 
 def relevant_lines(logs: Sequence[NodeLog], focus: Focus) -> list[LogLine]:
-    """Return a few lines in the order of time: crashes of any node, and what the anomaly's nodes logged before it.
+    """Return a few lines in the order of time: crashes of any node, and what the anomaly's nodes logged until its end.
 
     Of lines that differ only in their numbers, one is kept. What a node logs at every start is no problem.
     """
@@ -82,7 +82,7 @@ def relevant_lines(logs: Sequence[NodeLog], focus: Focus) -> list[LogLine]:
                 if is_nearer or (log.node, _shape(line)) not in problems:
                     problems[log.node, _shape(line)] = line
         if log.node in focus.nodes[:MAX_NODES]:
-            recent = (line for time_ns, line in timed if focus.at_ns - RECENT_NS <= time_ns <= focus.at_ns)
+            recent = (line for time_ns, line in timed if max(0, focus.at_ns - RECENT_NS) <= time_ns <= focus.end_ns)
             last += list({_shape(line): line for line in recent}.values())[-MAX_LAST:]
     worst = sorted(problems.values(), key=lambda line: _rank(line, focus))[:MAX_PROBLEMS]
     chosen = sorted({*worst, *last}, key=lambda line: line.offset)

@@ -20,6 +20,8 @@ from capsize.text.joining import joined
 
 Link = tuple[str, str]
 """(sender, receiver)"""
+IN_FLIGHT_NS = 250_000_000
+"""An answer that arrives this soon after a kill or a pause may have been sent before it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +41,7 @@ def outages_of(timeline: Timeline) -> list[Outage]:
     outages = [
         Outage(at_ns, _links(line), frozenset(line.texts("down")), frozenset(line.texts("paused")), exact=True)
         for at_ns, line in sorted(recorded, key=lambda item: item[0])
-    ] or list(_from_probes(list(timeline.faults.values())))
+    ] or list(_from_probes(timeline))
     return [list(same)[-1] for _, same in groupby(outages, key=lambda outage: outage.since_ns)]
 
 
@@ -82,15 +84,19 @@ def _links(seen: JsonObject) -> frozenset[Link]:
     return frozenset((sender, receiver) for receiver in dropped for sender in dropped.texts(receiver))
 
 
-def _from_probes(faults: Sequence[RecordedFault]) -> Iterator[Outage]:
+def _from_probes(timeline: Timeline) -> Iterator[Outage]:
     spans: list[tuple[Outage, int | None]] = []
-    for fault in faults:
-        start_ns = fault.time_ns("inject")
-        if fault.landed and start_ns is not None and not fault.facts.cuts_vary:
-            down = frozenset(node for node in fault.targets if ended_process(fault, node) and stays_down(fault))
-            paused = frozenset(fault.targets if fault.facts.state == "paused" else ())
-            if (cut := _links(JsonObject(fault.detail("probe")))) or down or paused:
-                spans.append((Outage(start_ns, cut, down, paused), fault.time_ns("heal")))
+    for fault in timeline.faults.values():
+        start_ns, heal_ns = fault.time_ns("inject"), fault.time_ns("heal")
+        if not fault.landed or start_ns is None or fault.facts.cuts_vary:
+            continue
+        if cut := _links(JsonObject(fault.detail("probe"))):
+            spans.append((Outage(start_ns, cut), heal_ns))
+        for node in fault.targets:
+            if ended_process(fault, node) and stays_down(fault):
+                spans.append((Outage(start_ns, down=frozenset({node})), back_ns(fault, node, timeline)))
+            elif fault.facts.state == "paused":
+                spans.append((Outage(start_ns, paused=frozenset({node})), back_ns(fault, node, timeline)))
     for at_ns in sorted({one.since_ns for one, _ in spans} | {end for _, end in spans if end is not None}):
         active = [one for one, end in spans if one.since_ns <= at_ns and (end is None or at_ns < end)]
         yield Outage(
@@ -110,6 +116,13 @@ def ended_process(fault: RecordedFault, node: str) -> bool:
     processes = fault.detail("probe").get("processes", fault.detail("probe"))
     state = processes.get(node) if fault.landed and isinstance(processes, dict) else None
     return isinstance(state, dict) and state.get("alive") is False
+
+
+def back_ns(fault: RecordedFault, node: str, timeline: Timeline) -> int | None:
+    """Return when a killed or paused node ran again: at the line `heal`, or at an earlier answer to a poll."""
+    since_ns, heal_ns = (fault.time_ns("probe") or fault.start_ns) + IN_FLIGHT_NS, fault.time_ns("heal")
+    answers = (status.time_ns for status in timeline.statuses if status.node == node and status.time_ns > since_ns)
+    return min((time_ns for time_ns in (next(answers, None), heal_ns) if time_ns is not None), default=None)
 
 
 def stays_down(fault: RecordedFault) -> bool:

@@ -14,7 +14,7 @@ from capsize.history.cluster.node_status import Status
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.cluster.upgrades import list_changes
 from capsize.text.formatting import visible
-from capsize.trace.outages import ended_process, stays_down
+from capsize.trace.outages import back_ns, ended_process, stays_down
 
 DOWN, DOWN_AT_TIMES, UNKNOWN = "down", "down at times", "unknown"
 """`DOWN_AT_TIMES`: a fault killed and restarted the node, at times that are not recorded."""
@@ -44,7 +44,8 @@ def downtimes(node: str, timeline: Timeline, last_us: int) -> list[Span]:
         if ended_process(fault, node) and fault.facts.layer != "release":
             # Only after the injection is the process certainly gone: some faults cut links for seconds before.
             start_us = (fault.time_ns("inject") or fault.start_ns) // 1000
-            end_us = (fault.time_ns("heal") or 1000 * last_us) // 1000
+            end_ns = back_ns(fault, node, timeline) if stays_down(fault) else fault.time_ns("heal")
+            end_us = last_us if end_ns is None else end_ns // 1000
             spans.append(Span(start_us, end_us, DOWN if stays_down(fault) else DOWN_AT_TIMES, -1))
     changes = (change for change in list_changes(timeline) if change.node == node)
     return spans + [Span(change.stopped_ns // 1000, change.time_ns // 1000, DOWN, -1) for change in changes]

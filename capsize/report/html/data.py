@@ -22,6 +22,7 @@ from capsize.report.html.anomaly.drawings import Drawings
 from capsize.report.html.anomaly.witness import ShownAnomaly
 from capsize.report.html.imported import file_columns, file_data, own_fields
 from capsize.report.html.timeline.bands import bands
+from capsize.report.html.timeline.experiments import experiments_of
 from capsize.report.html.timeline.faults import READS, FaultRow
 from capsize.report.html.timeline.lanes import lay_out
 from capsize.report.html.timeline.releases import release_spans
@@ -115,6 +116,7 @@ def page_data(
         "reads": sorted(READS),
         "releases": release_spans(run or {}, history),
         "bands": bands(faults, history.last_ns // 1000),
+        "experiments": [[each.start_us, each.end_us, each.outcome] for each in experiments_of(Timeline.of(history))],
         "phases": [
             [line.time_ns // 1000, visible(str(line.value.get("phase")), 40)]
             for line in Timeline.of(history).lines("phase")

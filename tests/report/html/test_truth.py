@@ -26,6 +26,7 @@ LONG = (pytest.mark.slow, pytest.mark.long)
 CASES = [
     pytest.param("reply.before_commit", "short-faults", marks=pytest.mark.slow),
     pytest.param("read.follower_local", "lasting-faults", marks=LONG),
+    pytest.param("stall.forwarding_ends", None, marks=pytest.mark.slow),
     pytest.param("quorum.minority", "lasting-faults", marks=LONG),
     pytest.param("dedup.none", "short-faults", marks=LONG),
     pytest.param("stall.forwarding_ends", None, marks=pytest.mark.slow),

@@ -32,7 +32,7 @@ from capsize.trace.seeking_reader import Traces
 from capsize.trace.single_event import read_event
 
 MAX_DRAWN = 40
-TICK_WIDTH = 20.0
+TICK_WIDTH = 25.0
 """Percent of the axis that the text of a time may take."""
 
 

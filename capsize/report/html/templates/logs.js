@@ -13,6 +13,7 @@ function readLogs() {
     ...raw.bands.filter((band) => band.shades).flatMap((band) => [
       { t: band.start, text: `fault: ${band.text}`, event: 'fault' },
       ...(band.end < END ? [{ t: band.end, text: `end of ${band.text}`, event: 'fault' }] : [])]),
+    ...raw.experiments.flatMap(([start, end, outcome]) => [{ t: start, text: 'liveness experiment: the faults are held', event: 'fault' }, { t: end, text: `end of the experiment: ${outcome}`, event: 'fault' }]),
     ...raw.anomalies.filter((anomaly) => anomaly.focus).map(({ name, key, focus }) => ({ t: focus.at, text: `✗ ${name}${key && ` on key ${brief(key)}`}`, event: 'wrong' })),
     ...raw.anomalies.filter((anomaly) => anomaly.focus && logTime(anomaly) < anomaly.focus.at).map((anomaly) => ({ t: logTime(anomaly), text: '✗ a node stops serving', event: 'wrong' })),
   ].sort((a, b) => a.t - b.t);

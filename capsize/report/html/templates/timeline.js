@@ -127,6 +127,15 @@ function paintHead(pen, width, head) {
     pen.fillRect(x, 2, 1.5, 14);
     if (x > left - 2) pen.fillText(fits(pen, name, room), x + 5, 9);
   });
+  for (const [start, end, outcome] of raw.experiments) {  // liveness mode
+    const x0 = Math.max(left, xOf(start, width));
+    const x1 = Math.max(xOf(end, width), xOf(start, width) + 2);
+    if (x1 < left) continue;
+    pen.fillStyle = outcome === 'stalled' ? ink.accent : ink.muted;
+    pen.fillRect(x0, 2, x1 - x0, 14);
+    pen.fillStyle = ink.card;
+    pen.fillText(fits(pen, `faults held: ${outcome}`, Math.min(x1, width) - x0 - 6), x0 + 4, 9.5);
+  }
   for (const band of view.quiet ? [] : bands) {
     const { text: label, start, end, landed, shades, lane, next } = band;
     const x0 = band.left = xOf(start, width);

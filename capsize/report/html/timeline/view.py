@@ -5,9 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any
 
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.report.html.imported import time_text
 from capsize.report.html.timeline.bands import bands, grouped
+from capsize.report.html.timeline.experiments import Experiment, experiments_of
 from capsize.report.html.timeline.faults import RECORDED, FaultRow, measure_effects
 from capsize.text.formatting import name_text, visible
 
@@ -50,6 +52,7 @@ class ShownTimeline:
     timed: bool
     plots: bool
     rows: list[BandRow]
+    experiments: list[Experiment]
 
 
 def shown_timeline(history: History, faults: list[FaultRow]) -> ShownTimeline:
@@ -59,7 +62,8 @@ def shown_timeline(history: History, faults: list[FaultRow]) -> ShownTimeline:
     rows = [_row(band, group, history) for band, group in pairs]
     known = [name for name in EFFECTS if measured and any(getattr(row.whole, name) is not None for row in rows)]
     effects = {name: EFFECTS[name] for name in known}
-    return ShownTimeline(effects, history.timed, measured and len(history) >= FEWEST_PLOTTED, rows)
+    has_plots = measured and len(history) >= FEWEST_PLOTTED
+    return ShownTimeline(effects, history.timed, has_plots, rows, experiments_of(Timeline.of(history)))
 
 
 def _row(band: dict[str, Any], group: list[FaultRow], history: History) -> BandRow:

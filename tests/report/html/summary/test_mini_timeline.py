@@ -89,6 +89,20 @@ def test_a_node_is_shown_down_only_if_its_fault_keeps_it_down(name: str, text: s
     assert bands(lanes(store(tmp_path, kill))["n1"]) == [text]
 
 
+def test_a_pause_ends_when_the_node_answers_although_its_heal_is_recorded_later(tmp_path: Path) -> None:
+    lines = [*fault("pause-process", "n3", 2, 2.1, 8), poll(4, "n3", "follower", 2, last_s=1.9)]
+    assert "paused" not in bands(lanes(store(tmp_path, lines))["n3"])
+    assert "paused" in bands(lanes(store(tmp_path, lines[:-1]))["n3"])
+
+
+def test_an_experiment_is_listed_with_its_probes(tmp_path: Path) -> None:
+    suspects = [{"name": "node-stalled", "nodes": ["n3"]}]
+    lines = [nemesis(at_s, "write-probe", node="n3", call_ns=ns(at_s), outcome="fail") for at_s in (2, 7, 8)]
+    lines.append(nemesis(9, "liveness-mode", call_ns=ns(6), suspects=suspects, outcome="stalled"))
+    row = re.findall(r"<tr>.*?</tr>", render(store(tmp_path, lines)).partition('id="experiments"')[2])[1]
+    assert re.findall(r">([^<]+)<", row) == ["node-stalled of n3", "6.000 s", "9.000 s", "0 of 2", "stalled"]
+
+
 def test_a_step_that_names_its_time_shows_it_once(tmp_path: Path) -> None:
     synced = {"node": "n3", "ev": "had last synced at 5.299 s", "at_s": 5.299}
     shown = lanes(store(tmp_path, [], (synced,)))
