@@ -192,6 +192,14 @@ class Undecided(UsageError):
     """The log was read, but only the user knows what its object promises."""
 
 
+class UnknownOperations(UsageError):
+    """No model has the operations of a log. `cause` is the message without the advice."""
+
+    def __init__(self, cause: str, advice: str) -> None:
+        super().__init__(f"{cause}; {advice}")
+        self.cause = cause
+
+
 def undecided(history: History, models: Sequence[ConsistencyModel]) -> UsageError:
     """Return the error that asks the user to choose one of `models`, with the command for each."""
     path, names = _path(history), " or ".join(model.name for model in models)
@@ -234,10 +242,11 @@ def _nothing_fits(history: History) -> UsageError:
             return UsageError(f"{problem}; the workload {name} has them: {command}")
     near = _nearest_model(operations)
     unknown = min(operations.difference(*(model.words for model in MODELS.values())) or operations)
-    return UsageError(
-        f"{problem}; choose a model with --model (capsize list models), or a workload (capsize list workloads) or your "
-        f"own checker with --checker, or say what your own words mean, as in --word {shlex.quote(unknown)}=<OPERATION>"
-        f"{near and f'; {near}'}"
+    return UnknownOperations(
+        problem,
+        f"say what your own words mean, as in --word {shlex.quote(unknown)}=<OPERATION>, or choose a model with "
+        "--model (capsize list models), or a workload (capsize list workloads) or your own checker with --checker"
+        f"{near and f'; {near}'}",
     )
 
 

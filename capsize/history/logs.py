@@ -13,6 +13,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from capsize.history.formats.mapping.vocabulary import NO_ERROR, plain
+from capsize.history.formats.mapping.write_answers import NO_FIELD
 
 __all__ = ["Entry", "answer", "call", "operation"]
 
@@ -38,6 +39,14 @@ class Entry(NamedTuple):
     duration: Any
 
 
+class Before(NamedTuple):
+    """The result of an entry that also says what was there before."""
+
+    result: Any
+    previous: Any
+    found: Any
+
+
 def operation(
     op: str,
     *,
@@ -51,13 +60,19 @@ def operation(
     outcome: Any = _BY_ERROR,
     error: Any = None,
     node: Any = None,
+    previous: Any = NO_FIELD,
+    found: bool | None = None,
 ) -> Entry:
     """Return a whole operation. Times are numbers, datetimes or their texts; `end` is None if no answer came.
 
     A `duration` with its unit, as "4ms", may replace the start or the end.
     `value` is the argument, `(old, new)` for a cas. `result` is what was read, True or False for a cas.
     `outcome` is "ok", "fail" (it certainly did not happen) or "info" (unknown): by default "info" with an `error`.
+    `previous` is the value that a write, an append, a delete or a cas found, None if the key was absent. `found` says
+    only whether the key existed.
     """
+    if previous is not NO_FIELD or found is not None:
+        result = Before(result, previous, found)
     if outcome is _BY_ERROR:
         outcome = "info" if error and plain(error) not in NO_ERROR else "ok"
     return _new(Entry, ("operation", op, client, None, key, value, result, start, end, outcome, error, node, duration))
@@ -88,8 +103,12 @@ def answer(
     result: Any = None,
     outcome: Any = _BY_ERROR,
     error: Any = None,
+    previous: Any = NO_FIELD,
+    found: bool | None = None,
 ) -> Entry:
     """Return the end of the operation that a `call` began; see `operation`."""
+    if previous is not NO_FIELD or found is not None:
+        result = Before(result, previous, found)
     if outcome is _BY_ERROR:
         outcome = "info" if error and plain(error) not in NO_ERROR else "ok"
     return _new(Entry, ("answer", None, client, id, None, None, result, time, None, outcome, error, None, None))

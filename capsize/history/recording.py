@@ -83,9 +83,12 @@ class Recording:
     file_times  how the file writes its times
     reading     what was chosen to read the file, for the verdict: `212 answers 'not found' count as empty`
     answer_field, unread    the names of the file's field with the answers, and of those that were not read
+    unchecked_answers       the names of fields with answers of writes and deletes that no model compares
     own_fields  row -> the fields of an imported operation that capsize does not read, for the report
     unordered_line  the first line on which a read was answered with a set or an object; 0 without one
     lines, clients  for tables: the line of each operation, and the clients of processes with another name
+    sessions    for tables in which a client has several operations in one tick of the clock, so that each of its
+                operations is a process: row -> the first process of that client; else None
     assumed_unit    for tables: the unit of times that name none, as "ms"
     options     the command-line arguments that the file was read with, as `--field key=reg`
     sessions_only   only the order within each process is known, not between processes
@@ -107,8 +110,10 @@ class Recording:
     reading: tuple[str, ...] = ()
     answer_field: str = "result"
     unread: tuple[str, ...] = ()
+    unchecked_answers: tuple[str, ...] = ()
     lines: Sequence[int] = ()
     clients: Mapping[int, str] = field(default_factory=dict[int, str])
+    sessions: Ints | None = None
     assumed_unit: str = ""
     options: tuple[str, ...] = ()
     sessions_only: bool = False

@@ -16,6 +16,8 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
+import numpy as np
+
 from capsize.checker.budget import STEPS_DEFAULT, Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.linearizability import check_linearizable
@@ -52,7 +54,35 @@ def check_sequential(history: History, *, initial: Value = None, budget: Budget 
             f"({', '.join(sorted(OPERATIONS))}), but the "
             f"history has {', '.join(sorted(unknown))}"
         )
-    model, budget = KeyValue(initial), budget or Budget()
+    if history.sessions is None:
+        return _check(history, initial, budget or Budget())
+    verdict = _check(with_known_order(history), initial, budget or Budget())
+    if verdict.valid is False:
+        return verdict
+    in_line_order = _check(
+        history.with_columns(process=history.sessions[history.columns.row]), initial, budget or Budget()
+    )
+    if in_line_order.valid is not False:
+        return in_line_order
+    reason = "the verdict depends on the order of a client's operations within one tick of the clock; log finer times"
+    return replace(verdict, axes={**verdict.axes, Axis.SAFETY: Finding("unknown", (reason,))})
+
+
+def with_known_order(history: History) -> History:
+    """Return the history in which clients keep their order, except that operations in one tick have none among them."""
+    if history.sessions is None:
+        return history
+    columns = history.columns
+    sessions = history.sessions[columns.row]
+    rows = np.argsort(sessions, kind="stable")
+    before, after = rows[:-1], rows[1:]
+    tied = after[(sessions[before] == sessions[after]) & (columns.call_ns[before] == columns.return_ns[after])]
+    sessions[tied] = columns.process[tied]
+    return history.with_columns(process=sessions)
+
+
+def _check(history: History, initial: Value, budget: Budget) -> Verdict:
+    model = KeyValue(initial)
     model.refuse_unanswered(history)
     steps = Steps(STEPS_BY_DEFAULT if budget.steps == STEPS_DEFAULT else budget.steps_or_all, budget.bytes_or_all)
     stats: dict[str, Any] = {"operations": len(history), "keys": len(history.keys())}

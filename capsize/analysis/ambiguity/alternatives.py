@@ -2,27 +2,15 @@
 
 Three things are open until an option settles them: answers that no client wrote, signs that contradict an outcome, and
 fields that were not read. capsize checks the log again with each meaning that they may have. It adopts none: the
-refusal leaves the meaning blank.
+refusal leaves the meaning blank, and its first choice is the one that shows the anomaly.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from capsize.analysis.ambiguity.answers import (
-    question_on_counts,
-    question_on_encoding,
-    question_on_words,
-    question_on_zeros,
-)
+from capsize.analysis.ambiguity import answers, fields, outcomes
 from capsize.analysis.ambiguity.checked_log import CheckedLog
-from capsize.analysis.ambiguity.fields import open_fields, question_on_expiry, question_on_fields
-from capsize.analysis.ambiguity.outcomes import (
-    question_on_conditions,
-    question_on_denied_reads,
-    question_on_errors,
-    question_on_marks,
-)
 from capsize.errors import HistoryError
 
 
@@ -34,21 +22,21 @@ def refuse_if_in_doubt(log: CheckedLog, *, valid: bool) -> None:
 
 def _questions_if_valid(log: CheckedLog) -> Iterator[str | None]:
     if log.chosen.function is None:
-        yield question_on_denied_reads(log)
-        yield question_on_conditions(log)
+        yield outcomes.question_on_refusals(log)
+        yield fields.question_on_changes(log)
 
 
 def _questions_if_invalid(log: CheckedLog) -> Iterator[str | None]:
     """Yield the questions one by one; those that read the file again come last."""
-    yield question_on_errors(log)
-    if log.consistency.model is None:
-        return
-    yield question_on_encoding(log)
-    yield question_on_words(log)
-    yield question_on_zeros(log)
-    yield question_on_counts(log)
-    if log.chosen.function is None:
-        fields = open_fields(log.history, log.chosen)
-        yield question_on_expiry(log, fields)
-        yield question_on_fields(log, fields)
-        yield question_on_marks(log, list(fields))
+    yield outcomes.question_on_errors(log)
+    if log.consistency.model is not None:
+        yield answers.question_on_encoding(log)
+        yield answers.question_on_words(log)
+        yield answers.question_on_zeros(log)
+        yield answers.question_on_counts(log)
+        yield answers.question_on_appends(log)
+    if log.chosen.function is None and (log.consistency.model is not None or log.format == "operations"):
+        unread = fields.open_fields(log)
+        yield fields.question_on_expiry(log, unread)
+        yield fields.question_on_fields(log, unread)
+        yield outcomes.question_on_marks(log, list(unread))

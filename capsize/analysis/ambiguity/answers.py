@@ -5,43 +5,49 @@ Each function returns the question for the user if the verdict depends on its an
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 
+from capsize.analysis.ambiguity.checked_log import CheckedLog
 from capsize.analysis.initial_value import first_value
 from capsize.checker.models import MODELS, Counter, KeyValue
 from capsize.history.columns import History
+from capsize.history.edits import with_cells, without
 from capsize.history.formats.mapping.omissions import shown
-from capsize.history.formats.mapping.options import READS, open_word
-from capsize.history.formats.mapping.vocabulary import is_nothing
+from capsize.history.formats.mapping.options import READS, blank, open_word
+from capsize.history.formats.mapping.vocabulary import PROBLEMS, is_nothing
+from capsize.history.formats.mapping.write_answers import cas_pairs, written_values
 from capsize.history.operation import OK
 from capsize.history.value_table import NONE
 
-if TYPE_CHECKING:
-    from capsize.analysis.ambiguity.checked_log import CheckedLog
-
 MAX_WORDS = 3
 """More answers that no client wrote are corrupt data, not a program's words."""
-_WRITES = ("write", "put", "enqueue", "append", "add")
 _OF_REGISTERS = frozenset({"read", "get", "write", "put", "cas", "delete"})
 
 
 def question_on_words(log: CheckedLog) -> str | None:
     """Ask about answers that no client wrote, if the invalid log may be valid when they are no values."""
-    words = explaining_words(log, log.history)
-    if not words:
-        return None
-    if log.format == "edn" and first_value(log.history, log.consistency.model) and not any(map(_means_no, words)):
+    model = log.consistency.model
+    words, first = explaining_words(log, log.history), first_value(log.history, model)
+    if model is not None and log.format == "operations" and first.startswith('"') and not log.model_is_named:
+        text = json.loads(first)  # keys are read as it before any write, so every witness would show it
+        if text not in written_values(log.history) and not log.chosen.is_value(text):
+            return (
+                f"keys are read as {text[:60]!r} before any write; add {open_word(text, 'value', 'nothing', 'info')}, "
+                f"or if keys start with it, --model {model.name}={blank('INITIAL')}"
+            )
+    if not words or (log.format == "edn" and first and not any(word is False or is_nothing(word) for word in words)):
         return None  # Jepsen writes nil for nothing, so this is an initial value: a note names its option
     listed = " and ".join(map(shown, words))
     problem = f"no client wrote the answer {listed}, and the verdict depends on what it means"
     if any(isinstance(word, tuple) for word in words):
         return f"{problem}; in a function of --read, return it as a value, or None if it means nothing"
     options = " ".join(
-        open_word(word[:200] if isinstance(word, str) else word, "nothing", "info", "value") for word in words
+        open_word(word[:200] if isinstance(word, str) else word, "value", "nothing", "info") for word in words
     )
     return f"{problem}; add {options}"
 
@@ -61,8 +67,8 @@ def question_on_encoding(log: CheckedLog) -> str | None:
     if answer is None:
         return None
     return (
-        f"answers look different from what was written: {shown(answer)} and {shown(spelled[str(answer)])}; if these "
-        f"are one value, convert the answers in a function of --read; else add {open_word(answer, 'value', 'info')}"
+        f"answers look different from what was written: {shown(answer)} and {shown(spelled[str(answer)])}; add "
+        f"{open_word(answer, 'value', 'info')}, or if these are one value, convert the answers in a function of --read"
     )
 
 
@@ -75,11 +81,11 @@ def question_on_zeros(log: CheckedLog) -> str | None:
     zeros = history.has_f(["write", "put"]) & (history.columns.value == zero)
     if not zeros.any() or (history.columns.result == zero).any() or not history.asked <= _OF_REGISTERS:
         return None
-    if not log.may_be_valid(history.with_columns(value=np.where(zeros, NONE, history.columns.value))):
+    if not log.may_be_valid(with_cells(history, zeros, value=NONE)):
         return None
     return (
-        "0 was written but never read, and the verdict depends on whether your program leaves out that answer; if so, "
-        "return it from a function of --read; if not, add --word 0=value"
+        "0 was written but never read, and the verdict depends on whether your program leaves out that answer; if not, "
+        "add --word 0=value; if so, return it from a function of --read"
     )
 
 
@@ -104,6 +110,18 @@ def question_on_counts(log: CheckedLog) -> str | None:
     )
 
 
+def question_on_appends(log: CheckedLog) -> str | None:
+    """Ask whether the value on the ok line of an append is the value before it, if the log may be valid then."""
+    if log.format == "operations" or "value" not in log.history.unchecked_answers or log.chosen.ignores("previous"):
+        return None
+    if not log.may_be_valid(log.read_again([("previous", "value")], {})):
+        return None
+    return (
+        "the verdict depends on the value on the ok line of an append; if it was appended, add --field "
+        "ignore=previous; if it is the value before, --field previous=value"
+    )
+
+
 def explaining_words(log: CheckedLog, history: History) -> list[Any]:
     """Return the answers that no client wrote, if `history` may be valid when they are no values."""
     model = log.consistency.model
@@ -117,12 +135,13 @@ def explaining_words(log: CheckedLog, history: History) -> list[Any]:
     if log.may_be_valid(_as_nothing(history, reads, words)):
         return words
     # Without its garbage reads, any history may be valid. So a word counts as a possible error message only if it
-    # is no damaged value: it stands among numbers, or on several keys.
+    # is no damaged value: it stands among numbers or on several keys, or it names a problem.
     among_numbers = all(map(is_number, written))
     on_several_keys = len(set(history.columns.key[reads].tolist())) > len(words)
     are_texts = all(isinstance(word, str) and not is_number(word) for word in words)
-    may_be_errors = all(word is False for word in words) or (are_texts and (among_numbers or on_several_keys))
-    return words if may_be_errors and log.may_be_valid(history.take(~reads)) else []
+    are_messages = are_texts and (among_numbers or on_several_keys or all(map(PROBLEMS.search, words)))
+    may_be_errors = are_messages or all(word is False for word in words)
+    return words if may_be_errors and log.may_be_valid(without(history, reads)) else []
 
 
 def _possible_words(log: CheckedLog, history: History, values: set[Any]) -> Iterator[Any]:
@@ -141,23 +160,10 @@ def _possible_words(log: CheckedLog, history: History, values: set[Any]) -> Iter
                 yield item
 
 
-def _means_no(word: Any) -> bool:
-    return word is False or is_nothing(word)
-
-
 def _spellings(value: Any) -> tuple[str, ...]:
     """Return the texts that a store of bytes may answer with for a value."""
     in_hex = str(value).encode(errors="replace").hex()
     return str(value), in_hex, in_hex.upper(), f"0x{in_hex}", f"\\x{in_hex}"
-
-
-def _pairs(history: History) -> list[tuple[Any, ...]]:
-    return [pair for pair in history.arguments("cas") if isinstance(pair, tuple) and len(pair) == 2]
-
-
-def written_values(history: History) -> set[Any]:
-    """Return the values that clients wrote, or tried to write."""
-    return {new for _, new in _pairs(history)}.union(*map(history.arguments, _WRITES)) - {None}
 
 
 def seen_values(history: History) -> list[Any]:
@@ -165,7 +171,7 @@ def seen_values(history: History) -> list[Any]:
     columns = history.columns
     swapped = history.take((columns.outcome == OK) & (columns.result != history.table.find(False)))
     answers = [answer for f in sorted(READS & history.asked) for answer in history.answers(f)]
-    codes = history.table.codes([*answers, *(old for old, _ in _pairs(swapped))])  # false is not 0
+    codes = history.table.codes([*answers, *(old for old, _ in cas_pairs(swapped))])  # false is not 0
     return [history.table[code] for code in dict.fromkeys(codes)]
 
 

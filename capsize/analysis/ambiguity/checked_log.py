@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from capsize.analysis.consistency_model import ConsistencyModel
+from capsize.checker.budget import Budget
 from capsize.errors import CapsizeError
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.formats.mapping.options import Chosen, parse_chosen
-
-if TYPE_CHECKING:
-    from capsize.analysis.consistency_model import ConsistencyModel
-    from capsize.checker.budget import Budget
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,19 +28,19 @@ class CheckedLog:
     format_is_named: bool
     model_is_named: bool
 
-    def may_be_valid(self, history: History) -> bool:
+    def may_be_valid(self, history: History | None) -> bool:
         """Return whether no checker finds an anomaly in another reading of the log."""
-        try:
-            return all(checker.check(history, self.budget).valid is not False for checker in self.consistency.checkers)
-        except CapsizeError:  # the model does not accept this reading
-            return False
+        return self._has_anomaly(history) is False
 
-    def is_invalid(self, history: History) -> bool:
+    def is_invalid(self, history: History | None) -> bool:
         """Return whether a checker finds an anomaly in another reading of the log."""
-        try:
-            return any(checker.check(history, self.budget).valid is False for checker in self.consistency.checkers)
-        except CapsizeError:  # the model does not accept this reading
-            return False
+        return self._has_anomaly(history) is True
+
+    def _has_anomaly(self, history: History | None) -> bool | None:
+        with suppress(CapsizeError):  # the model does not accept this reading
+            if history is not None:
+                return any(each.check(history, self.budget).valid is False for each in self.consistency.checkers)
+        return None
 
     def read_again(self, fields: Sequence[tuple[str, str]], words: Mapping[str, str]) -> History | None:
         """Return the history with further `fields`, as (part, name), and `words`; None if the log does not fit them."""

@@ -1,25 +1,31 @@
-"""The question about fields that were not read: one may be the key, or have the arguments or the answers."""
+"""Questions about fields that were not read: one may be the key, or have the arguments or the answers."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations, islice
-from typing import TYPE_CHECKING, Any
 
-from capsize.analysis.ambiguity.answers import explaining_words, seen_values, written_values
+import numpy as np
+
+from capsize.analysis.ambiguity.answers import explaining_words
+from capsize.analysis.ambiguity.checked_log import CheckedLog
+from capsize.analysis.ambiguity.outcomes import SAMPLED, without_marks
+from capsize.checker.models import Register
 from capsize.history.columns import History
-from capsize.history.formats.mapping.field_names import part_of, unit_of
-from capsize.history.formats.mapping.options import READS, Chosen, fields_beside, open_part, spellings
-from capsize.history.formats.mapping.vocabulary import EXPIRY, plain
+from capsize.history.edits import without
+from capsize.history.formats.mapping.field_names import is_further_name, only_describes, part_of, unit_of
+from capsize.history.formats.mapping.options import READS, open_part, option
+from capsize.history.formats.mapping.unread import leaves
+from capsize.history.formats.mapping.vocabulary import BEFORE, DENIALS, EXPIRY, TRUTHS, plain
+from capsize.history.formats.mapping.write_answers import written_values
+from capsize.history.operation import OK, Operation
+from capsize.history.previous import CHANGES
 from capsize.history.value_table import NONE
-
-if TYPE_CHECKING:
-    from capsize.analysis.ambiguity.checked_log import CheckedLog
 
 MAX_READINGS = 40
 """Each reading of the fields reads the file again."""
-SAMPLED = 1000
-"""The size of the sample of operations that selects the fields to try."""
+MAX_OPERATIONS = 20_000
+"""The fields of events take a slow pass over the file, so a valid log with more operations only gets a note."""
 
 Samples = Mapping[str, Sequence[str | None]]
 """Some values of each field, as texts."""
@@ -29,9 +35,13 @@ def question_on_fields(log: CheckedLog, fields: Samples) -> str | None:
     """Ask about unread `fields`, if the invalid log may be valid when they are parts of the operations."""
     for reading in islice(_readings(log, fields), MAX_READINGS):
         history = log.read_again(reading, {})
-        if history is not None and (log.may_be_valid(history) or explaining_words(log, history)):
+        if history is None:
+            continue
+        others = fields.keys() - {name for _, name in reading}
+        lenient = without_marks(history, list(others)) if len(history) < SAMPLED else history
+        if log.may_be_valid(lenient) or explaining_words(log, lenient):
             listed = " and ".join(repr(name) for _, name in reading)
-            options = " ".join(open_part(name, part, "ignore") for part, name in reading)
+            options = " ".join(open_part(name, "ignore", part) for part, name in reading)
             if any(part == "scope" for part, _ in reading):
                 options += " (a scope is a further part of the key)"
             return (
@@ -46,12 +56,51 @@ def question_on_expiry(log: CheckedLog, fields: Samples) -> str | None:
     name = next((name for name in fields if EXPIRY.match(plain(name.rpartition(".")[2]))), None)
     history = log.history
     empty = history.has_f(READS) & (history.columns.result == NONE)
-    if name is None or not log.may_be_valid(history.take(~empty)):
+    if name is None or not log.may_be_valid(without(history, empty)):
         return None
     return (
-        f"the verdict depends on the meaning of {name!r}, which was not read; if values expire, return each expiry as "
-        f"a delete from a function of --read; else add {open_part(name, 'key', 'ignore')}"
+        f"the verdict depends on the meaning of {name!r}, which was not read; add {open_part(name, 'ignore', 'key')}, "
+        "or if values expire, return each expiry as a delete from a function of --read"
     )
+
+
+def question_on_changes(log: CheckedLog) -> str | None:
+    """Ask about a field of writes or deletes, if the valid log is invalid when it says what was there before."""
+    history, own = log.history, log.history.own_fields
+    if own is None or not isinstance(log.consistency.model, Register) or log.chosen.ignores("previous"):
+        return None
+    if log.format != "operations" and len(history) > MAX_OPERATIONS:
+        return None
+    rows = np.flatnonzero(history.has_f(CHANGES) & (history.columns.outcome == OK))[:SAMPLED].tolist()
+    changes = [(history[row], dict(leaves(dict(own(row))))) for row in rows]
+    unchecked = (name for _, fields in changes for name in fields if name.startswith(history.unchecked_answers))
+    for name in dict.fromkeys([*open_fields(log), *unchecked]):
+        given = [(op, fields[name]) for op, fields in changes if name in fields]
+        answers = [(op, text) for op, text in given if op.f == "delete" or text != str(op.value)]
+        flags = {plain(text) for op, text in answers if op.f == "delete"}
+        is_flag = flags <= TRUTHS.keys() and not flags.isdisjoint(DENIALS)
+        if is_flag and (part_of(name) == "found" or all(op.f == "delete" for op, _ in answers)):
+            part, meaning = "found", "whether the key existed"
+        elif _are_earlier_values(history, name, answers):
+            part, meaning = "previous", "the value that was replaced"
+        else:
+            continue
+        if part not in log.chosen.fields and log.is_invalid(log.read_again([(part, name)], {})):
+            return (
+                f"answers of writes are not checked, and the verdict depends on {name!r}; if it says {meaning}, add "
+                f"{option(part, name)}; if not, --field ignore=previous"
+            )
+    return None
+
+
+def _are_earlier_values(history: History, name: str, answers: Sequence[tuple[Operation, str]]) -> bool:
+    """Return whether each answer is a value that was written, or ends with an item that another client appended."""
+    history = history[: 10 * SAMPLED]
+    written, items = set(map(str, written_values(history))), tuple(map(str, history.arguments("append")))
+    others = {text for _, text in answers if text not in written and not text.endswith(items)}
+    if BEFORE.search(name):
+        return len(others) < 2  # one may be the word for nothing
+    return not others and not all(op.f == "append" and text.endswith(str(op.value)) for op, text in answers)
 
 
 def _readings(log: CheckedLog, fields: Samples) -> Iterator[list[tuple[str, str]]]:
@@ -62,48 +111,36 @@ def _readings(log: CheckedLog, fields: Samples) -> Iterator[list[tuple[str, str]
     keys = [name for name, values in unknown.items() if _may_be_keys(values)]
     yield from ([(first, name)] for name in keys)
     yield from ([("found", name)] for name, values in unknown.items() if len({*values} - {None}) <= 2)
-    if unknown and written_values(history).isdisjoint(seen_values(history)):
+    if unknown and written_values(history).isdisjoint(history.answers("read") + history.answers("get")):
         parts = [part for part in ("result", "value") if part not in log.chosen.fields]
         yield from ([(part, name)] for name in unknown if not unit_of(name) for part in parts)
     yield from ([(first, one), ("scope", other)] for one, other in combinations(keys, 2))
 
 
-def _sampled_rows(history: History) -> range:
-    return range(0, len(history), len(history) // (2 * SAMPLED) + 1)
-
-
-def open_fields(history: History, chosen: Chosen) -> dict[str, list[str | None]]:
+def open_fields(log: CheckedLog) -> dict[str, list[str | None]]:
     """Return the fields whose meaning neither an option nor the table of names settles, with a sample of values."""
+    history, chosen = log.history, log.chosen
     own, has_keys = history.own_fields, bool(history.columns.key.any())
-    samples = [] if own is None else [dict(leaves(dict(own(row)))) for row in _sampled_rows(history)]
+    rows = range(0, len(history), len(history) // (2 * SAMPLED) + 1)
+    samples = [] if own is None else [dict(leaves(dict(own(row)))) for row in rows]
     sampled = dict.fromkeys(name for sample in samples for name in sample)
     fields: dict[str, list[str | None]] = {}
-    outer = {name.partition(".")[0] for name in sampled}
-    for name in [*sampled, *(name for name in history.unread if name.partition(".")[0] not in outer)]:
+    outer = {name.partition(".")[0] for name in sampled if "." in name}
+    for name in [*sampled, *(name for name in history.unread if name not in outer)]:
         values = [sample.get(name) for sample in samples]
         given = [value for value in values if value is not None]
-        word = plain(name.rpartition(".")[2])
-        is_shared_id = not has_keys and word == "id" and len(set(given)) < len(given)
-        part = part_of(name)
-        is_unknown = part in (None, "outcome", "error") or ("." in name and part in ("key", "value", "result", "found"))
+        is_shared_id = not has_keys and plain(name.rpartition(".")[2]) == "id" and len(set(given)) < len(given)
+        part = None if is_further_name(name) and name in history.unread else part_of(name)
+        is_unknown = part in (None, "outcome", "error") or ("." in name and part in ("key", "value", "result"))
         is_read = any(f"{name}.".startswith(f"{path}.") for path in chosen.paths)
-        if (is_unknown or is_shared_id) and not is_read and not chosen.ignores(name):
+        is_settled = is_read or chosen.ignores(name) or only_describes(name, given, has_keys=has_keys)
+        if (is_unknown or is_shared_id) and not is_settled:
             fields[name] = values
     return fields
 
 
-def leaves(fields: dict[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield the path and the text of each field, and of the fields inside objects instead of these."""
-    for name, item in fields.items():
-        if isinstance(item, dict):
-            yield from leaves(dict(fields_beside(item, name, set())))
-        elif item is not None:
-            yield name, spellings(item)[0]
-
-
 def _may_be_keys(values: Sequence[str | None]) -> bool:
-    """Return False if a large sample has too few or too many different values to be worth reading the file again."""
-    if len(values) < SAMPLED:
-        return True
+    """Return False if no two operations share a value, or if most of a large sample has none."""
     given = [value for value in values if value is not None]
-    return len(given) * 10 > len(values) and len(set(values)) > 1 and len(set(given)) < len(given)
+    is_dense = len(values) < SAMPLED or (len(given) * 10 > len(values) and len(set(values)) > 1)
+    return is_dense and (len(given) < 3 or len(set(given)) < len(given))

@@ -9,33 +9,34 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING
 
 import numpy as np
 
 from capsize.analysis.ambiguity.answers import is_number
-from capsize.analysis.ambiguity.fields import SAMPLED, leaves
+from capsize.analysis.ambiguity.checked_log import CheckedLog
 from capsize.history.columns import History
+from capsize.history.edits import as_unknown
+from capsize.history.formats.mapping.event_errors import DENIED_LOOKUPS
 from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.options import READS, blank, open_part, open_word, segments
 from capsize.history.formats.mapping.records import records_of
+from capsize.history.formats.mapping.unread import leaves
 from capsize.history.formats.mapping.vocabulary import (
     CONDITIONS,
     DENIALS,
     NO_ERROR,
     NO_SUCCESS,
+    PROBLEMS,
     TRUTHS,
     UNANSWERED,
     plain,
 )
 from capsize.history.operation import INFO, OK
-from capsize.history.value_table import NONE
-
-if TYPE_CHECKING:
-    from capsize.analysis.ambiguity.checked_log import CheckedLog
 
 MAX_MARKS = 4
 """A field with more different values is no flag or status."""
+SAMPLED = 1000
+"""The size of the sample of operations that selects the fields to try."""
 SHOWN = 3
 
 
@@ -50,7 +51,7 @@ def question_on_errors(log: CheckedLog) -> str | None:
         if plain(error) not in NO_ERROR and log.chosen.error(error) is None
         if log.format != "operations" or NO_SUCCESS.search(error)
     }
-    if not errors or not log.may_be_valid(_as_unknown(log.history, list(errors))):
+    if not errors or not log.may_be_valid(as_unknown(log.history, list(errors))):
         return None
     texts = list(dict.fromkeys(errors.values()))[:SHOWN]
     options = " ".join(open_word(text[:200], "ok", "fail", "info") for text in texts)
@@ -60,33 +61,19 @@ def question_on_errors(log: CheckedLog) -> str | None:
     )
 
 
-def question_on_denied_reads(log: CheckedLog) -> str | None:
-    """Ask about reads that ended with `false`, if the valid log is invalid when they found nothing."""
-    history = log.history
-    rows = np.flatnonzero((history.columns.outcome == INFO) & history.has_f(READS)).tolist()
-    errors = dict.fromkeys(error for _, error in _errors(history, rows))
-    words = [word for word in errors if plain(word) in DENIALS and log.chosen.answer(word) is None]
-    other = log.read_again((), dict.fromkeys(words, "nothing")) if words else None
-    if other is None or not log.is_invalid(other):
-        return None
-    options = " ".join(open_word(word, "nothing", "fail", "info") for word in words)
-    return f"reads ended with {words[0]!r}, and the verdict depends on whether they found nothing; add {options}"
-
-
-def question_on_conditions(log: CheckedLog) -> str | None:
-    """Ask about errors like `ErrVersion`, if the valid log is invalid when they are certain answers."""
-    history = log.history
-    outcome = history.columns.outcome
-    for meaning, operations in (
-        ("false", history.has_f(["cas"]) & (outcome != OK)),
-        ("fail", history.has_f(["write", "put", "cas"]) & (outcome == INFO)),
+def question_on_refusals(log: CheckedLog) -> str | None:
+    """Ask about errors like `false` and `ErrVersion`, if the valid log is invalid when they are certain answers."""
+    history, outcome = log.history, log.history.columns.outcome
+    for meaning, operations, may_be_answer in (
+        ("nothing", history.has_f(DENIED_LOOKUPS) & (outcome == INFO), lambda word: plain(word) in DENIALS),
+        ("false", history.has_f(["cas"]) & (outcome != OK), CONDITIONS.search),
+        ("fail", history.has_f(["write", "put", "cas", "delete"]) & (outcome == INFO), CONDITIONS.search),
     ):
         errors = dict.fromkeys(error for _, error in _errors(history, np.flatnonzero(operations).tolist()))
         parts = (part for error in errors if log.chosen.error(error) is None for part in segments(error))
-        words = list(dict.fromkeys(filter(CONDITIONS.search, parts)))
-        other = log.read_again((), dict.fromkeys(words, meaning)) if words else None
-        if other is not None and log.is_invalid(other):
-            options = " ".join(open_word(word, "false", "fail", "info") for word in words[:SHOWN])
+        words = [part for part in dict.fromkeys(parts) if may_be_answer(part)]
+        if words and log.format != "edn" and log.is_invalid(log.read_again((), dict.fromkeys(words, meaning))):
+            options = " ".join(open_word(word, *dict.fromkeys((meaning, "fail", "info"))) for word in words[:SHOWN])
             return f"the verdict depends on the meaning of the error {words[0][:60]!r}; add {options}"
     return None
 
@@ -96,14 +83,20 @@ def question_on_marks(log: CheckedLog, names: Sequence[str]) -> str | None:
     history = log.history
     shares_lines = log.format != "operations" and len(set(history.first_lines.tolist())) < len(history)
     for name in names:
-        for mark, other in _read_as_errors(log, name) if shares_lines else _marked(history, name):
+        marked = ((mark, as_unknown(history, rows)) for mark, rows in _marked(history, name))
+        for mark, other in _read_as_errors(log, name) if shares_lines else marked:
             if log.may_be_valid(other):
                 return (
                     f"the verdict depends on the meaning of {name!r}, which was not read; add "
-                    f"{open_part(name, 'error', 'found', 'ignore')}, and unless you ignore it, "
+                    f"{open_part(name, 'ignore', 'error', 'found')}, and unless you ignore it, "
                     f"{open_word(mark[:200], 'ok', 'fail', 'info', 'false')}"
                 )
     return None
+
+
+def without_marks(history: History, names: Sequence[str]) -> History:
+    """Return the history in which all operations are unknown whose outcome one of these fields may deny."""
+    return as_unknown(history, [row for name in names for _, rows in _marked(history, name) for row in rows])
 
 
 def _errors(history: History, rows: Sequence[int]) -> Iterator[tuple[int, str]]:
@@ -114,20 +107,8 @@ def _errors(history: History, rows: Sequence[int]) -> Iterator[tuple[int, str]]:
                 yield row, str(error)
 
 
-def _as_unknown(history: History, rows: Sequence[int]) -> History:
-    """Return the history in which these rows have no answer."""
-    columns, unknown = history.columns, np.zeros(len(history), dtype=bool)
-    unknown[rows] = True
-    return history.with_columns(
-        outcome=np.where(unknown, INFO, columns.outcome).astype(np.int8),
-        result=np.where(unknown, NONE, columns.result).astype(columns.result.dtype),
-        ret=np.where(unknown, -1, columns.ret),
-        return_ns=np.where(unknown, -1, columns.return_ns),
-    )
-
-
-def _marked(history: History, name: str) -> Iterator[tuple[str, History]]:
-    """Yield each value of a field that may deny an outcome, and the history in which it does."""
+def _marked(history: History, name: str) -> Iterator[tuple[str, list[int]]]:
+    """Yield each value of a field that may deny an outcome, with its rows."""
     marks = _rows_by_value(history, name)
     acknowledged = int((history.columns.outcome == OK).sum())
     reads, swaps = history.has_f(READS), history.has_f(["cas"])
@@ -141,20 +122,20 @@ def _marked(history: History, name: str) -> Iterator[tuple[str, History]]:
             continue
         is_usual = len(rows) == acknowledged or (len(history) >= SAMPLED and len(rows) * 2 > acknowledged)
         if not is_usual and (is_flag or is_named or not reads[rows].any()):
-            yield mark, _as_unknown(history, rows)
+            yield mark, rows
         elif swaps[rows].any() and (plain(mark) in TRUTHS or swaps[rows].all()):
-            yield mark, _as_unknown(history, [row for row in rows if swaps[row]])
+            yield mark, [row for row in rows if swaps[row]]
 
 
 def _rows_by_value(history: History, name: str) -> dict[str, list[int]]:
-    """Return the `ok` rows by their value in a field; nothing if it has too many. Sentences count as the first one."""
+    """Return the `ok` rows by their value in a field; nothing if it has too many. Messages count as the first one."""
     own, outer = history.own_fields, name.partition(".")[0]
     rows: dict[str, list[int]] = defaultdict(list)
     sentence: str | None = None
     for row in np.flatnonzero(history.columns.outcome == OK).tolist():
         fields = {} if own is None else {each: item for each, item in own(row).items() if each.startswith(outer)}
         mark = dict(leaves(fields)).get(name)
-        if mark is not None and " " in mark:
+        if mark is not None and (" " in mark or PROBLEMS.search(mark)):
             mark = sentence = sentence or mark
         if mark is not None:
             rows[mark].append(row)
@@ -163,7 +144,7 @@ def _rows_by_value(history: History, name: str) -> dict[str, list[int]]:
     return rows
 
 
-def _read_as_errors(log: CheckedLog, name: str) -> Iterator[tuple[str, History]]:
+def _read_as_errors(log: CheckedLog, name: str) -> Iterator[tuple[str, History | None]]:
     """Like `_marked`, for events that share a line: their own fields are unknown, so the file is read again."""
     records = islice(records_of(log.path, "edn" if log.format == "edn" else "json", log.chosen), 2 * SAMPLED)
     values = (dict(leaves(record)).get(name) for _, record in records if isinstance(record, dict))
@@ -172,5 +153,4 @@ def _read_as_errors(log: CheckedLog, name: str) -> Iterator[tuple[str, History]]
     for mark, times in marks.items() if len(marks) <= MAX_MARKS else ():
         if times < acknowledged or ("cas" in log.history.asked and plain(mark) in TRUTHS):
             words = {other: "ok" for other in marks if other != "false"} | {mark: "info"}
-            if (history := log.read_again([("error", name)], words)) is not None:
-                yield mark, history
+            yield mark, log.read_again([("error", name)], words)

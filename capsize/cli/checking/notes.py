@@ -8,9 +8,13 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from capsize.checker.models import MODELS
+import numpy as np
+
+from capsize.checker.models import MODELS, Register
 from capsize.checker.models.model import plain
 from capsize.history.columns import History
+from capsize.history.formats.joined import names_of
+from capsize.history.previous import CHANGES, previous_of
 from capsize.history.value_table import NONE
 from capsize.history.verdict import Verdict
 from capsize.report.text import ANOMALIES_SHOWN
@@ -22,7 +26,8 @@ COARSE = "many events have equal times and count as concurrent, which can hide a
 ONLY_ORDER = "; if the lines are in order, leave the times out"
 """Advice for formats that do not need times."""
 
-SILENT = frozenset({"append", "delete", "enqueue"})
+FILES_SHOWN = 4
+SILENT = CHANGES | {"enqueue", "remove"}
 """Operations that a history may have answers for, which the built-in models do not compare."""
 
 
@@ -33,9 +38,13 @@ def notes_on(
     from capsize.analysis.initial_value import first_value
     from capsize.analysis.nil_reads import hint_for_nil_reads
 
+    if len(names := names_of(path)) > 1:
+        more = f" and {len(names) - FILES_SHOWN:,} more" if len(names) > FILES_SHOWN else ""
+        listed = ", ".join(names[:FILES_SHOWN])
+        yield f"these files are one history, so their times must be of one clock: {listed}{more}"
     yield from history.reading
-    if format != "capsize" and type(consistency.model) in MODELS.values():
-        yield _unchecked_results(history, of_events=format != "operations")
+    if type(consistency.model) in MODELS.values():
+        yield _unchecked_results(history, checks_previous=isinstance(consistency.model, Register))
     if history.unread or verdict.valid is not True:
         from capsize.history.formats.mapping.unread import unknown_keys, unread_note
 
@@ -59,19 +68,23 @@ def notes_on(
     yield hint_for_nil_reads(verdict, consistency.model, format)
 
 
-def _unchecked_results(history: History, *, of_events: bool) -> str:
-    """Return the note on answers that no built-in model compares, such as the number of keys that were deleted."""
-    if history.asked.isdisjoint(SILENT):
+def _unchecked_results(history: History, *, checks_previous: bool) -> str:
+    """Return the note on answers that the built-in model does not compare, such as the length after an append."""
+    columns = history.columns
+    rows = history.has_f(SILENT) & (columns.result != NONE)
+    rows &= ((columns.result != columns.value) & (columns.result != history.table.find(True))) | history.has_f(
+        ["delete"]
+    )
+    rows &= (columns.result != history.table.find(False)) | ~history.has_f(["remove"])
+    if checks_previous:
+        codes = set(columns.result[rows].tolist())
+        rows &= ~np.isin(columns.result, [code for code in codes if previous_of(history.table[code])])
+    if not rows.any():
         return ""
     from capsize.history.formats.mapping.omissions import unchecked_answers
 
-    columns = history.columns
-    confirms = (
-        (columns.result == NONE) | (columns.result == columns.value) | (columns.result == history.table.find(True))
-    )
-    answered = history.take(history.has_f(SILENT) & ~confirms)
-    counts = Counter(history.words[code] for code in answered.columns.f.tolist())
-    return unchecked_answers(counts, answered[0].result, of_events=of_events) if counts else ""
+    answered = history.take(rows)
+    return unchecked_answers(Counter(history.words[code] for code in answered.columns.f.tolist()), answered[0].result)
 
 
 def _has_coarse_times(history: History) -> bool:

@@ -11,13 +11,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.analysis.ambiguity.doubts import refuse_initial_text, refuse_other_shapes, refuse_unordered
+from capsize.analysis.ambiguity.doubts import refuse_other_shapes, refuse_unordered
 from capsize.cli.checking.notes import notes_on
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
 from capsize.gc_pause import uncollected
 from capsize.history.columns import History
 from capsize.history.formats import read_history, recognise
 from capsize.history.formats.folders import is_run
+from capsize.history.formats.joined import Joined
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, validity_name
 from capsize.report.text import ANOMALIES_SHOWN, first_line, problems, unchecked, untested_lines
@@ -210,8 +211,9 @@ def analyze_path(
             notes.append(f"only the history was checked; {whole} checks the whole run")
         return replace(first[0], verdict=verdict, notes=tuple(notes))
     except CapsizeError as error:
-        line = " ".join(str(error).split())
-        return PathResult(path, error=line, exit_code=error.exit_code, refusal=_refusal(path, request, error))
+        refusal = _refusal(path, request, error)
+        line = " ".join((str(error) if refusal is None else refusal.headline(error)).split())
+        return PathResult(path, error=line, exit_code=error.exit_code, refusal=refusal)
     except MemoryError:
         return PathResult(path, error=f"{path}: not enough memory to check this history; try a shorter one")
     except Exception as error:  # a bug of capsize must not stop the other files
@@ -297,6 +299,12 @@ def _check_file(
         chosen.match_values(history.table)
     if request.alone and (unmatched := unmatched_options(chosen, str(path))):
         raise unmatched
+    if isinstance(path, Joined):
+        history.options = (*history.options, "--join")
+    if request.level == "sequential":  # its witness names the processes of this history
+        from capsize.checker.sequential import with_known_order
+
+        history = with_known_order(history)
     read_s = time.perf_counter() - began
     if progress is not None:
         progress(0, len(history.keys()))
@@ -307,10 +315,11 @@ def _check_file(
     def confirm(verdict: Verdict) -> None:
         if verdict.valid is not True:
             refuse_other_shapes(history, consistency)
-        if verdict.valid is False and format in ("operations", "json", "edn"):
-            _refuse_if_in_doubt(path, request, format, history, consistency, valid=False)
-        elif verdict.valid is True and format in ("operations", "json"):
-            _refuse_if_in_doubt(path, request, format, history, consistency, valid=True)
+        may_hide_answers = format != "edn" or bool(history.unread or history.unchecked_answers)
+        if format in ("operations", "json", "edn") and (
+            verdict.valid is False or (verdict.valid is True and may_hide_answers)
+        ):
+            _refuse_if_in_doubt(path, request, format, history, consistency, valid=verdict.valid is True)
 
     def take(verdict: Verdict) -> None:
         keys = int(verdict.figures.get("keys") or len(history.keys()))
@@ -350,8 +359,6 @@ def _refuse_if_in_doubt(
     from capsize.checker.budget import Budget
     from capsize.history.formats.mapping.options import NOTHING_CHOSEN
 
-    if not valid and format == "operations" and not request.model:
-        refuse_initial_text(history, consistency, request.chosen)
     log = CheckedLog(
         path,
         format,

@@ -17,7 +17,7 @@ from contextlib import redirect_stdout
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from capsize.cli import ci_output
 from capsize.cli.checking.inputs import load_function, with_pipes_copied
@@ -44,6 +44,7 @@ def check_histories(
     fields: Sequence[str] = (),
     words: Sequence[str] = (),
     read: str = "",
+    join: bool = False,
     budget: str = "",
     time_limit: str = "",
     report: Path | None = None,
@@ -57,7 +58,6 @@ def check_histories(
     if not checker:  # numpy's library for matrices starts threads, which wait busily; capsize has no matrices
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     from capsize.cli.checking.path_result import analyze_path, unmatched_options
-    from capsize.history.formats.folders import histories_in
     from capsize.history.verdict import most_severe_code
 
     limit, limit_s = parse_budget(budget), _parse_time_limit(time_limit)
@@ -65,7 +65,7 @@ def check_histories(
     chosen = _chosen(fields, words, read)
     results: list[PathResult] = []
     with with_pipes_copied(paths) as readable:
-        histories = [path for given in readable for path in histories_in(given)]
+        histories, hints = _histories(readable, chosen, join=join)
         _refuse_options_for_runs(histories, model, level, format, [*fields, *words], read)
         if write:
             _refuse_incomplete_verdicts(histories, checker, time_limit)
@@ -84,7 +84,8 @@ def check_histories(
         )
         for number, path in enumerate(histories, 1):
             progress = FileProgress(path, number, len(histories), quiet=quiet or as_json)
-            results.append(_check(path, analyze, progress, report, alone=alone, write=write, as_json=as_json))
+            with_hint = partial(_with_note, analyze, hints[path]) if path in hints else analyze
+            results.append(_check(path, with_hint, progress, report, alone=alone, write=write, as_json=as_json))
     codes = [result.exit_code for result in results]
     if not any(result.error for result in results) and (unmatched := unmatched_options(chosen, "any file")):
         print(f"capsize: {unmatched}", file=sys.stderr)
@@ -103,7 +104,8 @@ def check_histories(
         ("--report", str(report or "")),
     ]
     given = [text for flag, value in given_options if value for text in (flag, value)]
-    repeat = shlex.join(["capsize", "check", *map(str, paths), *given, *(["--write"] if write else [])])
+    flags = [flag for flag, is_given in (("--join", join), ("--write", write)) if is_given]
+    repeat = shlex.join(["capsize", "check", *map(str, paths), *given, *flags])
     if ci_output.wanted(junit, summary):
         cases = [result.to_test_case() for result in results]
         ci_output.deliver(cases, title="capsize check", repeat=repeat, junit=junit, summary=summary)
@@ -115,6 +117,41 @@ def check_histories(
             print(_tally(results))
         print(f"  repeat  {repeat}")
     return code
+
+
+def _histories(paths: Sequence[Path], chosen: Chosen | None, *, join: bool) -> tuple[list[Path], dict[Path, str]]:
+    """Return the histories to check, and a note for those that may be only a part of one. Raises UsageError.
+
+    The files of a folder are joined if it is certain that each has other clients; named files only with `join`.
+    """
+    from capsize.history.formats.folders import histories_in
+    from capsize.history.formats.joined import joined
+
+    histories = [path for given in paths for path in histories_in(given, chosen)]
+    if join:
+        if run := next((path for path in histories if path.is_dir()), None):
+            raise UsageError(f"--join: {run} is a run in the store, which is a whole history; name only files")
+        return [joined(list(dict.fromkeys(histories)))], {}
+    if len(histories) == 1:
+        return histories, {}
+    from capsize.history.formats.client_files import groups_of_clients
+    from capsize.history.formats.mapping.options import NOTHING_CHOSEN
+
+    notes: dict[Path, str] = {}
+    with redirect_stdout(sys.stderr):  # the user's function may print
+        groups = list(groups_of_clients(histories, chosen or NOTHING_CHOSEN))
+    for group, certainty in groups:
+        if certainty == "certain" and set(group).isdisjoint(paths):
+            histories = [joined(group) if path == group[0] else path for path in histories if path not in group[1:]]
+        else:
+            note = f"checked alone; if these {len(group)} files are clients of one run, check them together with --join"
+            notes |= dict.fromkeys(group, note)
+    return histories, notes
+
+
+def _with_note(analyze: Callable[..., PathResult], note: str, path: Path, **options: Any) -> PathResult:
+    result = analyze(path, **options)
+    return replace(result, notes=(*result.notes, note))
 
 
 def _check(

@@ -11,6 +11,7 @@ from capsize.history.columns import History
 from capsize.history.formats.mapping.omissions import shown
 from capsize.history.formats.mapping.options import READS
 from capsize.history.operation import OK
+from capsize.history.previous import previous_in
 from capsize.history.value_table import NONE
 
 KINDS_SHOWN = 24
@@ -57,7 +58,9 @@ def _example(history: History, row: int) -> str:
     op = history[row]
     facts = [f"client {history.clients.get(op.process, op.process)}"]
     facts += [f"{name} {shown(item, 40)}" for name, item in (("key", op.key), ("value", op.value)) if item is not None]
-    if op.outcome == "ok" and (op.result is not None or op.f in READS):
+    if previous := previous_in(op):
+        facts.append(f"previous {shown(previous.value, 40)}" if previous.is_exact else "found true")
+    elif op.outcome == "ok" and (op.result is not None or op.f in READS):
         facts.append(f"result {shown(op.result, 40)}")
     if op.error:
         facts.append(f"error {shown(op.error, 40)}")

@@ -11,11 +11,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from capsize.analysis.consistency_model import UnknownOperations
 from capsize.checker.models import MODELS
 from capsize.errors import CapsizeError, HistoryError
 from capsize.history.formats import recognise
+from capsize.history.formats.joined import files_of
 from capsize.history.formats.mapping.omissions import shown
-from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, blank, open_part, open_word
+from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, NeedsOptions, blank, open_part, open_word
 from capsize.history.formats.mapping.records import kind_of
 from capsize.history.formats.mapping.survey import SeenField, Survey, survey
 from capsize.history.formats.mapping.vocabulary import FIELDS, NOTHING, OUTCOMES, plain
@@ -28,6 +30,9 @@ OPERATIONS = tuple(
 )
 FIELDS_SHOWN = 30
 WORDS_SHOWN = 8
+MAX_OPTIONS = 2
+"""If a log needs more options, a function is the shorter way."""
+_INSTEAD = f"--word {blank('WORD')}=invoke  (instead, if calls and answers have records of their own)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +42,19 @@ class Refusal:
     path: Path
     seen: Survey
     options: tuple[str, ...]
+
+    def headline(self, error: CapsizeError) -> str:
+        """Return the error with the shortest way to a verdict: a function, if it would take many options."""
+        needed = [option for option in self.options if option != _INSTEAD]
+        if not isinstance(error, NeedsOptions | UnknownOperations) or not needed:
+            return str(error)
+        if len(needed) <= MAX_OPTIONS:
+            return str(error) if isinstance(error, UnknownOperations) else f"{error.cause}; add {' '.join(needed)}"
+        return f"{error.cause}; this log needs {len(needed)} options, so write a function: {self._command}"
+
+    @property
+    def _command(self) -> str:
+        return shlex.join(["capsize", "init", "--reader", str(files_of(self.path)[0])])
 
     def lines(self) -> list[str]:
         """Return the text that follows the error."""
@@ -55,13 +73,12 @@ class Refusal:
                 for record in self.seen.records
             ]
         if self.options:
-            lines += ["fill in what your log means:", *(f"  {option}" for option in self.options)]
+            lines += ["to use options, fill in what your log means:", *(f"  {option}" for option in self.options)]
         if any(blank("PART") in option for option in self.options):
             lines.append(f"PART is one of {', '.join(['time', *FIELDS] if self.seen.two_lines else FIELDS)}")
         if any(blank("OPERATION") in option for option in self.options):
             lines.append(f"OPERATION is one of {', '.join(OPERATIONS)}; or ignore")
-        command = shlex.join(["capsize", "init", "--reader", str(self.path)])
-        lines.append(f"a function can convert any log (docs/how-to/check-a-log.md); to write one: {command}")
+        lines.append(f"a function can convert any log (docs/how-to/check-a-log.md); to write one: {self._command}")
         return [f"  {line}" for line in lines]
 
     def to_json(self) -> dict[str, Any]:
@@ -114,7 +131,7 @@ def _options(seen: Survey, chosen: Chosen, *, by_name: bool) -> Iterator[str]:
     for part in seen.missing:
         yield f"--field {part}={blank('NAME')}"
     if "end" in seen.missing:
-        yield f"--word {blank('WORD')}=invoke  (instead, if calls and answers have records of their own)"
+        yield _INSTEAD
     yield from [open_part(each.path) for each in seen.fields if each.open][:FIELDS_SHOWN]
     operations = [item for item in seen.words.get("op", ()) if isinstance(item, str | int)]
     known = (*OPERATIONS, "ignore")

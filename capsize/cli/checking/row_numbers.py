@@ -20,10 +20,14 @@ def origins(history: History, anomalies: Iterable[Anomaly]) -> str:
     witnesses = [op for anomaly in anomalies for op in anomaly.operations[-SHOWN:]]  # the wrong answer comes late
     rows = dict.fromkeys(row for op in witnesses for row in _rows_of(op, history))
     numbers = dict.fromkeys(op.process for op in witnesses)
-    lines = [f"#{row} is line {history.lines[row]}" for row in rows if row < len(history.lines)]
+    lines = [f"#{row} is line {history.lines[row]}{_of_file(history, row)}" for row in rows if row < len(history.lines)]
     clients = [f"p{number} is {history.clients[number]}" for number in numbers if number in history.clients]
     unit = [f"times name no unit and count as {history.assumed_unit}"] if history.assumed_unit else []
     return "; ".join([*lines[:SHOWN], *clients[:SHOWN], *unit])
+
+
+def _of_file(history: History, row: int) -> str:
+    return f" of {history.files[row]}" if history.files else ""
 
 
 def _rows_of(op: Operation, history: History) -> list[int]:

@@ -68,6 +68,7 @@ __all__ = ["check", "parse_budget"]
     metavar="FILE.py:FUNCTION",
     help="Convert each record of a log with your function; `capsize init --reader LOG` writes one.",
 )
+@click.option("--join", is_flag=True, help="Check all files as one history: each has some clients of one run.")
 @click.option(
     "--time-limit",
     default="",
@@ -101,6 +102,7 @@ def check(
     fields: Sequence[str],
     words: Sequence[str],
     read: str,
+    join: bool,
     time_limit: str,
     budget: str,
     report: Path | None,
@@ -113,7 +115,7 @@ def check(
     """Check histories and stored runs.
 
     Is there an order of the operations that explains every result? FILE may also be a folder of histories, a run,
-    a pipe, or - for stdin.
+    a pipe, or - for stdin. Files may be compressed.
 
     Without --model, capsize infers the model from the operations. An unreadable file gives one error line, and the
     other files are still checked. The exit code is that of the most severe verdict; invalid is the most severe.
@@ -128,6 +130,7 @@ def check(
         words=words,
         budget=budget,
         read=read,
+        join=join,
         time_limit=time_limit,
         report=report,
         write=write,

@@ -32,6 +32,7 @@ HINTS = {
     "key": "the object, if there are several",
     "value": "the argument: what was written; (old, new) for a cas",
     "result": "what was read, None for nothing; True or False for a cas",
+    "previous": "the value before a write, an append or a delete, None for nothing",
     "start": "a number, a datetime or ISO 8601",
     "end": "None if no answer came",
     "duration": 'instead of the start or the end, as "4ms"',
@@ -134,22 +135,25 @@ def _body(seen: Survey, tables: set[str]) -> Iterator[str]:
     for table, part in (("OPERATIONS", "op"), ("OUTCOMES", "outcome")):
         if table in tables and part in given:
             given[part] = f"{table}[{given[part]}]"
-    if "old" in given or "found" in given:
+    has_flags = "found" in given or "applied" in given
+    if "old" in given or has_flags:
         given.pop("value" if "old" in given else "result", None)
-        given.pop("result" if "found" in given else "value", None)
+        given.pop("result" if has_flags else "value", None)
+    previous = ["previous"] if "previous" in given else []
     if "error" in given and "outcome" not in given:
         ending = ["error"]
     else:
         ending = ["outcome", *(["error"] if "error" in given else [])]
     if not seen.two_lines:
         span = "duration" if "duration" in given else "end"
-        yield from _returned("operation", ["op", "client", "key", "value", "result", "start", span, *ending], given, 4)
+        names = ["op", "client", "key", "value", "result", *previous, "start", span, *ending]
+        yield from _returned("operation", names, given, 4)
         return
     given["time"] = given.get("start", "None")
     calling = next((word for word in seen.words.get("outcome", ()) if plain(word) == "invoke"), "invoke")
     yield f"    if {accessors.get('outcome', BLANK)} == {_literal(calling)}:"
     yield from _returned("call", ["op", "client", "time", "key", "value"], given, 8)
-    yield from _returned("answer", ["client", "time", "result", *ending], given, 4)
+    yield from _returned("answer", ["client", "time", "result", *previous, *ending], given, 4)
 
 
 def _returned(function: str, names: list[str], given: dict[str, str], indent: int) -> Iterator[str]:

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING
 
 from capsize.errors import HistoryError, UsageError, no_such
 from capsize.gc_pause import uncollected
+from capsize.history.formats.joined import Joined
 
 if TYPE_CHECKING:
     from capsize.history.columns import History
@@ -75,6 +76,8 @@ def read_history(
     path = path if isinstance(path, Path) else Path(path)
     if format is not None and format not in (*FORMATS, LINES):
         raise no_such("format", format, FORMATS, flag="--format")
+    if isinstance(path, Joined) and format not in (None, "operations", LINES):
+        raise UsageError(f"--format: files in the format {format} cannot be joined; leave this option out")
     with uncollected():
         if problems is not None:
             from capsize.history.formats.jsonl import salvage_jsonl
@@ -91,16 +94,15 @@ def read_history(
 
 
 def _read_converted(path: Path, format: str | None, chosen: Chosen) -> History:
-    from capsize.history.formats.mapping.records import kind_of
     from capsize.history.formats.table.user_function import read_converted
 
-    return read_converted(path, "lines" if format == LINES else kind_of(path, chosen), chosen)
+    return read_converted(path, chosen, as_lines=format == LINES)
 
 
 def _read_recognised(path: Path, chosen: Chosen | None) -> History:
     """Return the history in `path`. Jepsen's events with another name for the process also look like a table."""
     format = recognise(path, chosen)
-    if format == "operations" and (chosen is None or chosen.fields.keys().isdisjoint({"previous", "duration"})):
+    if format == "operations" and not isinstance(path, Joined) and (chosen is None or "duration" not in chosen.fields):
         from capsize.history.formats.json_events import are_jepsen_events
         from capsize.history.formats.mapping.options import NOTHING_CHOSEN
         from capsize.history.formats.mapping.records import kind_of
@@ -137,6 +139,8 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     from capsize.history.formats.blocks import JSON_OBJECTS, ONLY_RETURNS, open_text
     from capsize.history.formats.mapping.options import NOTHING_CHOSEN
 
+    if isinstance(path, Joined):  # only the reader of tables can order the records of several files
+        return "operations"
     with open_text(path) as file:
         head = file.read(_HEAD_BYTES)
     lines = [line.strip() for line in head.split(b"\n") if line.strip()]
@@ -153,8 +157,8 @@ def recognise(path: Path, chosen: Chosen | None = None, *, known_names: bool = F
     if head.startswith(b"JEPSEN") or path.suffix == ".fressian":
         problem = "Jepsen's binary format, which capsize cannot read; expected history.edn or history.txt"
         raise HistoryError(problem, where=str(path))
-    if head.startswith(b"\x1f\x8b"):
-        raise HistoryError("the file is compressed; expected it unpacked (gunzip)", where=str(path))
+    if head.startswith(b"PK\x03\x04") or head[257:262] == b"ustar":
+        raise HistoryError("an archive of files; expected them unpacked (unzip, tar x)", where=str(path))
     if first.startswith(b"# ") and b"kind=" in first:
         return "bench"
     from capsize.history.formats.jepsen.printed import looks_like_jepsen_text

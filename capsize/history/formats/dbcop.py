@@ -20,6 +20,7 @@ from typing import Any
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats.blocks import read_text
+from capsize.history.formats.compressed import open_bytes
 from capsize.history.formats.json_text import json_values
 from capsize.history.formats.sessions import Micro, Transaction, history_of
 
@@ -36,10 +37,11 @@ def looks_like_dbcop_text(head: bytes) -> bool:
 
 def read_dbcop(path: Path) -> History:
     """Return the transactions in `path`."""
-    with path.open("rb") as file:
+    with open_bytes(path) as file:
         head = file.read(64)
     if b"\0" in head.removeprefix(b"\xff\xfe") and not head.startswith((b"\xff\xfe", b"\xfe\xff")):
-        return history_of(_binary(path.read_bytes(), path), path)
+        with open_bytes(path) as file:
+            return history_of(_binary(file.read(), path), path)
     text = read_text(path)
     if looks_like_dbcop_text(text):
         return history_of(_text(text, path), path)

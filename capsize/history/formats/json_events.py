@@ -23,8 +23,8 @@ from capsize.history.formats.jepsen.edn_values import MICRO
 from capsize.history.formats.jepsen.events import events_of_maps, read_jepsen_events
 from capsize.history.formats.json_text import json_values
 from capsize.history.formats.jsonl import check_history_version
-from capsize.history.formats.mapping.event_errors import is_empty_read
-from capsize.history.formats.mapping.event_fields import OWN, EventNames, other_name
+from capsize.history.formats.mapping.event_errors import answer_to_no_key, found_no_key
+from capsize.history.formats.mapping.event_fields import OWN, EventNames, Settled, other_name
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen
 from capsize.history.formats.mapping.unread import with_omissions
@@ -75,8 +75,8 @@ def _own_events(path: Path, chosen: Chosen, omitted: Omissions) -> Iterator[tupl
     """Yield the events of `history.jsonl` with their lines; the header may be missing."""
     for line, event in _events(path, chosen, omitted, own=True):
         kind = event["type"]
-        if kind in ("fail", "info") and is_empty_read(kind, event["f"], event.get("error"), chosen, omitted):
-            event |= {"type": "ok", "result": None, "error": None}
+        if kind in ("fail", "info") and found_no_key(kind, event["f"], event.get("error"), chosen, omitted):
+            event |= {"type": "ok", "result": answer_to_no_key(event["f"], kind), "error": None}
         yield line, event
 
 
@@ -140,6 +140,8 @@ _AS_JEPSEN = {"type": _word, "f": _word, "process": _named, "error": _error}
 
 def _value(value: Any) -> Any:
     """Return a value with tuples for arrays, and with the likely keys of a map, which JSON made strings."""
+    if type(value) is Settled:
+        return Settled(_value(value.answer))
     if isinstance(value, list):
         items = tuple(map(_value, value))
         return (_word(items[0]), *items[1:]) if len(items) == 3 and _word(items[0]) in MICRO else items

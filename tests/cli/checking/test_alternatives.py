@@ -368,10 +368,10 @@ def test_no_step_gives_the_wrong_verdict(
 @pytest.mark.parametrize(
     ("name", "question", "answer"),
     [
-        ("the key of events has another name", "--field <key|ignore>=slot", "--field ignore=slot"),
-        ("a tenant beside the key", "--field <scope|ignore>=tenant", "--field ignore=tenant"),
-        ("id is the key of rows", "--field <key|ignore>=id", "--field ignore=id"),
-        ("a word for nothing after a delete", "--word VACANT=<nothing|info|value>", "--word VACANT=value"),
+        ("the key of events has another name", "--field <ignore|key>=slot", "--field ignore=slot"),
+        ("a tenant beside the key", "--field <ignore|scope>=tenant", "--field ignore=tenant"),
+        ("id is the key of rows", "--field <ignore|key>=id", "--field ignore=id"),
+        ("a word for nothing after a delete", "--word VACANT=<value|nothing|info>", "--word VACANT=value"),
     ],
 )
 def test_the_other_answer_confirms_the_anomaly(
@@ -407,12 +407,11 @@ def test_an_object_that_may_mean_nothing_is_refused(
 
 
 @pytest.mark.parametrize("write", [lines, edn])
-@pytest.mark.parametrize("option", ["previous=was", "duration=was:ms"])
-def test_parts_of_tables_are_refused_for_events(
-    write: Callable[[list[Record]], str], option: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+def test_a_duration_is_refused_for_events(
+    write: Callable[[list[Record]], str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (path := tmp_path / "log").write_text(write(events(("write", {"value": 1}, {"was": 3}))))
-    code, output = check(path, f"--field {option}", capsys)
+    code, output = check(path, "--field duration=was:ms", capsys)
     assert (code, "has an event" in output) == (254, True), output
 
 

@@ -252,7 +252,7 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
     "everything is lost between two phases": (
         lines("0 invoke write 1 & :phase load", "0 ok write 1", "1 invoke read nil & :phase load", "1 ok read 1",
               "1 invoke read nil & :phase final", "1 ok read nil"),
-        "", 255, "--field <key|ignore>=phase",
+        "", 1, "the field 'phase'",
     ),
     "regions that answer each from a state of their own": (
         lines("0 invoke write 1 & :region a", "0 ok write 1", "1 invoke write 2 & :region b", "1 ok write 2",

@@ -87,14 +87,14 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     "bytes of Python": (table("0,put,x,red,,1,2", "1,get,x,,b'red',3,4"), "", 0, "VALID"),
     "names of its own": (
         NAMED, "", 255,
-        "--field start=<NAME> --field end=<NAME>",
+        "so write a function",
     ),
     "names of its own, named": (
         NAMED, "--field start=t0 --field end=t1 --field key=account --field value=payload --field result=got", 0,
         "VALID",
     ),
     "an unknown column": (
-        table("0,put,x,a,,1,2,7", "1,get,x,,a,3,4,8", head=f"{HEAD},zone"), "", 255, "--field <PART>=zone",
+        table("0,put,x,a,,1,2,7", "1,get,x,,a,3,4,8", head=f"{HEAD},zone"), "", 0, "the field 'zone'",
     ),
     "operations of its own": (
         table("0,inc,x,1,,1,2", "0,read,x,,1,3,4"), "--word inc=incr", 0, "VALID",
@@ -119,7 +119,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     ),
     "keys that have to be named": (
         events('{"value": 1, "cell": "x"}', "", '{"value": 2, "cell": "y"}', "", '{"cell": "x"}', '{"value": 1}'),
-        "", 255, "--field <key|ignore>=cell",
+        "", 255, "--field <ignore|key>=cell",
     ),
     "keys that are named": (
         events('{"value": 1, "cell": "x"}', "", '{"value": 2, "cell": "y"}', "", '{"cell": "x"}', '{"value": 1}'),
@@ -148,8 +148,8 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
         events('{"value": 1}', "", '{"value": 2}', "", "", '{"value": [1, 2]}'), "--word write=add", 0, "VALID",
     ),
     "an unknown column with outcomes": (
-        table("0,put,x,a,,1,2,200", "1,get,x,,a,3,4,503", head=f"{HEAD},http_status"), "", 255,
-        "--field <PART>=http_status",
+        table("0,put,x,a,,1,2,200", "1,get,x,,a,3,4,503", head=f"{HEAD},http"), "", 255,
+        "--field <PART>=http",
     ),
     "a request and a response": (
         '{"request": {"op": "put", "key": "x", "value": "a"}, "response": {"status": 200}, "start": 1, "end": 2}\n'

@@ -123,26 +123,28 @@ def test_the_verdict_shows_each_kind_of_operation_and_what_was_skipped(capsys: C
 
 def test_a_refusal_shows_the_fields_and_leaves_the_meanings_blank(capsys: Capture) -> None:
     Path("log").write_text(
-        "client,op,val,start,end,status\n1,put,a,1,2,OK\n1,peek,b,3,4,HIT\n2,put,c,5,6,OK\n2,put,d,7,8,OK\n"
+        "client,op,item,start,end,status\n1,put,a,1,2,OK\n1,peek,b,3,4,HIT\n2,put,c,5,6,OK\n2,put,d,7,8,OK\n"
     )
     assert invoke(["check", "log"]) == 255
     lines = [" ".join(line.split()) for line in capsys.readouterr().err.splitlines()]
-    assert {'val ? "a", "b", "c"', 'status outcome "OK", "HIT"'} <= set(lines)
+    assert {'item not read "a", "b", "c"', 'status outcome "OK", "HIT"'} <= set(lines)
     options = [line for line in lines if line.startswith("--")]
-    assert options == ["--field <PART>=val", "--word peek=<OPERATION>", "--word HIT=<ok|fail|info|nothing|false>"]
+    assert options == ["--word peek=<OPERATION>", "--word HIT=<ok|fail|info|nothing|false>"]
     assert lines[-1].endswith("capsize init --reader log")
 
 
 def test_init_writes_a_function_with_the_fields_of_the_log_and_keeps_it(capsys: Capture) -> None:
-    Path("my log.csv").write_text("client,op,key,val,start,end\n1,save,x,red,1,2\n1,save,x,blue,3,4\n2,get,x,red,5,6\n")
+    Path("my log.csv").write_text(
+        "client,op,key,item,start,end\n1,save,x,red,1,2\n1,save,x,blue,3,4\n2,get,x,red,5,6\n"
+    )
     assert invoke(["init", "--reader", "my log.csv"]) == 0
     assert "then   capsize check 'my log.csv' --read read_my_log.py:convert" in capsys.readouterr().out
     file, command = Path("read_my_log.py"), ["check", "my log.csv", "--read", "read_my_log.py:convert"]
     source = file.read_text()
-    assert re.search(r'#   val +"red", "blue"', source)
+    assert re.search(r'#   item +"red", "blue"', source)
     assert invoke(command) == 254
     assert "FILL_IN" in capsys.readouterr().err
-    for meaning in ('"put"', 'record["val"]', 'record["val"]', '"ok"'):
+    for meaning in ('"put"', 'record["item"]', 'record["item"]', '"ok"'):
         source = source.replace("FILL_IN", meaning, 1)
     file.write_text(source)
     assert invoke(["init", "--reader", "my log.csv"]) == 0

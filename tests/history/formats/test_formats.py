@@ -166,7 +166,8 @@ def edn_pairs(f: str, *values: str) -> str:
     [
         (b'[{"process": 0, "type": "invoke"}]', "no 'op'.* add --field op=<NAME>"),
         (b'{\n  "process": 0\n}\n', "no 'op'.* add --field op=<NAME>"),
-        (b"\x1f\x8b\x08\x00", "the file is compressed"),
+        (b"\x1f\x8b\x08\x00", "the compressed file is cut"),
+        (b"PK\x03\x04", "an archive of files"),
     ],
 )
 def test_what_is_a_history_in_another_wrapping_is_told_how_to_come(tmp_path: Path, contents: bytes, said: str) -> None:

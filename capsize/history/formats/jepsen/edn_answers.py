@@ -6,6 +6,7 @@ chosen the written value. capsize separates `value` and `result`.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import numpy as np
@@ -13,14 +14,16 @@ import numpy as np
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats.jepsen.edn_values import is_pair
+from capsize.history.formats.mapping.write_answers import entries_of
 from capsize.history.operation import OK
+from capsize.history.previous import CHANGES
 from capsize.history.value_table import NONE
 
 ANSWERS = frozenset({"read", "get", "dequeue", "txn"})
 """Their `:ok` line always has the answer."""
 WRITES = frozenset({"write", "put", "append", "enqueue", "add", "remove"})
 """Their `:ok` line has the written value, whatever the request was."""
-SILENT = frozenset({"delete", "release"})
+SILENT = frozenset({"release"})
 """No model compares their answers."""
 COMPARED = frozenset({"contains", "echo"})
 """An answer that equals the request is an answer, not a confirmation."""
@@ -62,6 +65,8 @@ def with_answers_separated(history: History) -> History:
                 raise HistoryError(str(odd), where=f"{history.source}:{history.last_lines[row]}") from None
             known[codes] = table.code(asked), table.code(answered)
         value[row], result[row] = known[codes]
+    if np.any(history.has_f(["append"]) & (value != columns.value)):  # it may be the value before the append
+        history = replace(history, unchecked_answers=("value",))
     return history.with_columns(value=value, result=result)
 
 
@@ -83,6 +88,10 @@ def meaning(f: str, asked: Any, answered: Any, *, counted: bool = False) -> tupl
     >>> meaning("contains", (5, None), (5, True)), meaning("add", 5, False), meaning("incr", 1, 7)
     ((5, True), (5, False), (1, 7))
     """
+    if entries_of(answered) and (f == "cas" or f in CHANGES):
+        return asked, answered
+    if f == "delete" and answered in YES:
+        return asked, None
     if f == "cas":
         return _swapped(asked, answered)
     if f in ("contains", "add", "remove") and is_pair(asked) and is_pair(answered) and type(answered[1]) is bool:

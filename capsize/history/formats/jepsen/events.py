@@ -29,7 +29,7 @@ from capsize.history.formats.jepsen.edn_values import (
     old_and_new,
 )
 from capsize.history.formats.jepsen.faults import convert_nemesis_events
-from capsize.history.formats.mapping.event_errors import is_empty_read
+from capsize.history.formats.mapping.event_errors import answer_to_no_key, found_no_key
 from capsize.history.formats.mapping.event_fields import Settled
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import READS, Chosen
@@ -152,17 +152,17 @@ class _Values:
             if kind == "ok" and plain(error) not in NO_ERROR and self._chosen.error(error) is None:
                 self._omitted.overruled[str(error)] += 1
 
-    def _settled(self, events: Events) -> dict[int, bool | None]:
+    def _settled(self, events: Events) -> dict[int, Any]:
         """Return the answers that errors and words stand for, by index; their events are `fail` for the moment."""
-        settled: dict[int, bool | None] = {}
+        settled: dict[int, Any] = {}
         if "fail" in events.type or "info" in events.type or Settled in set(map(type, events.value)):
             for at, (kind, value) in enumerate(zip(events.type, events.value, strict=True)):
                 if type(value) is Settled:
                     settled[at] = value.answer
-                elif kind in ("fail", "info") and is_empty_read(
+                elif kind in ("fail", "info") and found_no_key(
                     kind, events.f[at], events.error[at], self._chosen, self._omitted
                 ):
-                    settled[at] = None
+                    settled[at] = answer_to_no_key(events.f[at], kind)
         for at in settled:
             events.type[at], events.value[at] = "fail", None
         return settled

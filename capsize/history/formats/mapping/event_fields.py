@@ -9,11 +9,25 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capsize.errors import HistoryError, UsageError
-from capsize.history.formats.mapping.field_names import part_of
+from capsize.history.formats.mapping.event_errors import DENIED_LOOKUPS, LOOKUPS, answer_to_no_key
+from capsize.history.formats.mapping.field_names import is_further_name, part_of
 from capsize.history.formats.mapping.omissions import Omissions, shown
 from capsize.history.formats.mapping.options import READS, Chosen, blank, fields_beside, open_word, opened, scoped
-from capsize.history.formats.mapping.vocabulary import NO_ERROR, NOTHING, OUTCOMES, PARTS, TRUTHS, VERSIONS, Part, plain
+from capsize.history.formats.mapping.vocabulary import (
+    DENIALS,
+    NO_ERROR,
+    NOTHING,
+    OUTCOMES,
+    PARTS,
+    TRUTHS,
+    VERSIONS,
+    Part,
+    means_absent,
+    plain,
+)
+from capsize.history.formats.mapping.write_answers import NO_FIELD, fields_result
 from capsize.history.operation import OUTCOME_CODES
+from capsize.history.previous import CHANGES
 
 OWN = frozenset({
     "capsize", "index", "time", "time_ns", "process", "type", "f", "key", "value", "result", "error", "node", "final",
@@ -21,17 +35,13 @@ OWN = frozenset({
 })  # fmt: skip
 """The fields of events in capsize's own histories and in Jepsen's."""
 NEMESES = ("nemesis", ":nemesis")
-NOT_FOR_EVENTS: dict[Part, str] = {
-    "previous": "to check what a write replaced, return it as a cas from a function of --read",
-    "duration": "their times or their order say how long it took, so leave this option out",
-}
-"""The parts that only tables have, and what to do instead."""
 _NAMES = {"client": "process", "op": "f", "outcome": "type", "start": "time", "end": "time"}
 _HEAD: tuple[Part, ...] = ("client", "op", "outcome")
 _ON_CALLS = frozenset({"key", "value", "old"})
-_ON_ANSWERS = frozenset({"result", "found", "error"})
+_ABOUT_BEFORE: tuple[Part, ...] = ("previous", "found", "applied", "deleted")
+_ON_ANSWERS = frozenset({"result", "error", *_ABOUT_BEFORE})
 _CONFIRMING = frozenset({"write", "put", "append", "enqueue", "delete", "release"})
-"""Operations whose answers say nothing about values."""
+"""Operations whose answers are no values that they read."""
 _TYPES = ("ok", "fail", "info")
 """The types of completions, in the order of their codes."""
 _RENUMBERED = 10**9
@@ -42,7 +52,9 @@ _RENUMBERED = 10**9
 def other_name(field: str) -> str:
     """Return which part of an event a field with another name has; "" if it has none."""
     part = "" if field in OWN else PARTS.get(plain(field)) or part_of(field)
-    return part if part in ("key", "value", "result", "old", "found", "client") else ""
+    if part in _ABOUT_BEFORE:
+        return str(part)
+    return part if part in ("key", "value", "result", "old", "client") and not is_further_name(field) else ""
 
 
 def may_matter(field: str) -> bool:
@@ -53,7 +65,7 @@ def may_matter(field: str) -> bool:
 class Settled(NamedTuple):
     """The answer on a line of Jepsen's that a word has settled. Unlike its :value, it never contains a key."""
 
-    answer: bool | None
+    answer: Any
 
 
 class EventNames:
@@ -63,16 +75,14 @@ class EventNames:
     """
 
     def __init__(self, path: Path, chosen: Chosen, omitted: Omissions, *, own: bool) -> None:
-        for part, reason in NOT_FOR_EVENTS.items():
-            for field_path in chosen.fields.get(part, ()):
-                raise UsageError(f"{field_path.option}: {path} has an event for each call and each answer; {reason}")
+        for field_path in chosen.fields.get("duration", ()):
+            problem = f"{path} has an event for each call and each answer, which say how long it took"
+            raise UsageError(f"{field_path.option}: {problem}; leave this option out")
         self.path, self.chosen, self.omitted, self.own = path, chosen, omitted, own
-        omitted.of_events = True
+        omitted.names |= {part: chosen.fields[part][0].path for part in _ABOUT_BEFORE if part in chosen.fields}
         self._paths = chosen.paths
         self._nameless = False
         """Whether calls have no process, so that their answers have none either."""
-        self._has_applied_field = False
-        """Whether `found` is the field `applied`, which also speaks of writes."""
         self._ended = Counter[Any]()
         self._cas_lines: dict[bool, int] = {}
         """Whether a cas has a field with its answer -> the first line of such a cas."""
@@ -122,7 +132,8 @@ class EventNames:
         if part in named and (part not in event or name.lower() == part):
             problem = f"one event has several fields for the {part}, such as {name!r}"
             raise UsageError(f"{problem}; choose with --field {part}={blank('NAME')}")
-        self._has_applied_field = self._has_applied_field or (part == "found" and plain(name) == "applied")
+        if part in _ABOUT_BEFORE:
+            self.omitted.names.setdefault(part, name)
         named.setdefault(_NAMES.get(part, part), event[name])
         return True
 
@@ -156,7 +167,8 @@ class EventNames:
                 self._take_chosen(named, event, part)
         if "scope" in chosen.fields:
             self._add_scopes(named, event, called=called)
-        f, old, found = str(named.get("f")).removeprefix(":"), named.pop("old", named), named.pop("found", None)
+        f, old = str(named.get("f")).removeprefix(":"), named.pop("old", named)
+        before = {part: named.pop(part) for part in _ABOUT_BEFORE if part in named}
         process = named.get("process")
         if self._ended and (times := self._ended[str(process)]):
             named["process"] = process + times * _RENUMBERED if isinstance(process, int) else f"{process}/{times}"
@@ -177,17 +189,17 @@ class EventNames:
         if f == "cas" and chosen.answers and "value" in named:
             named["value"] = self._expecting_nothing(named["value"])
         was_info = named.get("type") in ("info", ":info")
-        self._settle(named, f, meaning, named.get("type"))
+        self._settle(named, f, meaning, named.get("type"), word=named.get("type"))
         if named.get("type") in ("ok", ":ok") and meaning not in ("nothing", "false"):
-            self._read_answer(named, f, found, line)
-        self._settle(named, f, chosen.error(named.get("error")), None)
+            self._read_answer(named, f, before, line)
+        self._settle(named, f, chosen.error(named.get("error")), None, word=named.get("error"))
         if "error" in chosen.fields and named.get("type") in ("ok", ":ok") and f in _CONFIRMING:
             self._refuse_open_error(named.get("error"), f, line)
         if named.get("type") == "info" and not was_info:
             self._ended[str(process)] += 1
         if not self.own and "result" in named:
             answer = named.pop("result")
-            if named.get("type") in ("ok", ":ok") and f not in _CONFIRMING:
+            if named.get("type") in ("ok", ":ok") and (f not in _CONFIRMING or type(answer) is Settled):
                 named["value"] = answer
 
     def _refuse_open_error(self, error: Any, f: str, line: int) -> None:
@@ -214,10 +226,12 @@ class EventNames:
             return None, pair[1]
         return pair
 
-    def _settle(self, named: dict[str, Any], f: str, meaning: str | None, kind: Any) -> None:
-        """Apply the user's meaning of a completion's type, answer or error."""
-        if meaning == "nothing" and f in READS:
-            self._answer_is(named, None)
+    def _settle(self, named: dict[str, Any], f: str, meaning: str | None, kind: Any, *, word: Any) -> None:
+        """Apply the user's meaning of a `word`: a completion's type, answer or error."""
+        if meaning == "nothing" and f in (DENIED_LOOKUPS if plain(word) in DENIALS else LOOKUPS):
+            is_answer = kind is None and word is not named.get("error")
+            outcome = str(named.get("type")).removeprefix(":")
+            self._answer_is(named, answer_to_no_key(f, outcome if is_answer or outcome == "fail" else "info"))
         elif meaning == "false" and f == "cas":
             self._answer_is(named, False)
         elif meaning in ("nothing", "false"):
@@ -225,41 +239,84 @@ class EventNames:
         elif meaning in OUTCOMES and (kind is not None or OUTCOMES[meaning] != OUTCOME_CODES["ok"]):
             named["type"] = _TYPES[OUTCOMES[meaning]]
 
-    def _answer_is(self, named: dict[str, Any], answer: bool | None) -> None:
+    def _answer_is(self, named: dict[str, Any], answer: Any) -> None:
         """Make a completion an ok event with this answer."""
         named |= {"type": "ok", "result": answer if self.own else Settled(answer), "error": None}
 
-    def _read_answer(self, named: dict[str, Any], f: str, found: Any, line: int) -> None:
-        """Read the words in the answer of an ok event, and the field that says whether it found something."""
+    def _read_answer(self, named: dict[str, Any], f: str, before: Mapping[Part, Any], line: int) -> None:
+        """Read the words in the answer of an ok event, and the fields that say what it found."""
         field = "result" if "result" in named or self.own else "value"
-        answer, has_field = named.get(field), found is not None or named.get("result") is not None
+        answer = named.get(field)
+        flags = {str(part): self._flag(named, f, before.get(part), line) for part in _ABOUT_BEFORE[1:]}
+        swapped = flags["applied"]
+        if swapped is None and (not isinstance(answer, bool) or "found" in self.chosen.fields):
+            swapped = flags["found"]
+        previous = before.get("previous", None if "previous" in self.omitted.names else NO_FIELD)
         meaning = None if answer is None else self.chosen.answer(answer)
         if f == "cas" and answer is False and meaning in ("nothing", "ok"):  # the user means other operations
             meaning = None
         if f in ("write", "put") and field == "result" and answer is False and meaning is None:
             self._refuse_denial(named, f, answer, line)
+        if f in CHANGES and field == "result" and meaning is None and means_absent(answer):
+            meaning = "nothing"
         if meaning is not None and not (f in READS and meaning in TRUTHS):
             named[field] = TRUTHS[meaning] if meaning in TRUTHS and f not in _CONFIRMING else None
-            self._settle(named, f, "info" if meaning == "false" and f in _CONFIRMING else meaning, None)
-        elif f in _CONFIRMING and field == "result" and not self.own and not _confirms(answer, named.get("value")):
+            self._settle(named, f, "info" if meaning == "false" and f in _CONFIRMING else meaning, None, word=answer)
+        elif f in _CONFIRMING and field == "result" and not self.own and (previous is NO_FIELD or previous != answer):
+            self._keep_or_note(named, f, answer)
+        if named["type"] not in ("ok", ":ok") or meaning == "nothing":
+            return
+        if f in CHANGES:
+            self._read_change(named, f, previous, flags, line)
+        elif f in READS and flags["found"] is False:
+            self._answer_is(named, None)
+        elif f == "cas" and previous is not NO_FIELD:
+            self._answer_is(named, fields_result(previous, answer if isinstance(answer, bool) else swapped))
+        elif f == "cas" and swapped is not None:
+            self._answer_is(named, swapped)
+        elif f not in READS and False in (flags["found"], flags["applied"]):
+            self.omitted.add_answer(f, False)
+        if f == "cas" and self.chosen.error(named.get("error")) is None:
+            self._complete_cas(named, line, answered=named.get("result") is not None)
+
+    def _flag(self, named: dict[str, Any], f: str, item: Any, line: int) -> bool | None:
+        """Return a field such as `found` as true or false. A word for an outcome in it settles the outcome."""
+        if item is None:
+            return None
+        word = self.chosen.answer(item) or plain(item)
+        if word in TRUTHS or word in NOTHING:
+            return TRUTHS.get(word, False)
+        if word in OUTCOMES:
+            self._settle(named, f, word, None, word=item)
+        elif item != named.get("result", named.get("value")):  # else the option names the field of the answers
+            advice = open_word(item, "true", "false", "fail", "info")
+            raise HistoryError(f"{item!r} is neither true nor false; add {advice}", where=f"{self.path}:{line}")
+        return None
+
+    def _keep_or_note(self, named: dict[str, Any], f: str, answer: Any) -> None:
+        """Keep the answer of a delete, whose meaning the whole log decides; note those of other operations."""
+        if f == "delete" and answer is not None and (isinstance(answer, bool) or not _confirms(answer, None)):
+            named["result"] = Settled(answer)
+        elif not _confirms(answer, named.get("value")):
             self.omitted.add_answer(f, answer)
-        if found is not None:
-            word = self.chosen.answer(found) or plain(found)
-            if word not in TRUTHS and word not in NOTHING and word not in OUTCOMES:
-                advice = open_word(found, "true", "false", "fail", "info")
-                raise HistoryError(f"{found!r} is neither true nor false; add {advice}", where=f"{self.path}:{line}")
-            if word not in TRUTHS and word in OUTCOMES:
-                self._settle(named, f, word, None)
-            elif f == "cas":
-                self._answer_is(named, TRUTHS.get(word, False))
-            elif f in READS and not TRUTHS.get(word):
-                self._answer_is(named, None)
-            elif not TRUTHS.get(word):
-                if self._has_applied_field and f in ("write", "put") and self.chosen.answer(found) is None:
-                    self._refuse_denial(named, f, found, line)
-                self.omitted.add_answer(f, found)
-        if f == "cas" and named["type"] in ("ok", ":ok") and self.chosen.error(named.get("error")) is None:
-            self._complete_cas(named, line, answered=has_field)
+        else:
+            return
+        self.omitted.answer_fields.update(dict.fromkeys(("result", "output")))
+
+    def _read_change(
+        self, named: dict[str, Any], f: str, previous: Any, flags: Mapping[str, bool | None], line: int
+    ) -> None:
+        """Give a write, an append or a delete the result that its fields make."""
+        found = flags["deleted"] if f == "delete" and flags["deleted"] is not None else flags["found"]
+        if flags["applied"] is False and (f != "delete" or found is None):
+            speaks_of_writes = plain(self.omitted.names["applied"]) == "applied"
+            if f in ("write", "put") and speaks_of_writes and self.chosen.answer(False) is None:
+                self._refuse_denial(named, f, False, line)
+            self.omitted.add_answer(f, False)
+        if (result := fields_result(previous, found)) is not None:
+            error = named.get("error")
+            self._answer_is(named, result)
+            named["error"] = error
 
     def _refuse_denial(self, named: dict[str, Any], f: str, answer: Any, line: int) -> None:
         """Raise HistoryError for an ok write whose answer may say that it was refused."""

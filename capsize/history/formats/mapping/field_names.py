@@ -3,11 +3,22 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from functools import lru_cache
+from typing import Any
 
 from capsize.history.formats.mapping.options import Chosen, FieldPath
-from capsize.history.formats.mapping.vocabulary import FIELDS, PARTS, UNITS, Part, plain
+from capsize.history.formats.mapping.vocabulary import (
+    DESCRIBING,
+    FIELDS,
+    FURTHER_PARTS,
+    PARTS,
+    PLACES,
+    UNANSWERED,
+    UNITS,
+    Part,
+    plain,
+)
 
 _NUMBERED = re.compile("(?:id|no|number|name)$")
 """Ends of names such as `client id` and `thread no`."""
@@ -18,8 +29,17 @@ _TIMES: dict[Part, re.Pattern[str]] = {
 }
 RESPONSE = re.compile(rf"(?:time|ts|t)?response(?:time|timestamp|ts|at)?{_UNIT}")
 _LAST_WORD = re.compile(r"([a-zµ]+|[A-Z]+)\W*$")
-_OUTPUT: dict[str, Part] = {"value": "result", "ok": "outcome", "success": "outcome"}
-"""Fields of an object `Output` that mean something else elsewhere."""
+_NODE = re.compile(r"(?:n|node|server|replica|peer|host)[-_]?\d+|[\w.:/-]*[\w.]:\d{4,5}", re.IGNORECASE)
+_WORDS = re.compile("[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
+_ANSWER_OBJECTS = frozenset({"output", "response", "result", "reply", "answer", "res"})
+_OUTPUT: dict[str, Part] = {
+    "value": "result",
+    "val": "result",
+    "v": "result",
+    "old": "previous",
+    "oldvalue": "previous",
+}
+"""Fields of an object such as `Output` that mean something else elsewhere."""
 
 
 @lru_cache(1024)
@@ -29,15 +49,54 @@ def part_of(name: str) -> Part | None:
     >>> part_of("Client ID"), part_of("start_time_ms"), part_of("Output.Value"), part_of("amount")
     ('client', 'start', 'result', None)
     """
-    outer, _, inner = name.rpartition(".")
-    word = plain(inner)
-    if outer.lower() in ("output", "response") and word in _OUTPUT:
+    word = plain(name.rpartition(".")[2])
+    if is_in_answer(name) and word in _OUTPUT:
         return _OUTPUT[word]
     if word in PARTS:
         return PARTS[word]
+    if word in FURTHER_PARTS:
+        return FURTHER_PARTS[word]
     if PARTS.get(_NUMBERED.sub("", word)) == "client":
         return "client"
     return next((part for part, pattern in _TIMES.items() if pattern.match(word)), None)
+
+
+def is_in_answer(name: str) -> bool:
+    """Return whether a column is a field of an object such as `Output`."""
+    return name.rpartition(".")[0].lower() in _ANSWER_OBJECTS
+
+
+def is_further_name(name: str) -> bool:
+    """Return whether a field has its part only by `FURTHER_NAMES`."""
+    return plain(name.rpartition(".")[2]) in FURTHER_PARTS
+
+
+def only_describes(name: str, values: Collection[Any], *, has_keys: bool) -> bool:
+    """Return whether a field is no key, outcome or answer: by its name, or because its `values` are names of nodes.
+
+    >>> [only_describes(name, ["a"], has_keys=False) for name in ("leaderID", "meta.phase", "zone", "server_error")]
+    [True, True, False, False]
+    >>> only_describes("phase", ["timeout"], has_keys=True), only_describes("at", ["n1", "db:2379"], has_keys=False)
+    (False, True)
+    """
+    texts = {str(value) for value in values if value is not None}
+    words = {word.lower() for word in _WORDS.findall(name.rpartition(".")[2])}
+    parts = {PARTS.get(word) for word in words} & {
+        "key",
+        "value",
+        "old",
+        "result",
+        "found",
+        "applied",
+        "outcome",
+        "error",
+    }
+    if parts or not (UNANSWERED | {"fail", "failed", "error"}).isdisjoint(
+        plain(text) for text in texts if text.isalpha()
+    ):
+        return False
+    is_named_so = not words.isdisjoint((*DESCRIBING, *PLACES) if has_keys else DESCRIBING)
+    return is_named_so or (bool(texts) and all(map(_NODE.fullmatch, texts)))
 
 
 def unit_of(name: str, field_path: FieldPath | None = None) -> int:

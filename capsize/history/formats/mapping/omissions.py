@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from capsize.history.formats.mapping.options import READS, blank, open_word, segments
-from capsize.history.formats.mapping.vocabulary import UNANSWERED, plain
+from capsize.history.formats.mapping.vocabulary import CONDITIONS, NO_SUCCESS, UNANSWERED, Part, plain
 
 SHOWN = 3
 
@@ -19,12 +19,13 @@ class Omissions:
 
     fields      the names of fields that were not read
     skipped     the lines without an operation
-    reasons     (operation, error or outcome) -> how many reads or cas ended so, without an answer
+    reasons     (operation, error or outcome) -> how many ended so, without an answer
     empty       the text of an answer or error -> how often it counts as "nothing there"
     answers     operation -> how many of its answers were dropped; `sample` is the first of them
     overruled   the error of an operation that counts as ok -> how often
     other       further notes
-    of_events   the file has Jepsen's or capsize's events, for which `--field previous` does not work
+    answer_fields   the fields with answers of writes and deletes that are not checked
+    names       for events: the fields that were read as `previous`, `found`, `applied` and `deleted`
     """
 
     fields: dict[str, None] = field(default_factory=dict[str, None])
@@ -35,12 +36,15 @@ class Omissions:
     sample: Any = None
     overruled: Counter[str] = field(default_factory=Counter[str])
     other: list[str] = field(default_factory=list[str])
-    of_events: bool = False
+    names: dict[Part, str] = field(default_factory=dict[Part, str])
+    answer_fields: dict[str, None] = field(default_factory=dict[str, None])
 
     def add_reason(self, f: str, reason: Any, times: int = 1) -> None:
-        """Note that reads or cas were not checked, unless their `reason` says that no answer came."""
+        """Note that operations were not checked, unless their `reason` says that no answer came."""
         words = [plain(reason), *map(plain, segments(reason)[:1])]
-        if (f in READS or f == "cas") and UNANSWERED.isdisjoint(words) and (f == "cas" or words[0] != "fail"):
+        if f not in READS and f != "cas" and NO_SUCCESS.search(str(reason)) and not CONDITIONS.search(str(reason)):
+            return
+        if UNANSWERED.isdisjoint(words) and (f == "cas" or words[0] != "fail"):
             self.reasons[f, str(reason)] += times
 
     def add_answer(self, f: str, answer: Any, times: int = 1) -> None:
@@ -59,7 +63,7 @@ class Omissions:
         if self.reasons:
             notes.append(self._reasons_note())
         if self.answers:
-            notes.append(unchecked_answers(self.answers, self.sample, of_events=self.of_events))
+            notes.append(unchecked_answers(self.answers, self.sample))
         for text, _ in self.overruled.most_common(1):
             notes.append(
                 f"not checked: the errors of {self.overruled.total():,} ok operations, such as {text[:60]!r}; say what "
@@ -80,7 +84,7 @@ class Omissions:
         listed = ", ".join(repr(text[:80]) for text in common)
         more = f" and {len(texts) - SHOWN:,} other errors" if len(texts) > SHOWN else ""
         meanings: list[str] = []
-        if READS & operations.keys():
+        if not READS.isdisjoint(operations) or "delete" in operations or "remove" in operations:
             meanings.append("nothing")
         if "cas" in operations:
             meanings.append("false")
@@ -88,12 +92,11 @@ class Omissions:
         return f"not checked: {_counted(operations)} that ended with {listed}{more}; if that is an answer, add {option}"
 
 
-def unchecked_answers(operations: Counter[str], sample: Any, *, of_events: bool) -> str:
+def unchecked_answers(operations: Counter[str], sample: Any) -> str:
     """Return the note on answers that no model compares."""
-    previous = "" if of_events else f"--field previous={blank('NAME')}, "
     return (
         f"not checked: the answers of {_counted(operations)}, such as {shown(sample)}; say what they mean with "
-        f"{previous}--word or --read"
+        f"--field {blank('previous', 'found')}={blank('NAME')}, --word or --read"
     )
 
 

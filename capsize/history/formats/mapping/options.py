@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from typing import Any
 
-from capsize.errors import UsageError
+from capsize.errors import HistoryError, UsageError
 from capsize.history.formats.mapping.vocabulary import (
     FIELDS,
     NO_ERROR,
@@ -30,6 +30,14 @@ READS = frozenset({"read", "get", "dequeue", "drain"})
 """Operations without an argument, so that their only value is the answer."""
 _ANSWER_WORDS = OUTCOMES.keys() | NOTHING | NO_ERROR | {"invoke"}
 _SEGMENT = re.compile(r"""[^:;,=()\[\]{}"']+""")
+
+
+class NeedsOptions(HistoryError):
+    """A log has a name or a word that only the user can explain. `cause` is the message without the advice."""
+
+    def __init__(self, cause: str, advice: str = "", *, where: str = "") -> None:
+        super().__init__(f"{cause}; {advice}" if advice else cause, where=where)
+        self.cause = f"{where}: {cause}"
 
 
 @dataclass(frozen=True, slots=True)

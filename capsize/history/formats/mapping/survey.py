@@ -17,7 +17,7 @@ from capsize.history.formats.mapping.records import Kind, records_of
 from capsize.history.formats.mapping.vocabulary import Part
 from capsize.history.formats.table.cells import Cells, filled, numbered
 from capsize.history.formats.table.columns import LogTable, table_of
-from capsize.history.formats.table.fields import Layout, layout_of, markers
+from capsize.history.formats.table.fields import Layout, layout_of, markers, with_answers_opened
 
 RECORDS = 5000
 """The number of records in the sample."""
@@ -80,6 +80,8 @@ def survey(path: Path, kind: Kind, chosen: Chosen, *, events: bool = False, unti
     if not objects:
         return Survey(kind, records[:SAMPLES])
     table = table_of(path, objects)
+    if not events and chosen.function is None:
+        table = with_answers_opened(table, chosen)
     layout = _of_events(table, chosen) if events else layout_of(table, chosen)
     if (skipped := markers(table, layout)).any():
         table = table.take(~skipped)
@@ -127,7 +129,7 @@ def _fields(table: LogTable, layout: Layout, chosen: Chosen) -> Iterator[SeenFie
         field_path.path: part for part, field_paths in chosen.fields.items() for field_path in field_paths
     }
     parts: dict[str, Part] = {name: part for part, name in layout.names.items() if part not in chosen.fields}
-    parts |= named
+    parts |= {name: part for part, name in layout.further} | named
     for name, cells in table.columns.items():
         for path, items in _flat(name, cells[filled(cells)].tolist(), named):
             part: Part | None = parts.get(path) or ("ignore" if chosen.ignores(path) else parts.get(name))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache
 from itertools import islice
 from pathlib import Path
@@ -12,8 +12,9 @@ from typing import Any
 from capsize.history.columns import History
 from capsize.history.formats.mapping.event_fields import NEMESES, OWN, may_matter
 from capsize.history.formats.mapping.omissions import Omissions
-from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, open_part
+from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, fields_beside, open_part, spellings
 from capsize.history.formats.mapping.records import Kind, kind_of, records_of
+from capsize.history.formats.mapping.write_answers import with_write_answers
 
 PEEKED = 200
 """The number of events of capsize's own format that are searched for fields."""
@@ -22,8 +23,10 @@ SHOWN = 8
 
 def with_omissions(history: History, path: Path, kind: Kind, chosen: Chosen, omitted: Omissions) -> History:
     """Return a history of events that knows what its reader left out."""
+    history = with_write_answers(history, omitted.names, chosen, omitted)
     history.reading, history.unread = omitted.notes(), tuple(omitted.fields)
-    own = {name.partition(".")[0] for name in (*omitted.fields, *chosen.ignored)}
+    history.unchecked_answers += tuple(omitted.answer_fields)
+    own = {name.partition(".")[0] for name in (*omitted.fields, *omitted.answer_fields, *chosen.ignored)}
     if own and kind_of(path, chosen) == kind:
         history.own_fields = fields_by_line(history, path, kind, chosen, own.__contains__)
     return history
@@ -45,6 +48,15 @@ def fields_by_line(
         return {line: fields for line, fields in found.items() if times[line] == 1}
 
     return lambda row: records().get(int(last_lines[row]), {}) | records().get(int(first_lines[row]), {})
+
+
+def leaves(fields: dict[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the path and the text of each field, and of the fields inside objects instead of these."""
+    for name, item in fields.items():
+        if isinstance(item, dict):
+            yield from leaves(dict(fields_beside(item, name, set())))
+        elif item is not None:
+            yield name, spellings(item)[0]
 
 
 def unread_note(fields: Sequence[str]) -> str:

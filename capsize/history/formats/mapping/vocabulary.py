@@ -25,6 +25,8 @@ Part = Literal[
     "error",
     "node",
     "found",
+    "applied",
+    "deleted",
     "previous",
     "scope",
     "ignore",
@@ -38,7 +40,9 @@ FIELDS: dict[Part, tuple[str, ...]] = {
     "value": ("value", "argument", "arg", "args", "input", "new", "new value", "written"),
     "old": ("old", "expected", "old value"),
     "result": ("result", "output", "answer", "reply", "response", "returned value", "seen"),
-    "found": ("found", "exists", "applied", "swapped"),
+    "found": ("found", "exists"),
+    "applied": ("applied", "swapped"),
+    "deleted": (),
     "previous": (),
     "start": (
         "start", "started", "call", "called", "invoke", "invoked", "invocation", "begin", "began", "request time",
@@ -57,6 +61,39 @@ FIELDS: dict[Part, tuple[str, ...]] = {
 }  # fmt: skip
 """The parts of an operation, and the names of the fields that have them."""
 
+FURTHER_NAMES: dict[Part, tuple[str, ...]] = {
+    "client": ("cid", "pid", "proc", "actor", "clerk"),
+    "op": (
+        "kind", "op type", "op kind", "op name", "operation type", "operation kind", "request type", "function", "func",
+        "fn",
+    ),
+    "key": ("k",),
+    "value": ("val", "v", "input value", "input val", "write value", "value written", "to"),
+    "old": ("expect", "expected value", "from"),
+    "result": ("output value", "output val", "read value", "value read", "return value", "observed", "res"),
+    "found": ("existed", "present"),
+    "deleted": ("deleted", "removed"),
+    "previous": ("previous", "prev", "previous value", "prev value", "prev kv", "replaced"),
+    "outcome": ("status code", "http status", "succeeded"),
+    "error": ("error message", "error msg", "err msg"),
+}  # fmt: skip
+"""Names that programs also use for other things. In a table, one counts unless it contradicts a field of `FIELDS`."""
+DESCRIBING = (
+    "leader", "follower", "primary", "coordinator", "peer", "node", "server", "host", "endpoint", "port", "via",
+    "served", "role", "term", "epoch", "view", "ballot", "phase", "stage", "nemesis", "fault", "faults", "latency",
+    "attempt", "attempts", "retry", "retries", "redirects", "hops", "size", "bytes", "trace", "span", "commit", "lsn",
+)  # fmt: skip
+"""Words in the names of fields that only describe an operation."""
+PLACES = (
+    "replica", "region", "zone", "dc", "datacenter", "rack", "site", "address", "addr", "url", "target", "mode",
+    "consistency",
+)  # fmt: skip
+"""The same in a log with keys; without keys, such a field may be the key."""
+KEY_LIKE = frozenset(
+    {"account", "cell", "slot", "doc", "document", "row", "entity", "resource", "path", "file", "name"}
+)
+"""Names of columns that are too likely to be the key of a table without one to leave them unread."""
+
 WORDS: dict[str, tuple[str, ...]] = {
     "ok": (
         "ok",
@@ -71,6 +108,10 @@ WORDS: dict[str, tuple[str, ...]] = {
         "committed",
         "acknowledged",
         "acked",
+        "found",
+        "stored",
+        "created",
+        "deleted",
         "200",
         "201",
         "204",
@@ -93,6 +134,7 @@ WORDS: dict[str, tuple[str, ...]] = {
         "canceled",
         "cancelled",
         "rejected",
+        "unavailable",
         "500",
         "502",
         "503",
@@ -141,13 +183,15 @@ def plain(word: Any) -> str:
 
 
 PARTS: dict[str, Part] = {plain(name): part for part, names in FIELDS.items() for name in names}
+FURTHER_PARTS: dict[str, Part] = {plain(name): part for part, names in FURTHER_NAMES.items() for name in names}
 OUTCOMES = {
     plain(word): code for kind, code in (("info", INFO), ("fail", FAIL), ("ok", OK)) for word in WORDS[kind]
 } | {"": INFO}
-NO_ERROR = frozenset(map(plain, (*NULLS, *WORDS["no error"], *WORDS["ok"]))) - {"1", "true", "yes"}
+NO_ERROR = frozenset(map(plain, (*NULLS, *WORDS["no error"], *WORDS["ok"]))) - {"1", "true", "yes", "deleted"}
 NOTHING = frozenset(map(plain, WORDS["nothing"]))
 UNANSWERED = frozenset({
-    "info", "unknown", "timeout", "timedout", "pending", "canceled", "cancelled", "500", "502", "503", "504",
+    "info", "unknown", "timeout", "timedout", "pending", "canceled", "cancelled", "unavailable", "500", "502", "503",
+    "504",
 })  # fmt: skip
 """The words for `info` that cannot be an answer. `false` or `rejected` can: no such key, or another value."""
 TRUTHS = {word: True for word, code in OUTCOMES.items() if code == OK} | {"false": False, "no": False, "0": False}
@@ -162,14 +206,21 @@ NO_SUCCESS = re.compile(
     re.IGNORECASE,
 )
 """Parts of errors that contradict the outcome `ok`. In a table, the outcome wins over any other error."""
+PROBLEMS = re.compile(
+    rf"{NO_SUCCESS.pattern}|err|exception|leader|quorum|busy|retry|redirect|connect|closed|denied|down|unreach|\beof\b",
+    re.IGNORECASE,
+)
+"""Parts of answers that may be error messages."""
+BEFORE = re.compile(r"(?:^|[._ ])(?:prev|prior|before|old|was|replac)", re.IGNORECASE)
+"""Matches names of fields that may have the value before a write, even if no client wrote their values."""
 CONDITIONS = re.compile("mismatch|conflict|precondition|version|compar", re.IGNORECASE)
 """Parts of errors that may be an answer: the condition of a cas or a write did not hold."""
 EXPIRY = re.compile("ttl|expir|lease")
 """The beginnings of names of fields that may let a value vanish."""
-MOMENTS = ("time", "timestamp", "ts", "at")
+MOMENTS = ("time", "timens", "timestamp", "ts", "at")
 """Names of times where calls and answers have lines of their own."""
 SYNONYMS = {"r": "read", "w": "write", "del": "delete", "set": "put"}
-_THING = "(?:key|value|row|record|item|element|document)"
+_THING = "(?:key|value|row|record|item|element|document|entry)"
 _NOTHING_THERE = re.compile(
     rf"{_THING}(?: is | was | )?(?:not ?found|missing|doesn.t exist|does not exist)|no ?such ?{_THING}|err ?no ?key|"
     "keyerror",
@@ -180,3 +231,8 @@ _NOTHING_THERE = re.compile(
 def is_nothing(word: Any) -> bool:
     """Return whether a text means that there is no value: such a word, or a sentence like `no such record`."""
     return plain(word) in NOTHING or (isinstance(word, str) and bool(_NOTHING_THERE.search(word)))
+
+
+def means_absent(word: Any) -> bool:
+    """Return whether the answer to a change says that the key does not exist. `undefined` is only the lack of one."""
+    return is_nothing(word) and plain(word) not in ("nothing", "undefined", "empty")

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 import numpy as np
 
 from capsize.history.formats.mapping.field_names import part_of
-from capsize.history.formats.mapping.omissions import shown
-from capsize.history.formats.mapping.options import blank, open_part, open_word, opened
-from capsize.history.formats.mapping.vocabulary import DENIALS, NULLS, Part, plain
+from capsize.history.formats.mapping.options import blank, open_part, open_word, option
+from capsize.history.formats.mapping.vocabulary import DENIALS, NULLS, Part, means_absent, plain
+from capsize.history.formats.mapping.write_answers import NO_FIELD, fields_result
 from capsize.history.formats.table.cells import (
     Cells,
     Mask,
     among,
     cells_of,
+    distinct,
     empty_cells,
     filled,
     first,
@@ -41,38 +42,52 @@ class Answers:
         self.value: Cells = only(ends.value, ~ends.reads)
         self.result = ends.result
         self.unordered: int | None = None
+        self.unchecked: dict[str, Cells] = {}
+        """The answers of writes and deletes that are not checked, by the names of their columns."""
 
-    def read(self, displaced: Mapping[str, Cells], beside: Mapping[str, Mapping[int, Any]]) -> None:
-        """Find everything out. Raises HistoryError.
-
-        `displaced`: unread columns with a name for values. `beside`: unread fields of the answers, by row.
-        """
+    def read(self, displaced: Mapping[str, Cells]) -> None:
+        """Find everything out. `displaced`: unread columns that may have arguments. Raises HistoryError."""
         ends = self.ends
         self._refuse_missing_arguments(displaced)
         self._refuse_misplaced_answers()
         self.result[ends.outcome != OK] = None
-        self._drop_answers_of_writes(beside)
         self._take_truths()
+        has_previous = self._take_previous()
+        self._refuse_open_errors()
+        self._keep_unchecked()
+        self._drop_answers_of_writes()
         if {"add", "append", "enqueue"} & set(self.f.words):
             rows = np.flatnonzero(ends.reads).tolist()
             self.unordered = next((row for row in rows if is_unordered(self.result[row])), None)
         old, previous = self._give_types()
-        truths = filled(ends.truth) & (ends.outcome == OK)
+        done = ends.outcome == OK
+        truths = filled(ends.truth) & done & ~self.f.are(CONFIRMED)
         self.result[truths] = ends.truth[truths]
         if ends.swaps.any():
-            self._complete_cas(old, previous)
+            self._complete_cas(old, has_previous)
+        flags = np.where(ends.swaps, ends.truth, only(ends.found, ends.changes))
+        given = done & (has_previous | (ends.changes & filled(flags)))
+        values = cells_of([NO_FIELD] * int(given.sum()))
         if previous is not None:
-            self._writes_as_cas(previous)
+            values[has_previous[given]] = previous[given & has_previous]
+        self.result[given] = cells_of(map(fields_result, values, flags[given]))
+        absent = done & filled(ends.absent)
+        self.result[absent] = ends.absent[absent]
 
-    def _writes_as_cas(self, previous: Cells) -> None:
-        """Make each write that answered with the value it replaced a cas from that value."""
-        writes = self.f.are(CONFIRMED) & (self.ends.outcome == OK)
-        if self.ends.swaps.any() and writes.any() and not filled(previous[writes]).any():
-            self.ends.omitted.other.append("no write has a previous value, so --field previous counts only for cas")
-        elif writes.any():
-            self.value[writes] = cells_of(zip(previous[writes], self.value[writes], strict=True))
-            self.result[writes] = True
-            self.f.rename(writes, "cas")
+    def _take_previous(self) -> Mask:
+        """Return the rows that have a field for the previous value. Move it out of the answers if it stands there."""
+        ends, parts = self.ends, self.parts
+        if "previous" not in parts or ends.chosen.ignores("previous"):
+            parts.pop("previous", None)
+            return np.zeros(len(self.table), dtype=bool)
+        rows: Mask = (ends.changes | ends.swaps) & (parts["previous"] != NO_FIELD)
+        if ends.answers_have_previous:
+            parts["previous"] = only(self.result, ~filled(ends.truth))
+            rows &= ~filled(ends.truth) | ends.swaps
+        if ends.answers_have_previous or ends.names["previous"] == ends.names.get("value"):
+            self.result[rows] = None
+        parts["previous"] = only(parts["previous"], rows)
+        return rows
 
     def _refuse_missing_arguments(self, displaced: Mapping[str, Cells]) -> None:
         lacking = self.f.are(NEED_VALUE) & ~filled(self.value)
@@ -81,6 +96,8 @@ class Answers:
             problem = f"{self.f[first(lacking)]} without an argument"
             raise self.table.error(first(lacking), f"{problem}; name its column with --field value={_NAME}")
         for name, column in displaced.items():
+            if not lacking.any() or (part_of(name) is None and (filled(column) & ~lacking).any()):
+                continue
             if (rows := lacking & filled(column)).any():
                 problem = f"{self.f[first(rows)]} without an argument, but {name!r} is not read"
                 raise self.table.error(first(rows), f"{problem}; a part may have several fields: add {open_part(name)}")
@@ -104,47 +121,78 @@ class Answers:
                     row, f"{self.f[row]} has a value but no result; add {open_part(name, 'result', 'key')}"
                 )
             problem = f"{self.f[row]} has the value {ends.value[row]!r} and the answer {self.result[row]!r}"
-            raise table.error(row, f"{problem}; expected a read without an argument, and its object as 'key'")
+            advice = f"if the answer only says how it went, add {option('outcome', self._answer_field)}"
+            raise table.error(
+                row, f"{problem}; {advice}; else expected a read without an argument, and its object as 'key'"
+            )
 
-    def _drop_answers_of_writes(self, beside: Mapping[str, Mapping[int, Any]]) -> None:
-        """Note the answers of writes. Raises HistoryError if they may be errors, or the values that were replaced."""
-        ends, table = self.ends, self.table
-        writes = self.f.are(CONFIRMED) & (ends.outcome == OK)
-        answered = writes & filled(self.result)
-        answered[answered] = ~among(self.result[answered], NULLS) & (self.result[answered] != self.value[answered])
-        answered[answered] = mapped(self.result[answered], lambda item: as_truth(item) is not True).astype(bool)
-        if "previous" not in self.parts:
-            own = {row: self.result[row] for row in np.flatnonzero(answered).tolist()}
-            fields = {name: values for name, values in beside.items() if part_of(name) is None}
-            for name, values in ({ends.names.get("result", "result"): own} | fields).items():
-                of_writes = {row: item for row, item in values.items() if writes[row]}
-                if of_writes and not ends.chosen.ignores("previous") and self._may_be_replaced(of_writes, writes):
-                    row = next(iter(of_writes))
-                    raise table.error(
-                        row,
-                        f"{self.f[row]} answered {shown(of_writes[row])} in {name!r}, and answers of writes are not "
-                        f"checked; if it is the value that was replaced, add --field previous={_NAME}; if it does not "
-                        "matter, --field ignore=previous",
-                    )
-            denied = not ends.chosen.ignores("previous") and _has_denials(list(own.values()))
-            for row, item in own.items() if denied or "outcome" not in self.parts else ():
-                if plain(item) in DENIALS if denied else isinstance(item, str) and not item.isdecimal():
-                    advice = open_word(item[:200] if isinstance(item, str) else item, "ok", "fail", "info")
-                    raise table.error(row, f"{self.f[row]} answered {item!r:.42}: did it happen? Add {advice}")
-            if own and not ends.chosen.ignores("previous"):
-                for f, times in self.f.counted(answered).items():
-                    ends.omitted.add_answer(f, self.result[first(answered)], times)
-        self.result[writes] = None
+    def _refuse_open_errors(self) -> None:
+        """Raise HistoryError for an answer of a change that may be an error."""
+        ends = self.ends
+        rows = ends.changes & (ends.outcome == OK) & (filled(self.result) | filled(ends.truth))
+        if not rows.any():
+            return
+        answers = np.where(filled(ends.truth), ends.truth, self.result)
+        writes = rows & self.f.are(CONFIRMED)
+        writes[writes] = mapped(self.value[writes], as_truth) != answers[writes]
+        if not ends.chosen.ignores("previous") and _has_denials(answers[writes].tolist()):
+            self._did_it_happen(
+                next(row for row in np.flatnonzero(writes).tolist() if plain(answers[row]) in DENIALS), answers
+            )
+        rows &= ~ends.has_outcome
+        texts = {item for item in distinct(answers[rows]) if isinstance(item, str) and not item.isdecimal()} - NULLS
+        if texts:
+            texts.difference_update(scalars(self.value))
+            pieces = tuple({str(item) for item in self.value[self.f.are({"append"})].tolist()})
+            texts = {text for text in texts if not text.endswith(pieces) and not means_absent(text)}
+        if (rows := rows & among(answers, texts)).any():
+            self._did_it_happen(first(rows), answers)
 
-    def _may_be_replaced(self, answers: Mapping[int, Any], writes: Mask) -> bool:
-        """Return whether each answer is null, or has a value that another operation wrote to the same key."""
-        keys = scalars(self.parts.get("key", empty_cells(len(writes))))
-        rows = np.flatnonzero(writes | self.ends.swaps | self.f.are(CONFIRMED)).tolist()
-        written = {(keys[row], leaf) for row in rows for leaf in _leaves(self.value[row])}
-        return all(
-            any(leaf is None or ((keys[row], leaf) in written and leaf != self.value[row]) for leaf in _leaves(item))
-            for row, item in answers.items()
+    def _did_it_happen(self, row: int, answers: Cells) -> None:
+        item = answers[row]
+        advice = open_word(item[:200] if isinstance(item, str) else item, "ok", "nothing", "fail", "info")
+        raise self.table.error(
+            row,
+            f"{self.f[row]} answered {item!r:.42}: did it happen? Add {advice}, or if it is the value before, "
+            f"--field previous={_NAME}",
         )
+
+    def _keep_unchecked(self) -> None:
+        """Keep the cells of changes that may say what was there before, so that other readings can try them."""
+        ends = self.ends
+        done = ends.changes & (ends.outcome == OK)
+        if ends.chosen.ignores("previous"):
+            self.result[done] = None
+            return
+        if "found" in ends.names:
+            self.unchecked[ends.names["found"]] = only(ends.found, done)
+        old = self.parts["old"] if "old" in self.parts and ends.names["old"] != ends.names.get("previous") else None
+        for name, cells in ((self._answer_field, self.result), (ends.names.get("old", ""), old)):
+            if cells is None or not (rows := done & filled(cells)).any():
+                continue
+            rows[rows] = ~among(cells[rows], _NO_ARGUMENT if cells is old else NULLS)
+            if rows.any():
+                self.unchecked[name] = only(cells, rows)
+                ends.omitted.answer_fields[name] = None
+            for f, times in self.f.counted(rows).items() if cells is old else ():
+                ends.omitted.add_answer(f, cells[first(rows)], times)
+
+    @property
+    def _answer_field(self) -> str:
+        return self.ends.names.get("result", self.ends.names.get("value", "result"))
+
+    def _drop_answers_of_writes(self) -> None:
+        """Note and drop what writes answered, so that it has no say in the types of the values."""
+        ends = self.ends
+        answered = ends.changes & filled(self.result)
+        answered[answered] = among(self.result[answered], NULLS)
+        self.result[answered] = None
+        writes = self.f.are(CONFIRMED) & filled(self.result)
+        answered = writes.copy()
+        answered[writes] = self.result[writes] != self.value[writes]
+        for f, times in self.f.counted(answered).items():
+            ends.omitted.add_answer(f, self.result[first(answered)], times)
+        self.result[writes] = None
 
     def _take_truths(self) -> None:
         """Move true and false out of the answers, so that the others can be numbers. A refused lock is not held."""
@@ -174,15 +222,13 @@ class Answers:
                 problem = f"{self.f[row]} counts, but the values of this table are not all numbers"
                 raise self.table.error(row, f"{problem}; expected JSON, in which each value has its type")
         typed = dict(zip(more, rest, strict=True))
-        if "previous" in typed:
-            typed["previous"] = mapped(typed["previous"], self._unless_nothing)
         return typed.get("old"), typed.get("previous")
 
     def _unless_nothing(self, item: Any) -> Any:
         """Return None for the user's word for nothing, else the value."""
         return None if self.ends.chosen.answer(item) == "nothing" else item
 
-    def _complete_cas(self, old: Cells | None, previous: Cells | None) -> None:
+    def _complete_cas(self, old: Cells | None, has_previous: Mask) -> None:
         """Join the old and the new value of each compare-and-set, and refuse unclear answers."""
         ends, table = self.ends, self.table
         rows = np.flatnonzero(ends.swaps).tolist()
@@ -197,16 +243,14 @@ class Answers:
         if ends.chosen.function is not None:  # it passes empty cells on
             self._clear_empty_old_values(rows)
         done = ends.swaps & (ends.outcome == OK)
-        unclear = done & ~filled(ends.truth)
-        if previous is not None:
-            pairs = zip(self.value[unclear], previous[unclear], strict=True)
-            self.result[unclear] = [pair[0] == found for pair, found in pairs]
-        elif (rest := unclear & filled(self.result)).any():
+        done &= ~filled(ends.absent)
+        unclear = done & ~filled(ends.truth) & ~has_previous
+        if (rest := unclear & filled(self.result)).any():
             answer = self.result[first(rest)]
             problem = f"cas answered {answer!r}; expected true or false"
             advice = f"{open_word(answer, 'true', 'false', 'fail', 'info')}, or if it is the value that the cas found"
             raise table.error(first(rest), f"{problem}: {advice}, --field previous={_NAME}")
-        elif unclear.any():
+        if unclear.any():
             self.result[unclear] = self._without_answer(
                 unclear, others=bool((done & ~unclear & ~ends.mismatched).any())
             )
@@ -230,7 +274,7 @@ class Answers:
         if ends.mismatched.any():
             return True
         if "outcome" not in self.parts or any(
-            part_of(name) in (None, "found", "result") for name in ends.omitted.fields if "." in name
+            part_of(name) in (None, "found", "applied", "result") for name in ends.omitted.fields if "." in name
         ):
             raise self.table.error(
                 first(rows), f"cas answered None; expected true or false: --field found={_NAME}, or {advice}"
@@ -245,13 +289,3 @@ def _has_denials(answers: Sequence[Any]) -> bool:
     """Return whether some answers of writes may say no. 0 does only beside 1: else it is a version, or Go's zero."""
     words = set(map(plain, answers))
     return words == {"0", "1"} or not words.isdisjoint(DENIALS - {"0"})
-
-
-def _leaves(item: Any) -> Iterator[Any]:
-    """Yield the single values in a cell."""
-    inside = opened(item)
-    if isinstance(inside, dict | list | tuple):
-        for each in inside.values() if isinstance(inside, dict) else inside:
-            yield from _leaves(each)
-    else:
-        yield inside

@@ -14,9 +14,10 @@ from typing import Any
 import numpy as np
 
 from capsize.errors import HistoryError
+from capsize.history.formats.joined import files_of
 from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.omissions import Omissions
-from capsize.history.formats.mapping.options import Chosen
+from capsize.history.formats.mapping.options import Chosen, NeedsOptions
 from capsize.history.formats.mapping.records import kind_of, record_blocks
 from capsize.history.formats.mapping.vocabulary import Part
 from capsize.history.formats.table.cells import (
@@ -40,25 +41,33 @@ MAX_SHARED = 1 << 12
 
 @dataclass(frozen=True, slots=True)
 class LogTable:
-    """Named columns of equal length, and the line of each row. Cells of a `textual` table are text, without types."""
+    """Named columns of equal length, and the line of each row. Cells of a `textual` table are text, without types.
+
+    If `path` stands for several files, `files` has the number of each row's file.
+    """
 
     path: Path
     columns: Mapping[str, Cells]
     lines: Ints
     textual: bool = False
+    files: Ints | None = None
 
     def __len__(self) -> int:
         return len(self.lines)
 
-    def error(self, row: int, problem: str) -> HistoryError:
-        """Return the error for a row."""
-        return HistoryError(problem, where=f"{self.path}:{self.lines[row]}")
+    def error(self, row: int, problem: str, advice: str = "") -> HistoryError:
+        """Return the error for a row. `advice` names options, which may be only the first of several."""
+        path = self.path if self.files is None else files_of(self.path)[self.files[row]]
+        where = f"{path}:{self.lines[row]}"
+        return NeedsOptions(problem, advice, where=where) if advice else HistoryError(problem, where=where)
 
     def take(self, rows: Ints | Mask) -> LogTable:
         """Return the table of some rows."""
-        return replace(
-            self, columns={name: cells[rows] for name, cells in self.columns.items()}, lines=self.lines[rows]
-        )
+        return replace(self.places(rows), columns={name: cells[rows] for name, cells in self.columns.items()})
+
+    def places(self, rows: Ints | Mask) -> LogTable:
+        """Return the lines and files of some rows, without columns."""
+        return replace(self, columns={}, lines=self.lines[rows], files=None if self.files is None else self.files[rows])
 
 
 class TableBuilder:
@@ -67,13 +76,15 @@ class TableBuilder:
     def __init__(self, path: Path, chosen: Chosen, *, textual: bool = False) -> None:
         self._path, self._chosen, self._textual = path, chosen, textual
         self._lines: list[Ints] = []
+        self._files: list[int] = []
         self._blocks: dict[str, dict[int, Cells]] = {}
         self._shared: dict[str, dict[str | None, str | None] | None] = {}
         self._recent: dict[str, str | None] = {"": None}
         """The latest values and answers. An answer is usually such a value, and then both are one object."""
 
-    def add(self, lines: Sequence[int], columns: Iterable[tuple[str, Sequence[Any]]]) -> None:
-        """Add rows."""
+    def add(self, lines: Sequence[int], columns: Iterable[tuple[str, Sequence[Any]]], file: int = 0) -> None:
+        """Add rows of the file with this number."""
+        self._files.append(file)
         for name, items in columns:
             self._blocks.setdefault(name, {})[len(self._lines)] = self._cells(name, items)
         self._lines.append(
@@ -113,7 +124,9 @@ class TableBuilder:
             blocks = self._blocks.pop(name)
             parts = [blocks[at] if at in blocks else empty_cells(len(lines)) for at, lines in enumerate(self._lines)]
             columns[name] = np.concatenate(parts if all(map(is_packed, parts)) else list(map(unpacked, parts)))
-        return LogTable(self._path, columns, np.concatenate([np.zeros(0, dtype=int), *self._lines]), self._textual)
+        files = np.repeat(self._files, list(map(len, self._lines))) if len(files_of(self._path)) > 1 else None
+        lines = np.concatenate([np.zeros(0, dtype=int), *self._lines])
+        return LogTable(self._path, columns, lines, self._textual, files)
 
 
 def _packed_dates(texts: Sequence[str]) -> Cells | None:
@@ -141,18 +154,22 @@ def _integers(items: Sequence[Any], *, are_ends: bool) -> Ints | None:
 
 def read_table(path: Path, chosen: Chosen, omitted: Omissions) -> LogTable:
     """Return the table in a file of JSON objects, of EDN maps or of text with separators. Raises HistoryError."""
-    if (kind := kind_of(path, chosen)) not in ("json", "edn"):
-        text, builder = Delimited(path, chosen, omitted), TableBuilder(path, chosen, textual=True)
-        for lines, columns in text.blocks():
-            builder.add(lines, zip(text.names, columns, strict=True))
-        return builder.finish()
-    builder = TableBuilder(path, chosen)
-    for lines, records in record_blocks(path, kind, chosen, omitted):
-        if set(map(type, records)) - {dict}:
-            line, record = next(pair for pair in zip(lines, records, strict=True) if type(pair[1]) is not dict)
-            problem = f"{str(record)[:40]!r} is no object; expected one for each operation"
-            raise HistoryError(problem, where=f"{path}:{line}")
-        builder.add(lines, columns_of(records))
+    textual = kind_of(path, chosen) not in ("json", "edn")
+    builder = TableBuilder(path, chosen, textual=textual)
+    for number, file in enumerate(files_of(path)):
+        if ((kind := kind_of(file, chosen)) not in ("json", "edn")) != textual:
+            raise HistoryError(f"another format than {files_of(path)[0]}; expected one for all", where=str(file))
+        if textual:
+            text = Delimited(file, chosen, omitted)
+            for lines, columns in text.blocks():
+                builder.add(lines, zip(text.names, columns, strict=True), number)
+            continue
+        for lines, records in record_blocks(file, kind, chosen, omitted):
+            if set(map(type, records)) - {dict}:
+                line, record = next(pair for pair in zip(lines, records, strict=True) if type(pair[1]) is not dict)
+                problem = f"{str(record)[:40]!r} is no object; expected one for each operation"
+                raise HistoryError(problem, where=f"{file}:{line}")
+            builder.add(lines, columns_of(records), number)
     return builder.finish()
 
 
@@ -161,11 +178,16 @@ def columns_of(records: Sequence[dict[str, Any]]) -> Iterator[tuple[str, Sequenc
     for name, items in _fields(records):
         if str(name).lower() not in ("input", "output", "request", "response"):
             yield name, items
-            continue
-        if any(type(item) is not dict for item in items if item is not None):
-            yield name, [None if item == "" or type(item) is dict else item for item in items]
-        for inner, values in _fields([item if type(item) is dict else {} for item in items]):
-            yield f"{name}.{inner}", [None if value == "" else value for value in values]
+        else:
+            yield from fields_of_answers(name, items)
+
+
+def fields_of_answers(name: str, items: Sequence[Any]) -> Iterator[tuple[str, Sequence[Any]]]:
+    """Yield a column for each field of the objects in a column, and one for its other items."""
+    if any(type(item) is not dict for item in items if item is not None):
+        yield name, [None if item == "" or type(item) is dict else item for item in items]
+    for inner, values in _fields([item if type(item) is dict else {} for item in items]):
+        yield f"{name}.{inner}", [None if value == "" else value for value in values]
 
 
 def _fields(records: Sequence[dict[str, Any]]) -> Iterator[tuple[str, list[Any]]]:

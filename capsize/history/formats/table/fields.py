@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import numpy as np
 
-from capsize.history.formats.mapping.field_names import RESPONSE, part_of
+from capsize.history.formats.mapping.field_names import RESPONSE, is_further_name, is_in_answer, only_describes, part_of
 from capsize.history.formats.mapping.options import (
     Chosen,
     FieldPath,
@@ -21,9 +21,18 @@ from capsize.history.formats.mapping.options import (
     scoped,
     spellings,
 )
-from capsize.history.formats.mapping.vocabulary import MOMENTS, UNITS, VERSIONS, Part, plain
-from capsize.history.formats.table.cells import Cells, Mask, cells_of, filled, scalars
-from capsize.history.formats.table.columns import LogTable
+from capsize.history.formats.mapping.vocabulary import (
+    KEY_LIKE,
+    MOMENTS,
+    NOTHING,
+    OUTCOMES,
+    UNITS,
+    VERSIONS,
+    Part,
+    plain,
+)
+from capsize.history.formats.table.cells import Cells, Mask, among, cells_of, distinct, filled, scalars
+from capsize.history.formats.table.columns import LogTable, fields_of_answers
 
 Parts = dict[Part, Cells]
 """The column of each part of the operations."""
@@ -31,6 +40,11 @@ Parts = dict[Part, Cells]
 _INVOKED = re.compile("inv|call|request")
 """Names of starts whose end is called response."""
 _CALLS = frozenset({"invoke", "INVOKE", "Invoke"})
+_SHARED: dict[Part, tuple[Part, ...]] = {"previous": ("result", "value", "old"), "found": ("result", "value")}
+"""A column that an option names for the first part keeps one of these for other operations."""
+_BY_OPERATION = frozenset({"value", "old", "result", "found", "applied", "previous", "outcome", "error"})
+"""Parts that each operation may have in a column of its own."""
+_IN_ANSWERS = frozenset({"result", "found", "applied", "deleted", "previous", "outcome", "error"})
 PEEKED = 2000
 """A table with lines for calls has one among its first rows."""
 
@@ -41,9 +55,10 @@ class Layout:
 
     names       the column of each part
     calls       the column that says `invoke`, if calls and answers have lines of their own
-    unknown     the columns that the user must explain
+    unknown     the columns that the user must explain: they may have the outcome, the key or the time
     unread      the columns that are left out although they may matter
     twice       (part, name) of columns that mean the same as one in `names`
+    further     the same for those that only other rows use, such as `value` for writes and `new` for a cas
     """
 
     names: dict[Part, str] = field(default_factory=dict[Part, str])
@@ -51,6 +66,7 @@ class Layout:
     unknown: list[str] = field(default_factory=list[str])
     unread: list[str] = field(default_factory=list[str])
     twice: list[tuple[Part, str]] = field(default_factory=list[tuple[Part, str]])
+    further: list[tuple[Part, str]] = field(default_factory=list[tuple[Part, str]])
 
     @property
     def missing(self) -> list[Part]:
@@ -69,23 +85,29 @@ def layout_of(table: LogTable, chosen: Chosen) -> Layout:
     for chosen_part, field_paths in chosen.fields.items():
         for name, _ in filter(None, (field_path.within(table.columns) for field_path in field_paths)):
             names.setdefault(chosen_part, name)
-            if chosen_part != "previous" or part_of(name) != "result":  # else reads have their answers there
+            if part_of(name) not in _SHARED.get(chosen_part, ()):
                 taken.add(name)
     if layout.calls:
         names["outcome"] = layout.calls
     responses: list[str] = []
-    for name, column in table.columns.items():
+    strange: list[str] = []
+    for name, column in sorted(table.columns.items(), key=lambda pair: _is_second_choice(pair[0])):
         if chosen.ignores(name) or name in taken or not name:  # pandas numbers rows without a name
             continue
         part = "start" if layout.calls and plain(name) in MOMENTS else part_of(name)
         if part == "duration" or (RESPONSE.match(plain(name)) and _are_times(column[:PEEKED])):
             responses.append(name)
         elif part is None and not (layout.calls and plain(name).endswith("id")) and not _numbers_rows(column):
-            (layout.unread if _is_constant(column) else layout.unknown).append(name)
-        elif part in chosen.fields or plain(name.rpartition(".")[2]) in VERSIONS:
+            strange.append(name)
+        elif (part in chosen.fields and name not in names.values()) or plain(name.rpartition(".")[2]) in VERSIONS:
             layout.unread.append(name)
         elif part is not None and part != "ignore":
-            _assign(layout, part, name)
+            if part in names and part in _BY_OPERATION and _complement(table.columns[names[part]], column):
+                layout.further.append((part, name))
+            elif _is_second_choice(name) and not _is_free(table, layout, part, name):
+                strange.append(name)
+            else:
+                _assign(layout, part, name)
     for name in responses:  # beside an invocation, it is its end; else a duration, or an answer
         invoked = RESPONSE.match(plain(name)) and _INVOKED.search(plain(names.get("start", "")))
         if invoked and "end" not in names:
@@ -94,7 +116,69 @@ def layout_of(table: LogTable, chosen: Chosen) -> Layout:
             names.setdefault("result" if plain(name) == "response" else "duration", name)
     if {"start", "end"} <= names.keys():
         names.pop("duration", None)
+    for name in strange:
+        (layout.unknown if _must_be_explained(table.columns[name], name, layout) else layout.unread).append(name)
     return layout
+
+
+def _is_second_choice(name: str) -> bool:
+    """Return whether a column has a further name, or is a field of the answer that repeats the request."""
+    return is_further_name(name) or (is_in_answer(name) and part_of(name) not in _IN_ANSWERS)
+
+
+def _complement(one: Cells, other: Cells) -> bool:
+    """Return whether no row has a value in both columns."""
+    both = filled(one) & filled(other)
+    return bool(np.all(among(one[both], {""}) | among(other[both], {""})))
+
+
+def _is_free(table: LogTable, layout: Layout, part: Part, name: str) -> bool:
+    """Return whether a column with one of the further names can be that part."""
+    column, first = table.columns[name], layout.names.get(part)
+    if part == "op" and first is not None:  # `type` may be the outcome
+        return plain(first) == "type" and OUTCOMES.keys() >= set(map(plain, table.columns[first][:PEEKED].tolist()))
+    if plain(name) in ("from", "to") and filled(column).all():  # addresses
+        return False
+    is_filler = len(column) > 1 and filled(column).all() and _is_constant(column)
+    return first is None and not (is_filler and is_further_name(name) and part not in ("op", "found", "deleted"))
+
+
+def _must_be_explained(column: Cells, name: str, layout: Layout) -> bool:
+    """Return whether a column with an unknown name may be a part that the checks of other readings do not try."""
+    if layout.calls and not {"start", "client"} <= layout.names.keys():
+        return not only_describes(name, scalars(column[:PEEKED]), has_keys=False) and not _is_constant(column)
+    if "key" not in layout.names and plain(name.rpartition(".")[2]).removesuffix("id") in KEY_LIKE:
+        return not _is_constant(column)
+    if "outcome" in layout.names or column.dtype != object:
+        return False
+    words = set(map(plain, distinct(column[:PEEKED]))) - {"", "0", "1", "true", "false"}
+    known = words & (OUTCOMES.keys() | NOTHING)
+    is_numeric = all(map(str.isdecimal, words))
+    return (known == words if is_numeric else True) and bool(known) and not _is_constant(column)
+
+
+def with_answers_opened(table: LogTable, chosen: Chosen) -> LogTable:
+    """Return the table in which answers such as `{"value": 5, "found": true}` have a column for each field.
+
+    They stay whole if clients also wrote objects, or if an option says how to read them.
+    """
+    name = next((name for name in table.columns if "." not in name and part_of(name) == "result"), None)
+    if name is None or "result" in chosen.fields or name in chosen.paths or chosen.ignores(name):
+        return table
+    cells = table.columns[name]
+    sample = map(opened, cells[filled(cells)][:PEEKED].tolist())
+    entries = [entry for item in sample if isinstance(item, dict) for entry in item.items()]
+    if not any(part_of(f"{name}.{inner}") in _IN_ANSWERS for inner, _ in entries):
+        return table
+    is_enum = any(plain(inner) == "ok" and not isinstance(item, bool) for inner, item in entries)  # as Rust's Ok(5)
+    values = (each for other, each in table.columns.items() if part_of(other) == "value")
+    if is_enum or any(isinstance(opened(item), dict) for each in values for item in each[:PEEKED].tolist()):
+        return table
+    items = list(map(opened, cells.tolist()))
+    columns = {other: each for other, each in table.columns.items() if other != name}
+    for inner, each in fields_of_answers(name, items):
+        columns[inner] = cells_of(map(_as_cell, each) if table.textual else each)
+    return replace(table, columns=columns)
 
 
 def _assign(layout: Layout, part: Part, name: str) -> None:
@@ -131,11 +215,13 @@ def parts_of(table: LogTable, layout: Layout, chosen: Chosen) -> Parts:
     if layout.missing:
         problem = f"no {' and no '.join(map(repr, layout.missing))} among {_listed(table.columns)}"
         options = " ".join(f"--field {part}={blank('NAME')}" for part in layout.missing)
-        raise table.error(0, f"{problem}; add {options}")
+        raise table.error(0, problem, f"add {options}")
     if layout.unknown:
         problem = f"unknown column{'s' if len(layout.unknown) > 1 else ''} {_listed(layout.unknown)}"
-        raise table.error(0, f"{problem}; say what each is, as in {open_part(layout.unknown[0])}")
+        raise table.error(0, problem, f"add {' '.join(map(open_part, layout.unknown[:2]))}")
     parts: Parts = {part: table.columns[name] for part, name in layout.names.items()}
+    for part, name in layout.further:
+        parts[part] = np.where(filled(parts[part]) & ~among(parts[part], {""}), parts[part], table.columns[name])
     scopes: list[Cells] = []
     for part, field_paths in chosen.fields.items():
         columns = [_cells_at(table, field_path, chosen) for field_path in field_paths]

@@ -12,7 +12,8 @@ from typing import Any
 import numpy as np
 
 from capsize.history.columns import grouped
-from capsize.history.formats.mapping.event_errors import means_empty
+from capsize.history.formats.mapping.event_errors import DENIED_LOOKUPS, LOOKUPS, answer_to_no_key, means_empty
+from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import READS, Chosen, open_part, open_word, spellings
 from capsize.history.formats.mapping.vocabulary import (
@@ -25,6 +26,7 @@ from capsize.history.formats.mapping.vocabulary import (
     TRUTHS,
     Part,
     is_nothing,
+    means_absent,
     plain,
 )
 from capsize.history.formats.table.cells import (
@@ -37,6 +39,7 @@ from capsize.history.formats.table.cells import (
     empty_cells,
     filled,
     first,
+    mapped,
     numbered,
     only,
     scalars,
@@ -45,9 +48,11 @@ from capsize.history.formats.table.columns import LogTable
 from capsize.history.formats.table.fields import Parts
 from capsize.history.formats.table.values import as_truth
 from capsize.history.operation import FAIL, INFO, OK
+from capsize.history.operation import OUTCOMES as OUTCOME_NAMES
+from capsize.history.previous import CHANGES
 
 CONFIRMED = frozenset({"write", "put"})
-"""Operations whose answer no model compares."""
+"""Operations whose bare answer no model compares."""
 COUNTS = frozenset({"incr", "decr"})
 LOCKED = frozenset({"acquire", "release"})
 DONE = READS | CONFIRMED | COUNTS | LOCKED | {"add", "append", "delete", "enqueue", "remove"}
@@ -65,8 +70,8 @@ class Operations:
         if None in names:
             item = items[code := names.index(None)]
             problem = "no operation" if item in (None, "") else f"operation {str(item)[:60]}"
-            advice = f", or its meaning: {open_word(item, 'OPERATION')}" if str(item).isdigit() else ""
-            raise table.error(first(codes == code), f"{problem}; expected a word such as read or write{advice}")
+            advice = f"add its meaning: {open_word(item, 'OPERATION')}" if str(item).isdigit() else ""
+            raise table.error(first(codes == code), f"{problem}; expected a word such as read or write", advice)
         self.words = tuple(dict.fromkeys(map(str, names)))
         self.codes = np.array([self.words.index(str(name)) for name in names])[codes]
 
@@ -116,6 +121,8 @@ class Outcomes:
     truth       True or False if a word says whether a cas swapped; else None
     mismatched  the cas whose outcome or error says that they found another value
     empty       the reads that found nothing, as a word says
+    absent      the result of each other operation that found no key
+    found       True or False if a field says whether a write or a delete found the key
     error       the errors, as text
     """
 
@@ -126,7 +133,13 @@ class Outcomes:
         size = len(table)
         self.reads, self.swaps = f.are(READS), f.are({"cas"})
         self.value = parts.get("value", empty_cells(size))
-        self.result = parts["result"].copy() if "result" in parts else only(self.value, self.reads)
+        self.changes, self.deletes = f.are(CHANGES), f.are({"delete"})
+        self.result = parts["result"].copy() if "result" in parts else self._answers_among_values()
+        self.answers_have_previous = "previous" in names and names["previous"] == names.get("result")
+        self.answers_have_flags = "found" in names and names["found"] in (names.get("result"), names.get("value"))
+        self.absent, self.found = empty_cells(size), empty_cells(size)
+        self.has_outcome = np.zeros(size, dtype=bool)
+        """The rows that the column of outcomes speaks of."""
         self.outcome = np.full(size, OK, dtype=np.int8)
         self.truth, self.error = empty_cells(size), empty_cells(size)
         self.empty = np.zeros(size, dtype=bool)
@@ -142,28 +155,35 @@ class Outcomes:
         words = self._words_in_answers()
         if "outcome" not in self.parts and "result" in self.parts and self._answers_are_outcomes(words):
             self.parts["outcome"] = self.parts.pop("result")  # not what was read, but how it went
-            self.result = only(self.value, self.reads)
+            self.result = self._answers_among_values()
+            self.names.pop("result", None)
             words = self._words_in_answers()
         if "outcome" in self.parts:
-            self._read_outcomes(self.parts["outcome"], ended)
+            self._read_outcomes(self.parts["outcome"], ended, words)
         self._read_answers(words)
         if "error" in self.parts:
             self._read_errors(self.parts["error"])
-        if "found" in self.parts:
-            self._read_found(self.parts["found"])
+        self._read_flags()
         self.outcome[~ended & (self.outcome == OK)] = INFO
         self.result[self.empty] = None
-        unchecked = (self.reads | self.swaps) & (self.outcome != OK) & ~self._explained & ended
+        unchecked = (self.outcome != OK) & ~self._explained & ended
+        unchecked &= self.reads | self.swaps | self.deletes | (self.outcome == INFO)
         for reason, rows in groups(self._reason, unchecked & filled(self._reason)):
             if plain(reason) in DENIALS:  # it may mean "nothing there", which the verdict must not depend on
-                self.error[rows[self.reads[rows]]] = reason
+                self.error[rows[self.f.are(DENIED_LOOKUPS)[rows]]] = reason
             for code, times in Counter(self.f.codes[rows].tolist()).items():
                 self.omitted.add_reason(self.f.words[code], reason, times)
+
+    def _answers_among_values(self) -> Cells:
+        """Return the answers of a table that has no column for them: the values of reads and deletes."""
+        deletes = self.deletes & filled(self.value)
+        deletes[deletes] = ~among(self.value[deletes], {0, "0", "-"})
+        return only(self.value, self.reads | deletes)
 
     def _words_in_answers(self) -> Mask:
         """Return the rows whose answer may be a word: a text that no client wrote, or a word of the user."""
         answered = filled(self.result)
-        written = self.value[~self.reads & filled(self.value)]
+        written = self.value[~self.reads & ~self.deletes & filled(self.value)]
         if not self.chosen.answers:
             answered[answered] = ~among_objects(self.result[answered], written)
             answered[answered] = ~_are_digits(self.result[answered].tolist())
@@ -196,12 +216,11 @@ class Outcomes:
         shown = {self.chosen.answer(item) or plain(item) for item in distinct(self.result[answered])} - {""}
         return bool(shown & OUTCOMES.keys()) and shown <= OUTCOMES.keys() | NOTHING
 
-    def _settle(self, rows: Any, meaning: str, item: Any) -> None:
+    def _settle(self, rows: Any, meaning: str, item: Any, *, is_answer: bool = False) -> None:
         """Apply the meaning that the user gave to a word."""
         self._explained[rows] = True
         if meaning == "nothing":
-            self._found_nothing(rows)
-            self.outcome[rows[~self.reads[rows] & (self.outcome[rows] == OK)]] = INFO
+            self._found_nothing(rows, item, is_answer=is_answer)
         elif meaning == "false":
             self.outcome[rows] = np.where(self.swaps[rows], OK, FAIL if plain(item) == "fail" else INFO)
             self.truth[rows[self.swaps[rows]]] = False
@@ -209,27 +228,37 @@ class Outcomes:
         else:
             self.outcome[rows] = OUTCOMES.get(meaning, INFO)
 
-    def _found_nothing(self, rows: Any) -> None:
-        reads = rows[self.reads[rows]]
-        self.outcome[reads], self.empty[reads] = OK, True
+    def _found_nothing(self, rows: Any, item: Any, *, is_answer: bool = False) -> None:
+        """Note that these rows found no key. If that `is_answer`, a write that is ok has happened all the same."""
+        lookups = self.f.are(DENIED_LOOKUPS if plain(item) in DENIALS else LOOKUPS)[rows]
+        others, rows = rows[~lookups], rows[lookups]
+        self.outcome[others[self.outcome[others] == OK]], self._reason[others] = INFO, spellings(item)[0]
+        self.empty[rows] = self.reads[rows]
+        for row in rows[~self.reads[rows]].tolist():
+            outcome = OUTCOME_NAMES[self.outcome[row]]
+            is_certain = outcome == "fail" or (is_answer and (self.has_outcome[row] or self.answers_have_previous))
+            self.absent[row] = answer_to_no_key(self.f[row], outcome if is_certain else "info")
+        self.outcome[rows] = OK
 
-    def _read_outcomes(self, column: Cells, ended: Mask) -> None:
+    def _read_outcomes(self, column: Cells, ended: Mask, words: Mask) -> None:
         """Read the column of outcomes. Its digits 1 and 0 are true and false only if it is called so."""
         name = self.names.get("outcome", "")
         boolean = plain(name.rpartition(".")[2]) in ("", "ok", "success") or "outcome" in self.chosen.fields
-        for item, rows in groups(column, ended | filled(column)):
+        confirmed = words & ~filled(column) & ~self.reads
+        confirmed[confirmed] = mapped(self.result[confirmed], lambda item: OUTCOMES.get(plain(item)) == OK).astype(bool)
+        self.has_outcome = ~self._without_outcome(column) & ~confirmed
+        for item, rows in groups(column, (ended | filled(column)) & self.has_outcome):
             text = "" if item is None else str(item).removesuffix(".0")  # as tables of floats write 200
             word = plain(text) or text.strip("-")  # `-` is empty, but `<-` is a word
             if meaning := self.chosen.answer(item):
                 self._settle(rows, meaning, item)
             elif word in NOTHING:
-                self.outcome[rows], self._reason[rows] = INFO, item
-                self._found_nothing(rows)
+                self._found_nothing(rows, item)
             elif word in ("0", "1") and not boolean:
                 problem = f"{name} {item!r} may be a success or an error"
-                raise self.table.error(rows[0], f"{problem}; add {open_word(item, *MEANINGS)}")
+                raise self.table.error(rows[0], problem, f"add {open_word(item, *MEANINGS)}")
             elif word not in OUTCOMES:
-                raise self.table.error(rows[0], f"unknown outcome {item!r}; add {open_word(item, *MEANINGS)}")
+                raise self.table.error(rows[0], f"unknown outcome {item!r}", f"add {open_word(item, *MEANINGS)}")
             elif not word:
                 self.outcome[rows] = INFO
                 self.omitted.other.append(
@@ -239,10 +268,44 @@ class Outcomes:
             else:
                 self.outcome[rows], self._reason[rows] = OUTCOMES[word], spellings(item)[0]
 
+    def _without_outcome(self, column: Cells) -> Mask:
+        """Return the rows that the column of outcomes does not speak of, as if `ok` answers only writes.
+
+        These are of a kind of operation that has answers and never an outcome, or for reads never a success.
+        """
+        without = np.zeros(len(column), dtype=bool)
+        codes, items = numbered(column)
+        words = [self.chosen.answer(item) or plain(item) for item in items]
+        blank, denied = (np.array([word in some for word in words])[codes] for some in ({""}, DENIALS))
+        if not (blank | denied).any() or self.chosen.answer(False) is not None:
+            return without
+        succeeded = np.array([OUTCOMES.get(word) == OK for word in words])[codes]
+        answered = filled(self.result) & ~among(self.result, NULLS)
+        for part in ("found", "applied", "deleted"):
+            if part in self.parts and not self.answers_have_flags:
+                answered |= filled(self.parts[part])
+        for word in self.f.words:
+            own = self.f.are({word})
+            if succeeded[own].any() or not answered[own].any():
+                continue
+            if blank[own].all():
+                without |= own & (answered | self.reads)
+            elif word in READS and not denied[own].any():
+                without |= own & blank & answered
+            elif word in READS and denied[own].all() and succeeded.any():  # as Go fills the field
+                written = distinct(self.value[~self.reads]) - {0, "0", *NULLS, None}
+                without |= own & (not written.isdisjoint(distinct(self.result[own])))
+        return without
+
     def _read_answers(self, words: Mask) -> None:
         """Move words for outcomes and for nothing out of the answers."""
-        decides = "outcome" not in self.parts and "result" in self.parts
+        decides = ~self.has_outcome & ("result" in self.parts)
         done = self.f.are(DONE)
+        removals = self.f.are({"delete", "remove"})
+        if not (words & self.f.are(CONFIRMED)).any() or not any(
+            isinstance(as_truth(item), bool) for item in distinct(self.result[words & self.f.are(CONFIRMED)])
+        ):
+            done &= ~removals  # true and false do not say how writes went, so they say whether there was a key
         for item, rows in groups(self.result, words):
             meaning = self.chosen.answer(item)
             word = meaning or plain(item)
@@ -257,16 +320,20 @@ class Outcomes:
                 self.truth[swaps], self.result[swaps] = TRUTHS[word], None
                 rows = rows[~self.swaps[rows] & ~(self.reads[rows] & TRUTHS[word])]
             if word in ("true", "false") and (meaning or isinstance(as_truth(item), bool)):
-                kept = ~done[rows] | (not decides)  # the answer of `contains`, or of a lock
+                kept = ~done[rows] | ~decides[rows]  # the answer of `contains`, or of a lock
                 self.result[rows[kept]] = word if self.table.textual else word == "true"
                 rows = rows[~kept]
             if meaning is not None and OUTCOMES.get(meaning) != OK:
-                self._settle(rows, meaning if meaning in OUTCOMES else "nothing", item)
-            elif word in OUTCOMES and word and (decides or OUTCOMES[word] == OK):
+                self._settle(rows, meaning if meaning in OUTCOMES else "nothing", item, is_answer=True)
+            elif word in OUTCOMES and word:
+                rows = rows if OUTCOMES[word] == OK else rows[decides[rows]]
                 unsettled = rows[self.outcome[rows] == OK]
                 self.outcome[unsettled], self._reason[unsettled] = OUTCOMES[word], spellings(item)[0]
             elif item in NULLS or item == "-" or is_nothing(item):
-                rows = rows if item == "-" else rows[self.reads[rows]]
+                if means_absent(item) and item in self._unwritten:
+                    self._found_nothing(rows[~self.reads[rows]], item, is_answer=True)
+                elif item != "-":
+                    rows = rows[self.reads[rows] | (self.changes[rows] & self.answers_have_previous)]
                 self.empty[rows] = self.reads[rows]
                 if self.reads[rows].any() and item not in NULLS:
                     self.omitted.empty[str(item)] += int(self.reads[rows].sum())
@@ -284,44 +351,64 @@ class Outcomes:
             if meaning is not None:
                 self._settle(rows, meaning, item)
                 continue
-            if "outcome" not in self.parts:
-                self.outcome[rows[(self.outcome[rows] == OK) & ~self._explained[rows]]] = INFO
+            self.outcome[rows[(self.outcome[rows] == OK) & ~self._explained[rows] & ~self.has_outcome[rows]]] = INFO
             if means_empty(item):
-                self._found_nothing(rows)
+                self._found_nothing(rows, item, is_answer=True)
             elif overruled := int(((self.outcome[rows] == OK) & ~self._explained[rows]).sum()):
                 self.omitted.overruled[str(item)] += overruled
-        self.error[self.empty] = None
+        self.error[self.empty | filled(self.absent)] = None
 
-    def _read_found(self, column: Cells) -> None:
-        """Read the column that says whether a read found something, or a cas its old value."""
-        name = self.names["found"]
-        refused = np.zeros(len(column), dtype=bool)
-        writes = self.f.are(CONFIRMED) & (self.outcome == OK)
-        for item, rows in groups(column, filled(column) & ~among(column, NULLS)):
-            meaning = self.chosen.answer(item)
-            word = meaning or plain(item)
-            truth = False if word in NOTHING else TRUTHS.get(word)
+    def _read_flags(self) -> None:
+        """Read `found`, `applied` and `deleted`, each for the operations that it answers."""
+        everything = np.ones(len(self.table), dtype=bool)
+        applied = self._truths("applied", ~self.reads) if "applied" in self.parts else None
+        if applied is not None:
+            self.truth = np.where(self.swaps & filled(applied), applied, self.truth)
+        if "found" in self.parts:
+            found = self._truths("found", self.deletes if self.answers_have_flags else everything)
+            self.empty |= self.reads & among(found, {False})
+            if "applied" not in self.parts and self.chosen.function is None:
+                is_open = ~filled(self.truth) | ("found" in self.chosen.fields)
+                self.truth = np.where(self.swaps & filled(found) & is_open, found, self.truth)
+            self.found = only(found, self.changes)
+            if part_of(self.names["found"]) != "found":  # the user's flag may also say that a write was refused
+                self.found = only(found, self.deletes)
+                self._doubt_writes(only(found, ~self.deletes), self.names["found"])
+            if self.answers_have_flags:
+                self.result[filled(found)] = None
+        if "deleted" in self.parts:
+            self.found = np.where(self.deletes, self._truths("deleted", self.deletes), self.found)
+        if applied is not None:
+            self._doubt_writes(applied, self.names["applied"])
+
+    def _truths(self, part: Part, rows: Mask) -> Cells:
+        """Return a column of flags as True and False, for some rows. A word for an outcome in it settles that."""
+        column, truths = self.parts[part], empty_cells(len(rows))
+        for item, own in groups(column, rows & filled(column) & ~among(column, NULLS)):
+            word = self.chosen.answer(item) or plain(item)
+            truths[own] = truth = False if word in NOTHING else TRUTHS.get(word)
             if truth is None and word in OUTCOMES:
-                self._settle(rows, word, item)
+                self._settle(own, word, item)
             elif truth is None:
-                problem = f"{name!r} is {item!r}; expected true or false"
-                raise self.table.error(rows[0], f"{problem}: {open_word(item, 'true', 'false', 'fail', 'info')}")
-            else:
-                self.truth[rows[self.swaps[rows]]] = truth
-                self.empty[rows[self.reads[rows]]] |= not truth
-                refused[rows] = not truth
-        if (writes & refused).any() and (writes & ~refused).any():  # else it is the zero of a field for others
-            self._doubt_writes(writes & refused, name, column)
+                problem = f"{self.names[part]!r} is {item!r}; expected true or false"
+                raise self.table.error(own[0], f"{problem}: {open_word(item, 'true', 'false', 'fail', 'info')}")
+        return truths
 
-    def _doubt_writes(self, rows: Mask, name: str, column: Cells) -> None:
-        """Note writes with `applied: false`. With `found: false`, the key may only have been new."""
-        if plain(name.rpartition(".")[2]) not in ("found", "exists"):
-            self.outcome[rows] = INFO
-        item = column[first(rows)]
-        self.omitted.other.append(
-            f"not checked: {name!r} is {spellings(item)[0]} for {int(rows.sum()):,} writes; if they did not happen, "
-            f"add {open_part(name, 'outcome', 'ignore')} and {open_word(item, 'fail', 'info')}"
-        )
+    def _doubt_writes(self, applied: Cells, name: str) -> None:
+        """Make changes with `applied: false` unknown, unless all have it: then the field is for other operations."""
+        changes = self.changes & (self.outcome == OK)
+        refused = changes & among(applied, {False})
+        if not (changes & ~refused).any():
+            return
+        missed = refused & self.deletes & among(self.found, {False})
+        self.absent[missed] = cells_of([answer_to_no_key("delete", "ok")])
+        refused &= ~missed
+        self.outcome[refused], self._reason[refused & self.deletes] = INFO, "false"
+        if count := int((refused & ~self.deletes).sum()):
+            self.omitted.other.append(
+                f"not checked: {name!r} is false for {count:,} writes; if they did not happen, add "
+                f"{open_part(name, 'outcome', 'ignore')} and {open_word(False, 'fail', 'info')}"
+            )
 
 
 def _are_digits(items: list[Any]) -> Mask:

@@ -13,8 +13,8 @@ from capsize.history.formats.table.cells import Cells, Ints, Mask, among, cells_
 from capsize.history.formats.table.columns import LogTable
 from capsize.history.formats.table.fields import Layout, Parts, refuse_lacking
 
-_OF_ANSWERS = frozenset({"result", "error", "found", "previous", "outcome", "end"})
-_VALUE_READ = READS | {"cas", "contains", "incr", "decr", "txn"}
+_OF_ANSWERS = frozenset({"result", "error", "found", "applied", "deleted", "previous", "outcome", "end"})
+_VALUE_READ = READS | {"cas", "contains", "delete", "incr", "decr", "txn"}
 
 
 def with_calls_joined(table: LogTable, parts: Parts, layout: Layout, chosen: Chosen) -> tuple[Ints, Ints, Parts]:
@@ -24,7 +24,7 @@ def with_calls_joined(table: LogTable, parts: Parts, layout: Layout, chosen: Cho
     """
     is_call = mapped(table.columns[layout.calls], lambda item: chosen.answer(item) or plain(item)) == "invoke"
     ids = (column for name, column in table.columns.items() if plain(name).endswith("id") and _joins(column, is_call))
-    identities = next(ids, parts.get("client"))
+    identities = next(ids, parts.get("client", table.files))
     if identities is None:
         raise table.error(0, "calls and answers without a client or an id; expected one that joins them")
     calls = np.flatnonzero(is_call)
@@ -33,6 +33,8 @@ def with_calls_joined(table: LogTable, parts: Parts, layout: Layout, chosen: Cho
     reads = np.zeros(len(table), dtype=bool)
     reads[answers[(answers >= 0) & among(f, READS)]] = True
     refuse_lacking(table, chosen, reads)
+    if "start" not in parts:
+        refuse_untimed_files(table)
     times = parts["start"] if "start" in parts else cells_of(table.lines.tolist())
     given: Parts = {**parts, "start": times, "end": times}
     joined: Parts = {
@@ -41,9 +43,15 @@ def with_calls_joined(table: LogTable, parts: Parts, layout: Layout, chosen: Cho
     if "result" not in parts and "value" in parts:
         shown = of_answers(parts["value"], answers)
         repeats = (shown == joined["value"]) & ~among(f, READS)
-        joined["result"] = only(shown, among(f, _VALUE_READ) & ~(repeats & among(f, {"incr", "decr"})))
+        joined["result"] = only(shown, among(f, _VALUE_READ) & ~(repeats & among(f, {"delete", "incr", "decr"})))
         joined["result"][repeats & (f == "cas") & filled(shown)] = "true" if table.textual else True
     return calls, answers, joined
+
+
+def refuse_untimed_files(table: LogTable) -> None:
+    """Raise HistoryError if a table without times is made of several files."""
+    if table.files is not None:
+        raise table.error(0, "records without times cannot be ordered across files; expected a time in each")
 
 
 def answer_rows(table: LogTable, identities: Sequence[Any], is_call: Mask, is_answer: Mask) -> Ints:
@@ -51,6 +59,8 @@ def answer_rows(table: LogTable, identities: Sequence[Any], is_call: Mask, is_an
 
     A call stays without an answer if another one with its identity follows; an answer after that would be ambiguous.
     """
+    if table.files is not None:  # each file may count from 0
+        identities = list(zip(identities, table.files.tolist(), strict=True))
     waiting: dict[Any, int] = {}
     replaced: dict[Any, int] = {}
     answers = [-1] * len(table)

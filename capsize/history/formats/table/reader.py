@@ -16,12 +16,25 @@ import numpy as np
 from capsize.errors import HistoryError
 from capsize.history.columns import Columns, History
 from capsize.history.extras import Extras
+from capsize.history.formats.joined import names_of
+from capsize.history.formats.mapping.event_fields import NEMESES
 from capsize.history.formats.mapping.field_names import part_of
 from capsize.history.formats.mapping.omissions import Omissions
 from capsize.history.formats.mapping.options import NOTHING_CHOSEN, READS, Chosen
 from capsize.history.formats.mapping.vocabulary import Part
+from capsize.history.formats.mapping.write_answers import with_write_answers
 from capsize.history.formats.table.answers import Answers
-from capsize.history.formats.table.cells import Cells, Ints, cells_of, empty_cells, filled, mapped, numbered, unpacked
+from capsize.history.formats.table.cells import (
+    Cells,
+    Ints,
+    among,
+    cells_of,
+    empty_cells,
+    filled,
+    mapped,
+    numbered,
+    unpacked,
+)
 from capsize.history.formats.table.columns import LogTable, read_table
 from capsize.history.formats.table.fields import (
     Layout,
@@ -31,10 +44,11 @@ from capsize.history.formats.table.fields import (
     parts_of,
     refuse_lacking,
     unread_parts,
+    with_answers_opened,
 )
 from capsize.history.formats.table.outcomes import LOCKED, Operations, Outcomes
 from capsize.history.formats.table.pairs import of_answers, with_calls_joined
-from capsize.history.formats.table.processes import processes_of
+from capsize.history.formats.table.processes import processes_of, with_files
 from capsize.history.formats.table.times import NEVER, read_times
 from capsize.history.formats.table.values import with_types
 from capsize.history.operation import INFO
@@ -47,7 +61,7 @@ BLOCK = 2048
 def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     """Return the history in `path`. Raises HistoryError with the line of a wrong operation."""
     omitted = Omissions()
-    table = without_markers(read_table(path, chosen, omitted), chosen, omitted)
+    table = without_markers(with_answers_opened(read_table(path, chosen, omitted), chosen), chosen, omitted)
     layout = layout_of(table, chosen)
     table = _with_only_times_packed(table, layout, chosen)
     parts = parts_of(table, layout, chosen)
@@ -56,27 +70,22 @@ def read_operations(path: Path, chosen: Chosen = NOTHING_CHOSEN) -> History:
     own = {
         name: cells.astype(object, copy=False)
         for name, cells in table.columns.items()
-        if name and name not in layout.names.values()
+        if name and name not in (*layout.names.values(), *(other for _, other in layout.further))
     }
     own |= {name: cells_of(map(values.get, range(len(table)))) for name, values in inner.items()}
     last_lines = table.lines
-    beside = {name: values for name, values in inner.items() if name.startswith(f"{layout.names.get('result')}.")}
     if layout.calls:
         calls, answers, parts = with_calls_joined(table, parts, layout, chosen)
         own = {
             name: np.where(filled(cells[calls]), cells[calls], of_answers(cells, answers))
             for name, cells in own.items()
         }
-        beside = {
-            name: {at: values[row] for at, row in enumerate(answers.tolist()) if row in values}
-            for name, values in beside.items()
-        }
         last_lines = table.lines[np.maximum(calls, answers)]
-        table = replace(table, columns={}, lines=table.lines[calls])
+        table = table.places(calls)
     elif "result" in chosen.fields:
         refuse_lacking(table, chosen, Operations(table, parts["op"], chosen).are(READS))
     table = replace(table, columns={})
-    return history_of(table, parts, layout, chosen, omitted, last_lines=last_lines, own=own, beside=beside)
+    return history_of(table, parts, layout, chosen, omitted, last_lines=last_lines, own=own)
 
 
 def _with_only_times_packed(table: LogTable, layout: Layout, chosen: Chosen) -> LogTable:
@@ -95,6 +104,8 @@ def without_markers(table: LogTable, chosen: Chosen, omitted: Omissions) -> LogT
         layout = layout_of(table, chosen)
         skipped = markers(table, layout)
         omitted.skipped += table.lines[skipped].tolist()
+        if table.files is not None and layout.calls and "client" in layout.names:
+            skipped |= among(table.columns[layout.names["client"]], NEMESES)
         if "op" in layout.names and "ignore" in chosen.operations.values():
             skipped |= mapped(table.columns[layout.names["op"]], chosen.operation) == "ignore"
         if skipped.any():
@@ -115,31 +126,37 @@ def history_of(
     *,
     last_lines: Ints,
     own: Mapping[str, Cells],
-    beside: Mapping[str, Mapping[int, Any]],
 ) -> History:
     """Return the history of operations with these `parts`, which it uses up. Raises HistoryError.
 
-    `own`: the columns that are not read. `beside`: the unread fields of the answers, by row.
+    `own`: the columns that are not read.
     """
     names = layout.names
     times = read_times(table, parts, names, chosen)
     for part in ("start", "end", "duration"):
         parts.pop(part, None)  # their texts take most of the memory
     f = Operations(table, parts["op"], chosen)
-    ends = Outcomes(table, parts, names, f, chosen, omitted)
+    paths = {part: each[0].path for part, each in chosen.fields.items() if part in names}
+    ends = Outcomes(table, parts, names | paths, f, chosen, omitted)
     ends.read(times.end != NEVER)
     answers = Answers(ends)
-    answers.read({name: own[name] for name in layout.unread if part_of(name) == "value"}, beside)
+    answers.read({name: own[name] for name in layout.unread if name in own and part_of(name) in ("value", None)})
+    own = {**own, **answers.unchecked}
     order = np.lexsort((times.end, times.start))
     outcome, start, end = ends.outcome[order], times.start[order], times.end[order]
-    table = replace(table, lines=table.lines[order])
+    table = table.places(order)
     value, result, unordered, errors = answers.value, answers.result, answers.unordered, _errors(ends.error[order])
     assumed_unit, form = times.assumed_unit, times.form
+    fields = ends.names
     del answers, ends, times  # the table of values needs their memory
     for part in parts.keys() - {"client", "key", "node"}:
         del parts[part]
     clients = parts.pop("client", empty_cells(len(order)))[order]
-    process, named = processes_of(table, clients, start, end, outcome == INFO, locks=bool(f.are(LOCKED).any()))
+    files = () if table.files is None else cells_of(names_of(table.path))[table.files].tolist()
+    clients = with_files(clients, files) if files else clients
+    process, named, sessions = processes_of(
+        table, clients, start, end, outcome == INFO, locks=bool(f.are(LOCKED).any())
+    )
     values = ValueTable()
     node, nodes = _nodes(parts["node"][order]) if "node" in parts else (np.full(len(order), -1), ())
     positions, tied = _positions(table, start, np.where(end == NEVER, start, end), outcome != INFO)
@@ -156,7 +173,7 @@ def history_of(
         **positions,
     )
     gave_up = np.flatnonzero((outcome == INFO) & (end != NEVER))
-    return History(
+    history = History(
         columns,
         words=f.words,
         nodes=nodes,
@@ -168,15 +185,21 @@ def history_of(
         first_lines=table.lines,
         last_lines=last_lines[order],
         lines=table.lines.data,
-        reading=omitted.notes(),
-        answer_field=names.get("result", names.get("value", "result")),
+        answer_field=names.get("result" if "result" in fields else "value", "result"),
         unread=tuple(omitted.fields),
+        files=files,
         clients=named,
+        sessions=sessions,
         assumed_unit=assumed_unit,
         file_times=form,
         own_fields=_own_fields(own, order),
         unordered_line=0 if unordered is None else int(last_lines[unordered]),
     )
+    history = with_write_answers(history, {} if chosen.function else fields, chosen, omitted)
+    history.reading, history.unchecked_answers = omitted.notes(), tuple(omitted.answer_fields)
+    if len(history) > len(order):  # some rows have become two operations
+        history.lines, history.own_fields, history.sessions = history.first_lines.data, None, None
+    return history
 
 
 def _positions(table: LogTable, start: Ints, end: Ints, returned: Any) -> tuple[dict[str, Ints], bool]:

@@ -11,17 +11,30 @@ import numpy as np
 
 from capsize.errors import HistoryError, in_words, line_of
 from capsize.history.columns import History
+from capsize.history.formats.joined import files_of
 from capsize.history.formats.mapping.omissions import Omissions, shown
 from capsize.history.formats.mapping.options import Chosen
-from capsize.history.formats.mapping.records import Kind, record_blocks
+from capsize.history.formats.mapping.records import Kind, kind_of, record_blocks
 from capsize.history.formats.mapping.unread import fields_by_line
-from capsize.history.formats.mapping.vocabulary import UNITS, Part
-from capsize.history.formats.table.cells import Cells, Ints, cells_of, empty_cells, filled, first, scalars
+from capsize.history.formats.mapping.vocabulary import UNITS, Part, plain
+from capsize.history.formats.mapping.write_answers import NO_FIELD
+from capsize.history.formats.table.cells import (
+    Cells,
+    Ints,
+    among,
+    cells_of,
+    empty_cells,
+    filled,
+    first,
+    mapped,
+    scalars,
+)
 from capsize.history.formats.table.columns import LogTable, TableBuilder
 from capsize.history.formats.table.fields import Layout, Parts
-from capsize.history.formats.table.pairs import answer_rows, of_answers
+from capsize.history.formats.table.pairs import answer_rows, of_answers, refuse_untimed_files
 from capsize.history.formats.table.reader import history_of
-from capsize.history.logs import Entry
+from capsize.history.logs import Before, Entry
+from capsize.history.previous import CHANGES
 
 _OF_CALLS: tuple[Part, ...] = ("op", "client", "key", "value", "start", "node")
 _OF_ANSWERS: tuple[Part, ...] = ("result", "end", "outcome", "error")
@@ -33,17 +46,19 @@ class FunctionError(HistoryError):
     """The user's function raised an exception, or returned something else than entries."""
 
 
-def read_converted(path: Path, kind: Kind, chosen: Chosen) -> History:
+def read_converted(path: Path, chosen: Chosen, *, as_lines: bool) -> History:
     """Return the history of what `chosen.function` makes of the records in `path`. Raises HistoryError."""
     assert chosen.function is not None
     omitted, builder = Omissions(), TableBuilder(path, chosen)
     records = dropped = first_dropped = 0
-    for lines, block in record_blocks(path, kind, chosen, omitted):
-        own_lines, entries, without = _converted(path, chosen.function, lines, block)
-        records, dropped = records + len(block), dropped + len(without)
-        first_dropped = first_dropped or next(iter(without), 0)
-        columns = zip(Entry._fields, zip(*entries, strict=True), strict=False)
-        builder.add(own_lines, [(name, items) for name, items in columns if _has_values(items)])
+    kinds: list[Kind] = ["lines" if as_lines else kind_of(file, chosen) for file in files_of(path)]
+    for number, (file, kind) in enumerate(zip(files_of(path), kinds, strict=True)):
+        for lines, block in record_blocks(file, kind, chosen, omitted):
+            own_lines, entries, without = converted(file, chosen.function, lines, block)
+            records, dropped = records + len(block), dropped + len(without)
+            first_dropped = first_dropped or next(iter(without), 0)
+            columns = zip(Entry._fields, zip(*entries, strict=True), strict=False)
+            builder.add(own_lines, [(name, items) for name, items in columns if _has_values(items)], number)
     table = builder.finish()
     if not len(table):
         raise HistoryError(f"the function returned nothing for all {records:,} records; {_EXPECTED}", where=str(path))
@@ -52,20 +67,39 @@ def read_converted(path: Path, kind: Kind, chosen: Chosen) -> History:
             f"the function returned nothing for {dropped:,} of {records:,} records, first at line {first_dropped}"
         )
     table, parts, last_lines = _operations(table)
+    _unpack_results(parts)
     for part, field_paths in chosen.fields.items():
         if part in parts and field_paths[0].path == part and field_paths[0].pattern in UNITS:
             chosen.match(field_paths[0].option)
     layout = Layout({part: part for part in parts})
-    history = history_of(table, parts, layout, chosen, omitted, last_lines=last_lines, own={}, beside={})
-    history.own_fields = fields_by_line(history, path, kind, chosen, lambda _: True)
+    history = history_of(table, parts, layout, chosen, omitted, last_lines=last_lines, own={})
+    if len(kinds) == 1:
+        history.own_fields = fields_by_line(history, path, kinds[0], chosen, lambda _: True)
     return history
+
+
+def _unpack_results(parts: Parts) -> None:
+    """Give `previous` and `found` of the entries their own columns."""
+    results = parts["result"].tolist()
+    if {Before, dict}.isdisjoint(map(type, results)):
+        return
+    changes = among(mapped(parts["op"], plain), {*CHANGES, "del", "set"}).tolist()
+    rows = [_as_before(result, is_change=is_change) for result, is_change in zip(results, changes, strict=True)]
+    parts["result"], previous, found = map(cells_of, zip(*rows, strict=True))
+    parts |= {"previous": previous, "found": found}
+
+
+def _as_before(result: Any, *, is_change: bool) -> Before:
+    if is_change and type(result) is dict and result.keys() in ({"previous"}, {"found"}):
+        return Before(None, result.get("previous", NO_FIELD), result.get("found"))
+    return result if type(result) is Before else Before(result, NO_FIELD, None)
 
 
 def _has_values(items: tuple[Any, ...]) -> bool:
     return items != (None,) * len(items)
 
 
-def _converted(
+def converted(
     path: Path, function: Callable[[Any], Any], lines: Sequence[int], records: Sequence[Any]
 ) -> tuple[Sequence[int], list[Entry], list[int]]:
     """Return the lines of the entries that a block of records makes, these entries, and the lines without one."""
@@ -118,6 +152,7 @@ def _operations(table: LogTable) -> tuple[LogTable, Parts, Ints]:
         )
     is_call = table.columns["kind"] == "call"
     if "start" not in table.columns:
+        refuse_untimed_files(table)
         parts["start"] = cells_of(range(1, len(table) + 1))
     ids = _column(table, "id")
     if (nameless := ~whole & ~filled(ids) & ~filled(_column(table, "client"))).any():
@@ -131,7 +166,7 @@ def _operations(table: LogTable) -> tuple[LogTable, Parts, Ints]:
     joined: Parts = {
         part: of_answers(cells, answers) if part in _OF_ANSWERS else cells[rows] for part, cells in parts.items()
     }
-    return replace(table, columns={}, lines=table.lines[rows]), joined, table.lines[np.maximum(rows, answers)]
+    return table.places(rows), joined, table.lines[np.maximum(rows, answers)]
 
 
 def _column(table: LogTable, name: str) -> Cells:

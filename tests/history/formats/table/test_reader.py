@@ -19,7 +19,7 @@ from capsize.cli import invoke
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats import read_history, recognise
-from capsize.history.formats.mapping.vocabulary import FIELDS, WORDS
+from capsize.history.formats.mapping.vocabulary import DESCRIBING, FIELDS, FURTHER_NAMES, KEY_LIKE, PLACES, WORDS
 from tests.checker.oracles import OBJECTS
 from tests.checker.random_lines import bent, right_lines
 
@@ -333,6 +333,9 @@ def test_the_manual_has_the_names_and_words_that_are_understood() -> None:
         section = " ".join(page.partition(title)[2].partition("\n#")[0].split())
         items = re.findall(r"- \*\*`(.*?)`\*\* \((.*?)\):", section)
         assert {part: () if names == "no name" else tuple(names.split(", ")) for part, names in items} == known
+    further = " ".join(page.partition("### Further names")[2].partition("### Words")[0].split())
+    assert all(f"**`{part}`** ({', '.join(names)})" in further for part, names in FURTHER_NAMES.items())
+    assert all(", ".join(words) in further for words in (DESCRIBING, PLACES, sorted(KEY_LIKE)[:-1]))
 
 
 @pytest.mark.parametrize(

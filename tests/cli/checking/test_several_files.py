@@ -1,0 +1,154 @@
+"""Compressed files, and files that each have one client of a run."""
+
+from __future__ import annotations
+
+import bz2
+import gzip
+import json
+import lzma
+import subprocess
+import sys
+from collections.abc import Callable
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+from capsize.cli import invoke
+from capsize.history.formats import compressed
+
+Capture = pytest.CaptureFixture[str]
+STALE = "op,value,start,end\nput,1,1,2\nput,2,3,4\nget,1,5,6\n"
+ZSTD = import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
+PACKERS = {"gz": gzip.compress, "xz": lzma.compress, "bz2": bz2.compress, "zst": ZSTD.compress}
+
+
+@pytest.fixture(autouse=True)
+def _in_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+
+
+def check(capsys: Capture, *arguments: str) -> tuple[int, str]:
+    return invoke(["check", *arguments]), "".join(capsys.readouterr())
+
+
+def write(files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (path := Path("run", name)).parent.mkdir(exist_ok=True, parents=True)
+        path.write_bytes(gzip.compress(text.encode()) if name.endswith(".gz") else text.encode())
+
+
+@pytest.mark.parametrize("ending", PACKERS)
+def test_a_compressed_file_is_read_like_a_plain_one(ending: str, capsys: Capture) -> None:
+    pack, path = PACKERS[ending], Path(f"log.csv.{ending}")
+    for data in (pack(STALE.encode("utf-16")), pack(STALE[:25].encode()) + pack(STALE[25:].encode())):
+        path.write_bytes(data)
+        code, output = check(capsys, ".")
+        assert (code, "#2 is line 4" in output) == (1, True), output
+    path.write_bytes(pack(STALE.encode())[:-9])
+    code, output = check(capsys, ".")
+    assert (code, "compressed file is" in output) == (255, True), output
+
+
+@pytest.mark.parametrize("ending", PACKERS)
+def test_the_limit_holds_for_what_a_file_unpacks_to(
+    ending: str, capsys: Capture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(compressed, "MAX_UNPACKED_BYTES", 1 << 20)
+    Path("log").write_bytes(PACKERS[ending](STALE.encode() + b"\n" * (1 << 20)))
+    code, output = check(capsys, "log")
+    assert (code, "unpacks to more than 1 MiB" in output) == (255, True), output
+
+
+@pytest.mark.slow
+def test_a_file_that_unpacks_to_a_terabyte_is_refused_within_little_memory() -> None:
+    Path("log.zst").write_bytes(ZSTD.compress(STALE.encode()) + ZSTD.compress(b"get,1,5,6\n" * 10**7) * 1000)
+    command = f"ulimit -v 1000000; ulimit -t 30; exec {sys.executable} -m capsize check log.zst"
+    done = subprocess.run(["sh", "-c", command], capture_output=True, text=True, check=False)
+    assert (done.returncode, "unpacks to more than" in done.stderr) == (255, True), done.stderr
+
+
+Steps = list[tuple[str, int, int]]
+
+
+def as_csv(client: object, steps: Steps) -> str:
+    if client == 2:
+        return "start,end,value,op,client\n" + "".join(f"{at},{at + 1},{v},{f},{client}\n" for f, v, at in steps)
+    return "client,op,value,start,end\n" + "".join(f"{client},{f},{v},{at},{at + 1}\n" for f, v, at in steps)
+
+
+def as_array(_: object, steps: Steps) -> str:
+    return json.dumps([{"kind": f, "value": v, "start": at, "end": at + 1} for f, v, at in steps], indent=1)
+
+
+def as_events(client: object, steps: Steps) -> str:
+    return "".join(
+        f"{{:process {client}, :type :invoke, :f :{f}, :value {v if f == 'write' else 'nil'}, :time {at}}}\n"
+        f"{{:process {client}, :type :ok, :f :{f}, :value {v}, :time {at + 1}}}\n"
+        for f, v, at in steps
+    )
+
+
+def two_clients(
+    names: tuple[str, str], form: Callable[[object, Steps], str], last: int, clients: tuple[object, object] = (1, 2)
+) -> None:
+    own = [("write", 1, 10), ("read", 1, 20), ("read", last, 50)], [("write", 2, 30), ("read", 2, 40)]
+    write({name: form(client, steps) for name, client, steps in zip(names, clients, own, strict=True)})
+
+
+@pytest.mark.parametrize(
+    ("names", "form", "clients"),
+    [
+        (("c1.csv", "c2.csv.gz"), as_csv, (1, 2)),
+        (("ann.csv", "bo.csv"), as_csv, ("ann", "bo")),
+        (("worker_0.json", "worker_1.json"), as_array, (1, 2)),
+        (("1/history.edn", "2/history.edn"), as_events, (1, 2)),
+    ],
+)
+def test_a_folder_with_a_file_for_each_client_is_one_history(
+    names: tuple[str, str], form: Callable[[object, Steps], str], clients: tuple[object, object], capsys: Capture
+) -> None:
+    two_clients(names, form, 2, clients)
+    assert check(capsys, "run")[0] == 0
+    two_clients(names, form, 1, clients)
+    code, output = check(capsys, "run", "--report", "page.html")
+    assert (code, f" of {names[1]}" in output, "no report" in output) == (1, True, False), output
+
+
+@pytest.mark.parametrize(
+    ("clients", "given"), [((1, 2), ["run/a1.csv", "run/a2.csv"]), ((0, 0), ["run"])], ids=["named", "equal clients"]
+)
+def test_files_that_may_be_one_history_have_a_note_until_they_are_joined(
+    clients: tuple[object, object], given: list[str], capsys: Capture
+) -> None:
+    two_clients(("a1.csv", "a2.csv"), as_csv, 1, clients)
+    code, output = check(capsys, *given)
+    assert (code, "with --join" in output) == (0, True), output
+    assert check(capsys, *given, "--join")[0] == 1
+
+
+def test_the_files_of_separate_runs_stay_apart(capsys: Capture) -> None:
+    write({f"run{n}.csv": f"client,op,value,start,end\n0,put,{n},1,2\n1,get,{n},3,4\n" for n in (1, 2)})
+    code, output = check(capsys, "run")
+    assert (code, "2 valid" in output, "--join" in output) == (0, True, False), output
+
+
+def test_a_function_reads_the_files_of_all_clients(capsys: Capture) -> None:
+    write({"p1.log": "1 write 1 10\n1 read 1 50\n", "p2.log": "2 write 2 30\n2 read 2 40\n"})
+    Path("mine.py").write_text(
+        "from capsize.history.logs import operation\n"
+        "def convert(line):\n"
+        "    client, f, value, at = line.split()\n"
+        "    part = 'result' if f == 'read' else 'value'\n"
+        "    return operation(f, client=client, start=int(at), end=int(at) + 1, **{part: value})\n"
+    )
+    assert check(capsys, "run", "--read", "mine.py:convert")[0] == 1
+
+
+def test_an_error_names_its_file_and_files_without_times_cannot_be_joined(capsys: Capture) -> None:
+    write({"c1.csv": as_csv(1, [("write", 1, 10)]), "c2.csv": as_csv(3, [("read", 1, 20)]) + "3,read,1,40,30\n"})
+    assert "c2.csv:3: ends at 30" in check(capsys, "run")[1]
+    for client in (1, 2):
+        Path(f"{client}.edn").write_text(as_events(client, [("write", client, 0)]).replace(":time", ":index"))
+    code, output = check(capsys, "1.edn", "2.edn", "--join")
+    assert (code, "without times" in output) == (255, True), output
