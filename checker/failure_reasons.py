@@ -1,6 +1,6 @@
 """Classify the errors of failed operations by the few reasons that most systems share, for a summary.
 
-A verdict on real nodes depends on these words only in runs that were stored before answers had `not_leader`.
+A verdict depends on these words only in runs and trials that were stored before answers had `not_leader`.
 """
 
 from __future__ import annotations

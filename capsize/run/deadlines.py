@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.checker.liveness.majorities import Majorities, Period
 from capsize.checker.liveness.service import deadline_ns
+from capsize.checker.liveness.tally import Tally
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.clock import Clock
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.recorder import Recorder
-from capsize.run.service_tally import Tally
 
 MARGIN_NS = 300_000_000
 """The run and the history take their times at slightly different moments."""

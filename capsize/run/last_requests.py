@@ -18,11 +18,11 @@ from capsize.checker.liveness.after_heal import CATCH_UP, KEY_WRITES
 from capsize.checker.liveness.limits import ns
 from capsize.checker.liveness.requests import MIN_PROBES
 from capsize.checker.liveness.service import SERVED, STALLED, UNDECIDED
+from capsize.checker.liveness.tally import Tally
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import leading
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
-from capsize.run.service_tally import Tally
 from capsize.run.write_probes import Probes
 
 POLL_S = 0.03

@@ -19,9 +19,9 @@ from capsize.checker.liveness.majorities import Period
 from capsize.checker.liveness.requests import MIN_PROBES
 from capsize.checker.liveness.service import MODE, SERVED, STALLED, UNDECIDED
 from capsize.checker.liveness.stall import MAJORITY_STALLED, NODE_STALLED, READS_STALLED
+from capsize.checker.liveness.tally import Tally
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.schedule_clock import ScheduleClock
-from capsize.run.service_tally import Tally
 from capsize.run.write_probes import Probes
 from capsize.text.joining import joined
 

@@ -20,6 +20,7 @@ from capsize.checker.liveness import vitals
 from capsize.checker.liveness.after_heal import OVERWRITES
 from capsize.checker.liveness.limits import CLAIMS, DEFAULT_START_S, ELECTIONS, Limits, ns
 from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
+from capsize.checker.liveness.tally import Tally
 from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
 from capsize.cluster.system import System
@@ -28,7 +29,6 @@ from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
 from capsize.run.deadlines import Deadlines
-from capsize.run.service_tally import Tally
 
 log = logging.getLogger(__name__)
 
@@ -145,7 +145,7 @@ class Probes:
         if word != WRITE_PROBE:
             value["key"] = op.key
         if tally is not None and outcome != "ok":
-            value["served_as_follower"] = node in tally.served_as_follower
+            value["served_as_follower"] = tally.has_served_as_follower(node)
         self.record(word, {**value, "outcome": outcome})
         if tally is not None:
             tally.add(node, outcome, self.clock.now_ns(), None, not_leader=value.get("not_leader") is True)

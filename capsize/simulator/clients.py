@@ -29,12 +29,14 @@ ELECTION_READS_US = 1_000_000
 """After an election, clients read on both leaders for this long."""
 PROBE_INTERVAL_US = 100_000
 CHECK_KEY, CHECK_TIMEOUT_US = "check-", 3_000_000
+NOT_LEADER: Mapping[str, Any] = {"not_leader": True}
+"""The last item of a reply from a node that refuses because it does not lead."""
 
 
 class Request:
     """One request that waits for its answer."""
 
-    __slots__ = ("call_us", "client", "f", "id", "key", "node", "process", "tries", "value")
+    __slots__ = ("call_us", "client", "f", "follows_in", "id", "key", "node", "process", "tries", "value")
 
     def __init__(
         self,
@@ -50,6 +52,8 @@ class Request:
         self.id, self.f, self.key, self.value = id, f, key, value
         self.node, self.call_us, self.process, self.client = node, call_us, process, client
         self.tries = 0
+        self.follows_in: int | None = None
+        """The term in which its node was a follower when it was sent."""
 
     @property
     def is_check(self) -> bool:
@@ -80,6 +84,8 @@ class Clients:
         """Whether they leave out their requests for now."""
         self.served = False
         """Whether a write succeeded that was sent after `start_probing`."""
+        self.followers_serve = False
+        """Whether a node has taken a write that was a follower all the time."""
         self._probing_since_us: int | None = None
         self.load_ends_us = int(world.settings.time_limit_s * 1_000_000)
         self._probes = self._elections = 0
@@ -98,6 +104,7 @@ class Clients:
         if not node.up:
             self._handle_refusal(request, "connection refused")
             return None
+        request.follows_in = node.state.term if node.state.role == "F" else None
         self.open[request.id] = request
         self.sent[request.id] = request.key
         self._successes.count_request(request.f)
@@ -115,7 +122,8 @@ class Clients:
     ) -> None:
         """Let a node's answer reach the client, unless it is lost."""
         if outcome == "fail":
-            self._handle_refusal(request, result if request.is_check and isinstance(result, str) else None)
+            why = result if request.is_check and isinstance(result, str) else None
+            self._handle_refusal(request, why, NOT_LEADER if meta.get("not_leader") is True else NOTHING)
         elif outcome == "ok" and self._is_lost(request):
             self._retry_or_end(request, "the answer was lost")
         else:
@@ -126,10 +134,10 @@ class Clients:
             return False
         return zlib.crc32(f"{self.seed} {request.id}".encode()) % 1000 < 1000 * self.load.lost
 
-    def _handle_refusal(self, request: Request, why: str | None) -> None:
+    def _handle_refusal(self, request: Request, why: str | None, meta: Mapping[str, Any] = NOTHING) -> None:
         """End a request that did nothing; if it was sent before, that is not certain."""
         if request.tries == 1:
-            self.end(request, "fail", None, why)
+            self.end(request, "fail", None, why, meta)
         else:
             self._retry_or_end(request, why or "refused, but it was sent before")
 
@@ -180,6 +188,7 @@ class Clients:
         )
         if outcome == "ok" and f != "read":
             self.written = request.key
+            self.followers_serve |= request.follows_in is not None and request.follows_in == request.node.state.term
             if f == "write":
                 self.latest[request.key] = value
             elif f == "cas" and result:

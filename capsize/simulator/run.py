@@ -20,7 +20,7 @@ from capsize.simulator.checks.liveness import Liveness
 from capsize.simulator.checks.message_flood import Flood
 from capsize.simulator.checks.successes import Successes
 from capsize.simulator.checks.violations import Violated
-from capsize.simulator.clients import Clients
+from capsize.simulator.clients import NOT_LEADER, Clients
 from capsize.simulator.drivers.core import MAX_NODES, About, CoreDied, Event
 from capsize.simulator.nemesis.admin import ADMIN_REQUESTS, LINGER_US
 from capsize.simulator.nemesis.executor import SimulatedNemesis
@@ -87,7 +87,8 @@ class Run:
             self.nemesis.operator.on_reply(*step[1:4])
         elif request.node is node:
             self.successes.count_reply(request.f, *step[2:4])
-            self.clients.on_reply(request, *step[2 : 5 if self.about.traces else 4])
+            has_meta = self.about.traces or list(step[4:]) == [NOT_LEADER]
+            self.clients.on_reply(request, *step[2 : 5 if has_meta else 4])
 
     def _on_role_changed(self, node: SimulatedNode, old_role: str | None) -> None:
         self.nemesis.triggers.poll()

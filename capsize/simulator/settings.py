@@ -68,7 +68,8 @@ class Settings:
     """Whether every member must take writes and catch up in the end. Trials of earlier releases do not ask that."""
     waits_for_checks: bool = False
     """Whether the last checks wait for a leader and for confirmed members. Otherwise, as in trials of earlier releases,
-    they are skipped, and a run that changes members never checks `minority` and `spare`."""
+    they are skipped, and a run that changes members never checks `minority` and `spare`. Such trials also read from
+    the wording of errors which nodes owe writes."""
     echoes: float = 0.0
     """How likely a node receives old messages again when it boots or changes its role."""
     exact_faults: bool = False

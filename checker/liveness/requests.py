@@ -9,8 +9,8 @@ from typing import Any
 
 import numpy as np
 
+from capsize.checker.liveness.by_wording import is_excused
 from capsize.checker.liveness.stall import frequent_errors
-from capsize.checker.liveness.tally import is_excused
 from capsize.history.cluster.timeline import Line, Timeline
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject

@@ -1,92 +1,100 @@
-"""Which nodes must take writes. Some systems forward them to the leader; in others only the leader takes them."""
+"""What each node has done with one kind of request so far: with writes, or with reads. No error text is read."""
 
 from __future__ import annotations
 
+import threading
 from collections import Counter
-from functools import lru_cache
 
-from capsize.checker.failure_reasons import NO_ANSWER, NOT_LEADER, UNREACHABLE, reason_of
-from capsize.history.operation import Outcome
+from capsize.history.operation import Invocation, Outcome
 
-FORWARD, REFUSE = "forward", "refuse"
-"""What the followers of a system were seen to do with writes."""
-MIN_WRITES = 20
-"""The number of writes that show that."""
-SERVING_NS = 200_000_000
-"""The cluster serves if a request succeeded within this time."""
+MIN_TURNS = 5
+"""Followers serve if a node has taken so many turns with others. Quick changes of the leader may look like fewer.
 
-
-def is_excused(followers: str, outcome: str, error: str) -> bool:
-    """Return whether a node may end a write like this while another node leads.
-
-    >>> is_excused(FORWARD, "fail", "no leader is known"), is_excused(REFUSE, "fail", "error 503")
-    (False, True)
-    """
-    if followers == FORWARD:
-        return reason_of(error) == NOT_LEADER
-    return followers != REFUSE or outcome == "fail" or reason_of(error) == NOT_LEADER
+One turn is enough as long as no node has refused anything.
+"""
+MIN_SERVED = 20
+"""The number of successes that show that only leaders serve."""
+MAX_KEYS = 10_000
 
 
-class ServiceTally:
-    """What each node did with one kind of request so far: with writes, or with reads."""
+class Tally:
+    """Safe from any thread. `max_pause_ns`: a longer time without a success interrupts the cluster's service."""
 
-    def __init__(self) -> None:
-        self.acknowledged_ns: dict[str, int] = {}
-        """When each node last acknowledged a write."""
-        self.failed: dict[str, tuple[Outcome, str]] = {}
-        """The outcome and error of each node's last write, if it did not succeed."""
+    def __init__(self, max_pause_ns: int) -> None:
+        self.served_ns: dict[str, int] = {}
+        """When each node last served."""
+        self.failed_ns: dict[str, int] = {}
+        """When a request to each node last did not succeed."""
+        self.not_leader_ns: dict[str, int] = {}
+        """When each node last answered that it does not lead."""
+        self.serving_since_ns = 0
+        """Since when requests have succeeded without a long pause."""
+        self.last_served_ns = 0
+        self.last_request: Invocation | None = None
+        """The last request of the workload that succeeded."""
+        self.followers_serve = False
+        self._was_interrupted = False
+        """Whether a request has failed since the first success."""
+        self._max_pause_ns = max_pause_ns
+        self._lock = threading.Lock()
         self._counts = Counter[str]()
         self._last_node = ""
-        self._forwards = False
+        self._last_of_key: dict[str, str] = {}
+        self._streaks: dict[str, set[str]] = {}
+        """The keys that each node has served since its last failure."""
+        self._turns = Counter[str]()
 
-    def add(self, node: str, outcome: Outcome, error: str, now_ns: int) -> None:
-        """Count a completed request."""
-        if outcome == "ok":
+    def add(self, node: str, outcome: Outcome, now_ns: int, op: Invocation | None, *, not_leader: bool) -> None:
+        """Count a completed request; `op` is None for a probe."""
+        with self._lock:
+            if outcome != "ok":
+                self.failed_ns[node] = now_ns
+                self._was_interrupted |= bool(self.served_ns)
+                if not_leader:
+                    self.not_leader_ns[node] = now_ns
+                self._streaks.pop(node, None)
+                self._turns[node] = 0
+                return
+            if now_ns - self.last_served_ns > self._max_pause_ns:
+                self.serving_since_ns = now_ns
+            self.served_ns[node], self.last_served_ns = now_ns, max(now_ns, self.last_served_ns)
             self._counts["ok"] += 1
             self._counts["switches"] += node != self._last_node
-            self.acknowledged_ns[node], self._last_node = now_ns, node
-            self.failed.pop(node, None)
-            self._forwards = self._forwards or self._looks_like_forwarding()
-            return
-        self.failed[node] = outcome, error
-        if outcome == "info":
-            self._counts["unanswered"] += 1
-        elif _is_an_answer(error):
-            self._counts["refused"] += 1
-            if now_ns - self.acknowledged_ns.get(self._last_node, -SERVING_NS) < SERVING_NS:
-                self._counts["refused while serving"] += 1
+            if op is not None:
+                self.last_request = op
+                if not self.followers_serve:
+                    self._count_turn(node, repr(op.key))
+            self._last_node = node
 
-    def _looks_like_forwarding(self) -> bool:
-        """Return whether successes come from changing nodes, which refuse little.
+    def _count_turn(self, node: str, key: str) -> None:
+        """Note whether the node serves a key before and after another node, and has refused nothing in between.
 
-        With one leader that alone serves, two successes in a row seldom come from different nodes. With a leader for
-        each key they do, but most requests are refused.
+        Where only a leader serves, or one leader for each key, a node refuses requests while the other one leads.
         """
-        ok, switches = self._counts["ok"], self._counts["switches"]
-        return switches >= max(MIN_WRITES, ok / 4) and self._counts["refused while serving"] < 0.6 * ok
-
-    @property
-    def followers(self) -> str:
-        """Whether followers forward writes or refuse them; "" if neither was seen."""
-        counts = self._counts
-        if self._forwards:
-            return FORWARD
-        return REFUSE if counts["refused"] >= max(MIN_WRITES, counts["unanswered"]) else ""
+        if len(self._last_of_key) > MAX_KEYS:
+            self._last_of_key.clear()
+            self._streaks.clear()
+        streak = self._streaks.setdefault(node, set())
+        if key in streak and node not in (self._last_of_key[key], self._last_node):
+            self._turns[node] += 1
+            self.followers_serve = self._turns[node] >= (MIN_TURNS if self._was_interrupted else 1)
+        streak.add(key)
+        self._last_of_key[key] = node
 
     @property
     def only_leaders_serve(self) -> bool:
         """Whether many requests succeeded, and nearly all at one node at a time."""
-        return self._counts["ok"] >= MIN_WRITES and self._counts["switches"] < self._counts["ok"] / 4
+        return self._counts["ok"] >= MIN_SERVED and self._counts["switches"] < self._counts["ok"] / 4
+
+    def has_served_as_follower(self, node: str) -> bool:
+        """Return whether the node has served, in a system whose nodes serve side by side."""
+        return self.followers_serve and node in self.served_ns
 
     def owes(self, node: str) -> bool:
-        """Return whether the node must take writes while another node does."""
-        if node not in self.acknowledged_ns:
-            return False
-        if failed := self.failed.get(node):
-            return not is_excused(self.followers, *failed)
-        return bool(self.followers)
+        """Return whether the node must serve while another node does."""
+        last_ns = max(self.served_ns.get(node, 0), self.failed_ns.get(node, 0))
+        return self.has_served_as_follower(node) and self.not_leader_ns.get(node) != last_ns
 
-
-@lru_cache(maxsize=256)
-def _is_an_answer(error: str) -> bool:
-    return reason_of(error) not in (NO_ANSWER, UNREACHABLE)
+    def is_failing(self, node: str) -> bool:
+        """Return whether the node's last request did not succeed."""
+        return self.failed_ns.get(node, -1) > self.served_ns.get(node, -1)

@@ -13,9 +13,11 @@ from dataclasses import replace
 from typing import Any
 
 from capsize.analysis.simulation.facts import Check, Obstacle
+from capsize.checker.liveness.by_wording import WordingTally
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.checker.liveness.stall import LEFT_BEHIND, MAJORITY_STALLED, NODE_STALLED, Stall, frequent_errors
-from capsize.checker.liveness.tally import ServiceTally
+from capsize.checker.liveness.tally import Tally
+from capsize.history.operation import Invocation
 from capsize.seed import stream
 from capsize.simulator.clients import Clients
 from capsize.simulator.drivers.core import Answer, Event
@@ -48,7 +50,8 @@ class Liveness:
         self.stalls: list[Stall] = []
         self._fault = FIRST_FAULT_NUMBER
         """The number of the last lasting fault."""
-        self._writes = ServiceTally()
+        self._writes = Tally(MAX_STALL_US * 1000)
+        self._by_wording = None if world.settings.waits_for_checks else WordingTally()
         self._counted = 0
         """How many operations of the history `_writes` has seen."""
         self._traced: dict[str, NodeState] = {}
@@ -223,10 +226,10 @@ class Liveness:
         return served()
 
     def _check_each_takes_a_write(self, nodes: Sequence[SimulatedNode], template: Stall) -> Steps:
-        since_ns = self._world.now * 1000
+        since_ns, tally = self._world.now * 1000, self._by_wording or self._writes
 
         def owing() -> list[SimulatedNode]:
-            return [node for node in nodes if not self._has_written(node, since_ns) and self._writes.owes(node.name)]
+            return [node for node in nodes if not self._has_written(node, since_ns) and tally.owes(node.name)]
 
         yield from self._write_until(lambda: not owing(), owing)
         if (stalled := owing()) and (yield from self._await_any_write(nodes)):
@@ -239,9 +242,13 @@ class Liveness:
         history = self._clients.history
         for op in history[self._counted :]:
             if op.f != "read":
-                self._writes.add(str(op.node), op.outcome, op.error or "", op.return_ns or 0)
+                name, return_ns, not_leader = str(op.node), op.return_ns or 0, op.meta.get("not_leader") is True
+                self._writes.add(name, op.outcome, return_ns, Invocation(op.f, op.key), not_leader=not_leader)
+                if self._by_wording is not None:
+                    self._by_wording.add(name, op.outcome, op.error or "", return_ns)
         self._counted = len(history)
-        return self._writes.acknowledged_ns.get(node.name, -1) > since_ns
+        self._writes.followers_serve |= self._clients.followers_serve
+        return self._writes.served_ns.get(node.name, -1) > since_ns
 
     def _write_until(self, done: Callable[[], bool], nodes: Callable[[], Sequence[SimulatedNode]]) -> Steps:
         """Write through these nodes, through each one write at a time, until `done` or the limit."""
@@ -266,7 +273,7 @@ class Liveness:
         stall = replace(template, nodes=names, start_ns=start_ns, end_ns=world.now * 1000, standing=standing)
         if template.name != LEFT_BEHIND:
             errors = frequent_errors(op for op in failed if op.node in names)
-            written = {name: ns for name, ns in self._writes.acknowledged_ns.items() if name in names}
+            written = {name: ns for name, ns in self._writes.served_ns.items() if name in names}
             stall = replace(stall, errors=errors, last_write_ns=written)
         self.stalls.append(stall)
 

@@ -45,6 +45,11 @@ STALLS = [
     ("stall.leader_without_disk", {"claim": "stalled-disk"}, "majority-stalled"),
     ("stall.leader_without_majority", {"claim": "partial-partition"}, "majority-stalled"),
     ("stall.forwarding_ends", {"schedule": killing("leader"), "network_ms": (20.0, 30.0)}, "node-stalled"),
+    (
+        "stall.forwarding_ends",
+        {"schedule": killing("leader"), "network_ms": (20.0, 30.0), "waits_for_checks": True},
+        "node-stalled",
+    ),
     ("stall.no_snapshot_sent", {"schedule": killing("follower"), "load": Load(1, 60)}, "replica-left-behind"),
 ]
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import itertools
 
+from capsize.checker.liveness.tally import Tally
 from capsize.history.operation import Invocation
-from capsize.run.service_tally import Tally
 
 NODES = ("n1", "n2", "n3")
 
@@ -19,7 +19,7 @@ def tally_of(*requests):
     return tally
 
 
-FORWARDED = [(node, 0, "ok") for node in NODES * 5]
+FORWARDED = [(node, 0, "ok") for node in NODES * 7]
 
 
 def test_nodes_that_serve_one_key_in_turns_owe_service():
@@ -36,8 +36,18 @@ def test_a_node_that_answers_that_it_does_not_lead_owes_nothing_until_it_fails_o
 def test_former_leaders_owe_nothing_where_followers_refuse():
     terms = [[(node, 0, "ok" if node == leader else "fail") for node in NODES * 10] for leader in NODES * 5]
     tally = tally_of(*itertools.chain(*terms))
-    assert (tally.only_leaders_serve, tally.served_as_follower) == (True, set())
+    assert tally.only_leaders_serve
+    assert not any(map(tally.owes, NODES))
+
+
+def test_a_leader_that_returns_before_its_clients_noticed_is_no_follower():
+    terms = [(node, key, "ok") for node in ("n1", "n2", "n1") for key in range(20)]
+    assert not tally_of(("n1", 0, "ok"), ("n3", 0, "fail"), *terms).owes("n1")
+
+
+def test_one_turn_is_enough_before_the_first_failure():
+    assert tally_of(*[(node, 0, "ok") for node in ("n1", "n2", "n1")]).owes("n2")
 
 
 def test_nodes_that_each_lead_some_keys_owe_nothing():
-    assert not tally_of(*[(node, key, "ok") for key, node in enumerate(NODES)] * 30).served_as_follower
+    assert not any(map(tally_of(*[(node, key, "ok") for key, node in enumerate(NODES)] * 30).owes, NODES))
