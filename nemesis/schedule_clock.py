@@ -23,6 +23,11 @@ class ScheduleClock:
             return (self._clock.now_ns() if self._held_since_ns is None else self._held_since_ns) - self._held_ns
 
     @property
+    def is_held(self) -> bool:
+        """Whether it stands still now."""
+        return self._held_since_ns is not None
+
+    @property
     def held_s(self) -> float:
         """How long it has stood still so far."""
         with self._lock:
@@ -44,7 +49,7 @@ class ScheduleClock:
 
     def wait_while_held(self, ending: threading.Event) -> bool:
         """Return when the clock runs; False if `ending` was set while it stood still."""
-        while self._held_since_ns is not None:
+        while self.is_held:
             if ending.wait(POLL_S):
                 return False
         return True

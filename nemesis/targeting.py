@@ -131,9 +131,11 @@ class Targeting:
     def _resolve(self, until_ns: int) -> Plan | Skip:
         """Choose the targets now. Every attempt uses the same random numbers, so only the cluster can differ."""
         fault, shared = self.fault, self.shared
-        if not shared.clock.wait_while_held(shared.ending):
-            return Skip("the load ended while the cluster stalled")
         situation = self._situation(until_ns)
+        while shared.clock.is_held:  # a new leader does not end liveness mode, only its first write does
+            if not shared.clock.wait_while_held(shared.ending):
+                return Skip("the load ended while the cluster stalled")
+            situation = self._situation(until_ns)
         rng = stream(shared.seed, "target", self.step.kind, self.step.nth)
         cost: dict[str, Any] = {}
         with shared.planning:

@@ -23,6 +23,7 @@ from capsize.cluster.client import in_background
 from capsize.cluster.cluster import leading
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
+from capsize.run.deadlines import MARGIN_NS, Deadline
 from capsize.run.write_probes import Probes
 
 POLL_S = 0.03
@@ -34,13 +35,14 @@ MAX_KEYS = 1_000
 
 
 class LastRequests:
-    """Create it when all faults are healed. `has_stalled`: a stall is proved, so the cluster needs no long wait."""
+    """Create it when all faults are healed. `has_stalled`: a stall is proved, so nothing lengthens the waits."""
 
     def __init__(self, probes: Probes, interrupted: threading.Event, *, has_stalled: bool) -> None:
         self._probes, self._clock, self._interrupted = probes, probes.clock, interrupted
         self._healed_ns = probes.clock.now_ns()
         self._node_s = probes.limits.after_heal_s(of_cluster=False)
         self._cluster_s = probes.limits.after_heal_s(of_cluster=not has_stalled)
+        self._has_stalled = has_stalled
         self._served = threading.Event()
         """Set when a last write has succeeded."""
         self._served_ns = 0
@@ -76,7 +78,13 @@ class LastRequests:
         return self._clock.now_ns()
 
     def _end_ns(self, nodes: Collection[str], since_ns: int, limit_s: float) -> int:
-        return self._probes.deadlines.of(nodes, since_ns, limit_s).end_ns
+        return self._deadline(nodes, since_ns, limit_s).end_ns
+
+    def _deadline(self, nodes: Collection[str], since_ns: int, limit_s: float) -> Deadline:
+        if self._has_stalled:  # the fault was held for a whole limit, and its outage would count
+            end_ns = since_ns + ns(limit_s) + MARGIN_NS
+            return Deadline(end_ns, end_ns, end_ns)
+        return self._probes.deadlines.of(nodes, since_ns, limit_s)
 
     def _wait(self, tasks: Collection[Future[Any]], is_enough: Callable[[], bool] = bool) -> None:
         """Wait for the tasks, and measure the machine if they are slow."""
@@ -201,9 +209,7 @@ class LastRequests:
                 elif behind[node][0] is None and self._needs_no_status(node):
                     del behind[node]
             is_slow = self._now_ns() - since_ns >= ns(SLOW_S)
-            if not behind or (
-                is_slow and self._now_ns() >= probes.deadlines.of(behind, since_ns, self._node_s).first_ns
-            ):
+            if not behind or (is_slow and self._now_ns() >= self._deadline(behind, since_ns, self._node_s).first_ns):
                 break  # a node that still makes progress is only slow, and gets no more time
             if is_slow:
                 probes.measure(probes.nodes)

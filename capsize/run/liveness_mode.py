@@ -101,12 +101,15 @@ class LivenessMode:
         if majority != self._connected[0]:
             self._connected = majority, now_ns
         since_ns = max(self._connected[1], now_ns - ns(RECENT_S))
-        duties = self._duties(self._probes.deadlines.able(majority), 0)
+        duties = self._duties(self._probes.deadlines.able(majority), 0, 0)
         return self._probes.can_write and any(duty.since_ns < since_ns for duty in duties)
 
     # -- who owes service --------------------------------------------------------------------------------------------
-    def _duties(self, majority: Sequence[str], start_ns: int) -> Iterator[Suspect]:
-        """Yield what a majority that works since `start_ns` owes, each with the time of its last service."""
+    def _duties(self, majority: Sequence[str], start_ns: int, serving_ns: int) -> Iterator[Suspect]:
+        """Yield what a majority that works since `start_ns` owes, each with the time of its last service.
+
+        Reads and single nodes are owed only from `serving_ns` on, when the cluster began to take writes.
+        """
         writes, reads, limits = self._probes.writes, self._probes.reads, self._limits
         if not majority:
             return
@@ -115,7 +118,7 @@ class LivenessMode:
             yield Suspect(MAJORITY_STALLED, tuple(majority), writes, since_ns, limits.cluster_s)
         if not self._probes.can_write:
             return
-        start_ns = max(start_ns, writes.serving_since_ns)
+        start_ns = max(start_ns, serving_ns)
         since_ns = max(start_ns, reads.last_served_ns)
         if reads.last_request is not None and any(reads.failed_ns.get(node, 0) > since_ns for node in majority):
             yield Suspect(READS_STALLED, tuple(majority), reads, since_ns, limits.node_s)
@@ -130,7 +133,7 @@ class LivenessMode:
     def _suspects(self, majority: Sequence[str], start_ns: int) -> list[Suspect]:
         """Return the duties that are overdue. While the cluster takes no write, a node owes nothing of its own."""
         overdue_ns = self._clock.now_ns() - ns(self._limits.suspect_s)
-        duties = self._duties(majority, max(start_ns, self._not_before_ns))
+        duties = self._duties(majority, max(start_ns, self._not_before_ns), self._probes.writes.serving_since_ns)
         suspects = [suspect for suspect in duties if suspect.since_ns <= overdue_ns]
         return [suspect for suspect in suspects if suspect.name == MAJORITY_STALLED] or suspects
 

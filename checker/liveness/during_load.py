@@ -12,7 +12,7 @@ from capsize.checker.liveness.requests import Probe, Requests, tried_until_ns
 from capsize.checker.liveness.service import MODE, SERVED, CheckedStall, Service
 from capsize.checker.liveness.stall import MAJORITY_STALLED, NODE_STALLED, READS_STALLED, Stall
 from capsize.history.cluster.active_faults import faults_between
-from capsize.history.columns import INFO
+from capsize.history.columns import INFO, History
 from capsize.history.json_object import JsonObject
 
 MIN_FAILED = 5
@@ -58,7 +58,10 @@ class Gaps:
                 if (failed.columns.outcome == INFO).any():
                     yield CheckedStall(self._service.with_facts(stall), "allowed")
             elif probes or len(failed) >= MIN_FAILED:
-                yield from self._check(stall, self._limits.cluster_s, probes, is_over=end_ns < period.end_ns)
+                is_over = end_ns < period.end_ns
+                if not is_over:  # the load may have ended before the period
+                    stall = replace(stall, end_ns=_last_try_ns(failed, probes))
+                yield from self._check(stall, self._limits.cluster_s, probes, is_over=is_over)
 
     def _of_reads(self, period: Period) -> Iterator[CheckedStall]:
         reads = self._service.reads
@@ -66,8 +69,7 @@ class Gaps:
             failed = reads.failed_operations(period.majority, start_ns, end_ns)
             probes = reads.failed_probes(period.majority, start_ns, end_ns)
             if probes or len(failed) >= MIN_FAILED:
-                last_ns = max([*failed.columns.call_ns.tolist(), *(probe.return_ns for probe in probes)])
-                stall = self._stall(period, READS_STALLED, period.majority, start_ns, last_ns)
+                stall = self._stall(period, READS_STALLED, period.majority, start_ns, _last_try_ns(failed, probes))
                 yield from self._beside_writes(stall, probes, is_over=end_ns < period.end_ns)
 
     def _of_node(self, period: Period, node: str, name: str, requests: Requests) -> Iterator[CheckedStall]:
@@ -129,3 +131,9 @@ class Gaps:
     def _stall(self, period: Period, name: str, nodes: tuple[str, ...], start_ns: int, end_ns: int) -> Stall:
         others = tuple(node for node in self._service.nodes if node not in period.majority)
         return Stall(name, nodes, start_ns, end_ns, tuple(period.faults), others, tuple(sorted(period.conditions)))
+
+
+def _last_try_ns(failed: History, probes: Sequence[Probe]) -> int:
+    """Return until when requests were certainly failing."""
+    calls_ns: list[int] = failed.columns.call_ns.tolist()
+    return max([*calls_ns, *(probe.return_ns for probe in probes)])

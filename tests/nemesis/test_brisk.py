@@ -122,3 +122,27 @@ def test_no_fault_begins_or_is_healed_while_the_schedule_is_held():
     assert not wait_until(lambda: (1, "heal") in queued.lines, 0.2)
     queued.nemesis.stop()
     assert queued.lines[-3:] == [(1, "heal-probe"), (2, "skip"), (3, "skip")]
+
+
+def test_a_fault_that_waited_for_a_leader_also_waits_until_the_schedule_goes_on():
+    world, lines = World(3), []
+    world.alive.update(dict.fromkeys(world.names, True))
+
+    def leader():
+        if nemesis.clock.held_s == 0:
+            nemesis.clock.hold()
+        return "n1", 2
+
+    nemesis = Nemesis(
+        Schedule((Step(0, 0.1, "kill", 0, Kill("leader")),), 7),
+        ActiveFaults(nodes_of(world), lambda node: node.start(None)),
+        record=lambda word, value: lines.append(value["phase"]),
+        leader=leader,
+        clock=MonotonicClock(),
+    )
+    nemesis.start()
+    assert wait_until(lambda: nemesis.clock.is_held, 60)
+    assert not wait_until(lambda: lines, 0.2)
+    nemesis.clock.release()
+    assert wait_until(lambda: "heal-probe" in lines, 60)
+    nemesis.stop()

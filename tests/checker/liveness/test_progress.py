@@ -194,6 +194,10 @@ def test_a_stall_that_was_healed_too_early_names_the_option_that_settles_it() ->
     assert "election_s" in judged(cut_for(15, 15), declared=False).axes[Axis.LIVENESS].because[0]
 
 
+def test_the_time_after_the_load_is_no_stall() -> None:
+    assert judged(writes(NODES, 0, 18), writes(NODES, 18, 20, "info")).valid is True
+
+
 def test_a_late_leader_line_shortens_no_limit() -> None:
     paused = line("leader", 0, leader="n2") + fault("pause-process", ["n2"], 1, 2) + line("leader", 1.15, leader="n1")
     assert judged(paused, cut_for(12, 15), declared=False).valid is True
