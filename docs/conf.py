@@ -19,8 +19,6 @@ suppress_warnings = ["misc.highlighting_failure"]  # what a terminal shows is no
 
 INDEX = Path(__file__).with_name("index.md")
 SUBPAGES = {"docs/findings": "findings/*", "ARCHITECTURE": "docs/decisions/*"}
-MOVED = "# This page has moved"
-"""The first line of a page that only keeps an old path alive. Such a page is not in the table of contents."""
 ANCHOR = re.compile(r'<a id="([^"]+)"></a>')
 ENTRY = re.compile(r"^- \[[^\]]+\]\(([^)#]+)\.md\)", re.MULTILINE)
 LINK = re.compile(r"\[([^\]]+)\]\(([^)#:]+)\)")
@@ -47,8 +45,6 @@ def setup(app: Sphinx) -> None:
             text += contents()
         elif name in SUBPAGES:
             text += f"\n```{{toctree}}\n:hidden:\n:glob:\n{SUBPAGES[name]}\n```\n"
-        elif text.startswith(MOVED):
-            text = "---\norphan: true\nnosearch: true\n---\n" + text
         source[0] = text
 
     app.connect("source-read", read)

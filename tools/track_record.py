@@ -1,9 +1,9 @@
-"""Write docs/track-record.md from the scores of the mutants in docs/track-record/.
+"""Write docs/track-record.md from the scores of the mutants in bench/figures/mutants/.
 
 These commands make the scores, in the simulator and on containers (the second continues where it was stopped):
 
-    capsize mutants --runs 30 --json > docs/track-record/simulator.json
-    capsize mutants --backend docker --record docs/track-record/docker.jsonl
+    capsize mutants --runs 30 --json > bench/figures/mutants/simulator.json
+    capsize mutants --backend docker --record bench/figures/mutants/docker.jsonl
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from capsize.selftest.real_score import CLEAN, read_record, scores_of
 from capsize.selftest.simulated_score import SimulatedScore
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "track-record.md"
-DATA = PAGE.with_suffix("")
+DATA = PAGE.parent.parent / "bench" / "figures" / "mutants"
 
 TEXT = """# Regression suite: the mutants of the reference Raft
 
@@ -54,7 +54,7 @@ Not caught on containers: {missed}.
 
 Not measured, and in neither score: {unscored}.
 
-The folder `docs/track-record/` has the score of every mutant: which checks caught it, and after how long.
+The folder `bench/figures/mutants/` has the score of every mutant: which checks caught it, and after how long.
 """
 
 
