@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from capsize.checker.liveness.stall import KEY_STALLED, LEFT_BEHIND, READS_STALLED
 from capsize.diagnosis.traces.circumstances import ROUNDED_NS, at_its_start
 from capsize.diagnosis.traces.event_text import state_text
 from capsize.diagnosis.traces.step import Step, step_of
@@ -60,10 +61,21 @@ def stall_steps(stall: JsonObject) -> Iterator[Step]:
         indexes = ((name, standing.child(node).whole(f"{name}_index")) for name in ("commit", "applied"))
         facts = ", ".join(f"{name} {index}" for name, index in indexes if index is not None)
         if node in stalled:
-            text = "still takes no write" if stall.whole("goal") is None else "is still behind"
-            yield Step(node, end_ns, "violation", text, facts)
+            yield Step(node, end_ns, "violation", _still(stall), facts)
         else:
             yield Step(node, end_ns, "proof", "runs", facts)
+
+
+def _still(stall: JsonObject) -> str:
+    """Return what a stalled node does not do."""
+    if stall.whole("goal") is not None:
+        return "is still behind"
+    texts = {
+        LEFT_BEHIND: "still gives no status",
+        READS_STALLED: "still answers no read",
+        KEY_STALLED: "still takes no write of this key",
+    }
+    return texts.get(stall.text("name"), "still takes no write")
 
 
 def final_steps(nodes: Sequence[NodeTimeline], trail: Trail) -> Iterator[Step]:

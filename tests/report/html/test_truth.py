@@ -139,7 +139,7 @@ def untrue_sentences(page, outcome):
     known = {f"{(time_ns + rounding) / 1e9:.3f}" for time_ns in times for rounding in (-1000, 0, 1000)}
     yield from (f"nothing happened at {at} s" for at in re.findall(r"(\d+\.\d{3}) s\b", screen) if at not in known)
     for anomaly in outcome.verdict.anomalies:
-        if (stall := anomaly.details.get("stall")) and stall["goal"] is None:
+        if (stall := anomaly.details.get("stall")) and stall["name"] in ("majority-stalled", "node-stalled"):
             writes = [op for op in history if op.f not in ("read", "get") and op.outcome == "ok"]
             inside = [op for op in writes if stall["start_ns"] < op.call_ns and op.return_ns < stall["end_ns"]]
             if any(op.node in stall["nodes"] for op in inside):

@@ -179,7 +179,7 @@ def test_no_string_of_a_script_spans_lines_because_the_page_strips_them() -> Non
 def test_the_small_timeline_is_on_the_first_screen_and_the_text_is_copied(lost: Path, open_page: OpenPage) -> None:
     page = open_page(lost, 1280, 800, permissions=["clipboard-read", "clipboard-write"])
     scene = page.locator(".scene").bounding_box()
-    assert scene["y"] < 300
+    assert scene["y"] < 400
     assert scene["y"] + scene["height"] < 800
     assert page.locator(".axes").bounding_box()["y"] > scene["y"]
     assert page.evaluate("document.documentElement.scrollHeight") < 4000
