@@ -36,7 +36,7 @@ MUTANT_RUNS = 40
 MUTANT = "stall.waits_for_slowest"
 ONE_NODE_DOWN = {"steps": [{"at_s": 2, "duration_s": 10, "fault": {"fault": "kill", "target": "n2"}}]}
 """The faults of a real run with the mutant. A sound cluster goes on without the node; the mutant waits for it."""
-MUTANT_OPTIONS = ("--time-limit", "14", "--recovery-timeout", "10")
+MUTANT_OPTIONS = ("--time-limit", "14", "--rate", "60", "--recovery-timeout", "10")
 """They keep such a run short: a stall is proved after 30 s, twice as long as the slowest quirk takes to start."""
 SEED = 1
 RUN_TIMEOUT_S = 3600
@@ -129,6 +129,7 @@ def main() -> int:
     parser.add_argument("names", nargs="*", metavar="QUIRK", help="default: all")
     parser.add_argument("--series", required=True, help="the name of this measurement in the figures")
     parser.add_argument("--only", choices=(SIMULATED, REAL))
+    parser.add_argument("--mutant", choices=("with", "without"), help="measure only with the mutant, or only without")
     parser.add_argument("--table", action="store_true")
     parser.add_argument("--figures", type=Path, default=FIGURES, metavar="FILE")
     parser.add_argument("--backend", default="local")
@@ -142,7 +143,7 @@ def main() -> int:
     wanted = [
         (quirk.name, where, mutant)
         for where in (SIMULATED, REAL)
-        for mutant in ("", MUTANT)
+        for mutant in {"with": [MUTANT], "without": [""], None: ["", MUTANT]}[asked.mutant]
         for quirk in chosen
         if not asked.table and asked.only in (None, where) and not (where == SIMULATED and quirk.real_only)
     ]
