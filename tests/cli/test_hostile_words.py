@@ -109,5 +109,5 @@ def test_a_run_that_breaks_ends_neither_the_campaign_nor_its_record(tmp_path: Pa
     assert asked == [1, 2, 3]
     errors = [str(outcome.error) for outcome in outcomes]
     assert errors == ["no place", "unexpected error: KeyError: 'engine'", "no place"]
-    (record,) = (tmp_path / "campaigns").iterdir()
+    (record,) = (tmp_path / "campaigns").glob("*.json")
     assert len(json.loads(record.read_text())["runs"]) == 3

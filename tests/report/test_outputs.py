@@ -198,7 +198,7 @@ def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not
     told = printed(capsys)
     held(told, "campaign")
     assert [("error" in run) for run in told["runs"]] == [False, True]
-    roll = json.loads(next((fake / "campaigns").iterdir()).read_text())
+    roll = json.loads(next((fake / "campaigns").glob("*.json")).read_text())
     held(roll, "roll")
     assert roll["planned"] == 2
     assert (fake / roll["runs"][0]["folder"] / "run.json").exists()
