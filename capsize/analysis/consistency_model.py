@@ -241,7 +241,8 @@ def _nothing_fits(history: History) -> UsageError:
             command = shlex.join(["capsize", "check", _path(history), "--checker", name])
             return UsageError(f"{problem}; the workload {name} has them: {command}")
     near = _nearest_model(operations)
-    unknown = min(operations.difference(*(model.words for model in MODELS.values())) or operations)
+    most = max((model.words | model.aliases for model in MODELS.values()), key=lambda words: len(operations & words))
+    unknown = min(operations.difference(*(model.words for model in MODELS.values())) or operations - most or operations)
     return UnknownOperations(
         problem,
         f"say what your own words mean, as in --word {shlex.quote(unknown)}=<OPERATION>, or choose a model with "

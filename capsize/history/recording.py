@@ -83,6 +83,7 @@ class Recording:
     file_times  how the file writes its times
     reading     what was chosen to read the file, for the verdict: `212 answers 'not found' count as empty`
     answer_field, unread    the names of the file's field with the answers, and of those that were not read
+    answers_have_errors     the field with the answers also has words such as `timeout`
     unchecked_answers       the names of fields with answers of writes and deletes that no model compares
     own_fields  row -> the fields of an imported operation that capsize does not read, for the report
     unordered_line  the first line on which a read was answered with a set or an object; 0 without one
@@ -109,6 +110,7 @@ class Recording:
     last_lines: Ints = field(default_factory=lambda: np.empty(0, dtype=np.int64))
     reading: tuple[str, ...] = ()
     answer_field: str = "result"
+    answers_have_errors: bool = False
     unread: tuple[str, ...] = ()
     unchecked_answers: tuple[str, ...] = ()
     lines: Sequence[int] = ()

@@ -135,11 +135,12 @@ def explaining_words(log: CheckedLog, history: History) -> list[Any]:
     if log.may_be_valid(_as_nothing(history, reads, words)):
         return words
     # Without its garbage reads, any history may be valid. So a word counts as a possible error message only if it
-    # is no damaged value: it stands among numbers or on several keys, or it names a problem.
+    # is no damaged value: it stands among numbers, on several keys or beside other errors, or it names a problem.
     among_numbers = all(map(is_number, written))
     on_several_keys = len(set(history.columns.key[reads].tolist())) > len(words)
     are_texts = all(isinstance(word, str) and not is_number(word) for word in words)
-    are_messages = are_texts and (among_numbers or on_several_keys or all(map(PROBLEMS.search, words)))
+    are_problems = are_texts and (history.answers_have_errors or all(map(PROBLEMS.search, words)))
+    are_messages = are_problems or (are_texts and (among_numbers or on_several_keys))
     may_be_errors = are_messages or all(word is False for word in words)
     return words if may_be_errors and log.may_be_valid(without(history, reads)) else []
 

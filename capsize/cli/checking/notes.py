@@ -14,6 +14,7 @@ from capsize.checker.models import MODELS, Register
 from capsize.checker.models.model import plain
 from capsize.history.columns import History
 from capsize.history.formats.joined import names_of
+from capsize.history.operation import OK
 from capsize.history.previous import CHANGES, previous_of
 from capsize.history.value_table import NONE
 from capsize.history.verdict import Verdict
@@ -45,6 +46,8 @@ def notes_on(
     yield from history.reading
     if type(consistency.model) in MODELS.values():
         yield _unchecked_results(history, checks_previous=isinstance(consistency.model, Register))
+    if format == "capsize" and not history.options and "delete" in history.asked:
+        yield _deletes_without_key(history)
     if history.unread or verdict.valid is not True:
         from capsize.history.formats.mapping.unread import unknown_keys, unread_note
 
@@ -85,6 +88,18 @@ def _unchecked_results(history: History, *, checks_previous: bool) -> str:
 
     answered = history.take(rows)
     return unchecked_answers(Counter(history.words[code] for code in answered.columns.f.tolist()), answered[0].result)
+
+
+def _deletes_without_key(history: History) -> str:
+    """Return the note on deletes in capsize's own format whose error is an answer: there, errors mean nothing."""
+    from capsize.history.formats.mapping.event_errors import means_empty
+
+    failed = history.take(history.has_f(["delete"]) & (history.columns.outcome != OK))
+    errors = [op.error for op in failed if op.error and means_empty(op.error)]
+    if not errors:
+        return ""
+    advice = 'record such a delete as ok, with the result {"found": false}'
+    return f"not checked: {len(errors):,} delete that ended with {errors[0][:60]!r}; {advice}"
 
 
 def _has_coarse_times(history: History) -> bool:

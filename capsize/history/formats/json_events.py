@@ -75,7 +75,7 @@ def _own_events(path: Path, chosen: Chosen, omitted: Omissions) -> Iterator[tupl
     """Yield the events of `history.jsonl` with their lines; the header may be missing."""
     for line, event in _events(path, chosen, omitted, own=True):
         kind = event["type"]
-        if kind in ("fail", "info") and found_no_key(kind, event["f"], event.get("error"), chosen, omitted):
+        if kind != "invoke" and found_no_key(kind, event["f"], event.get("error"), chosen, omitted):
             event |= {"type": "ok", "result": answer_to_no_key(event["f"], kind), "error": None}
         yield line, event
 

@@ -327,6 +327,12 @@ LOGS: dict[str, tuple[Callable[[bool], str], str]] = {
         lambda bad: rows(put("a", ok=True), get("a", ok=False), put("b", ok=True), get("a" if bad else "b", ok=False)),
         "",
     ),
+    "ok only on reads": (lambda bad: rows(put(1), get(1, ok=True), put(2), get(2 - bad, ok=True)), ""),
+    "kind in EDN": (
+        lambda bad: edn(*WROTE, ("write", 2, {}), ("read", None, {"value": 2 - bad})).replace(":f ", ":kind "),
+        "",
+    ),
+    "the error of an ok delete": (lambda bad: edn(*WROTE, ("delete", None, {"error": "not-found"} if bad else {})), ""),
     "only failed reads have a status": (
         lambda bad: table("op,value,status", "put,1,ok", "get,,timeout", "put,2,ok", f"get,{2 - bad},"),
         "",
@@ -446,6 +452,10 @@ def test_an_answer_that_may_show_an_anomaly_is_asked_about_with_that_meaning_fir
         table("op,value,result", "append,a,a", "append,b,ab", "get,,ab"),
         table("op,value,err", "delete,,E17", "put,a,", "get,a,", "get,,"),
         table("op,value,err", "put,a,E17", "get,a,"),
+        table("op,value,result", "put,a,OK", "get,,a", "del,,(nil)"),
+        rows(put("a", prev=16), put("b", prev=17), get("b")),
+        '{"capsize": "history", "version": 1}\n'
+        + events(("delete", None, NO_KEY), ("write", 1, {}), ("read", None, {"result": 1}), own=True),
         rows(put("a", found=False), put("b", found=False), get("b", found=True)),
         rows({"op": "append", "value": 1, "previous": [7]}, {"op": "read", "result": [1]}),
         rows({"op": "add", "value": 1}, {"op": "read", "result": [1]}, {"op": "remove", "value": 2, "result": 1}),
@@ -463,6 +473,7 @@ def test_an_answer_that_was_not_checked_has_a_note(text: str, tmp_path: Path, ca
     [
         table("op,value,result", "put,red,ok", "get,,red", "get,,not leader"),
         table("op,value,result", "put,red,ok", "delete,,NOT_LEADER", "get,,red"),
+        table("op,value,result", "put,red,ok", "get,,red", "put,blue,timeout", "get,,overloaded"),
         table("op,value,result", "put,red,ACK", "get,red,HIT"),
         table("op,value,how", "put,1,ok", "put,2,fail", "get,2,ok"),
         table("op,key,value,phase", "put,x,1,done", "put,x,2,timeout", "get,x,1,done"),

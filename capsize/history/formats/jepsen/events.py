@@ -129,8 +129,8 @@ class _Values:
         if set(map(type, events.f)) - {str, type(None)}:
             at = next(at for at, f in enumerate(events.f) if not isinstance(f, str | None))
             raise self._pairing.error(f"f is {events.f[at]!r}; expected a keyword", events.line[at])
-        self._note_overruled(events)
         settled = self._settled(events)
+        self._note_overruled(events)
         self._unwrap(events)
         arguments = self._read_requests(events)
         events.result = events.value
@@ -155,11 +155,16 @@ class _Values:
     def _settled(self, events: Events) -> dict[int, Any]:
         """Return the answers that errors and words stand for, by index; their events are `fail` for the moment."""
         settled: dict[int, Any] = {}
-        if "fail" in events.type or "info" in events.type or Settled in set(map(type, events.value)):
+        if (
+            "fail" in events.type
+            or "info" in events.type
+            or any(events.error)
+            or Settled in set(map(type, events.value))
+        ):
             for at, (kind, value) in enumerate(zip(events.type, events.value, strict=True)):
                 if type(value) is Settled:
                     settled[at] = value.answer
-                elif kind in ("fail", "info") and found_no_key(
+                elif kind != "invoke" and found_no_key(
                     kind, events.f[at], events.error[at], self._chosen, self._omitted
                 ):
                     settled[at] = answer_to_no_key(events.f[at], kind)

@@ -39,9 +39,11 @@ def answer_to_no_key(f: str, outcome: Any) -> Value:
 
 
 def found_no_key(kind: str, f: Any, error: Any, chosen: Chosen, omitted: Omissions) -> bool:
-    """Return whether the error of a `fail` or `info` event says that there was no key. Other errors are noted."""
+    """Return whether the error of an event says that there was no key. Other errors of failures are noted."""
     if not isinstance(f, str) or f not in LOOKUPS:
         return False
+    if kind not in ("fail", "info"):
+        return kind == "ok" and f == "delete" and error is not None and not chosen.error(error) and means_empty(error)
     if error is None:
         if chosen.answer(kind) is None:
             omitted.add_reason(f, kind)

@@ -52,7 +52,7 @@ _RENUMBERED = 10**9
 def other_name(field: str) -> str:
     """Return which part of an event a field with another name has; "" if it has none."""
     part = "" if field in OWN else PARTS.get(plain(field)) or part_of(field)
-    if part in _ABOUT_BEFORE:
+    if part in (*_ABOUT_BEFORE, "op"):
         return str(part)
     return part if part in ("key", "value", "result", "old", "client") and not is_further_name(field) else ""
 
@@ -127,7 +127,7 @@ class EventNames:
         if self.chosen.ignores(name) or any(f"{path}.".startswith(f"{name}.") for path in self._paths):
             return True
         part = other_name(name)
-        if not part or part in self.chosen.fields or (part == "client" and "process" in named):
+        if not part or part in self.chosen.fields or (part in ("client", "op") and _NAMES[part] in named):
             return False
         if part in named and (part not in event or name.lower() == part):
             problem = f"one event has several fields for the {part}, such as {name!r}"
@@ -247,7 +247,8 @@ class EventNames:
         """Read the words in the answer of an ok event, and the fields that say what it found."""
         field = "result" if "result" in named or self.own else "value"
         answer = named.get(field)
-        flags = {str(part): self._flag(named, f, before.get(part), line) for part in _ABOUT_BEFORE[1:]}
+        flags = {part: self._flag(named, f, before.get(part), line) for part in ("found", "applied")}
+        flags["deleted"] = self._flag(named, f, before.get("deleted"), line) if f == "delete" else None
         swapped = flags["applied"]
         if swapped is None and (not isinstance(answer, bool) or "found" in self.chosen.fields):
             swapped = flags["found"]

@@ -82,11 +82,12 @@ DESCRIBING = (
     "leader", "follower", "primary", "coordinator", "peer", "node", "server", "host", "endpoint", "port", "via",
     "served", "role", "term", "epoch", "view", "ballot", "phase", "stage", "nemesis", "fault", "faults", "latency",
     "attempt", "attempts", "retry", "retries", "redirects", "hops", "size", "bytes", "trace", "span", "commit", "lsn",
+    "partitioned", "isolated",
 )  # fmt: skip
 """Words in the names of fields that only describe an operation."""
 PLACES = (
     "replica", "region", "zone", "dc", "datacenter", "rack", "site", "address", "addr", "url", "target", "mode",
-    "consistency",
+    "consistency", "state", "source", "tag", "label", "conn", "connection", "generation", "incarnation",
 )  # fmt: skip
 """The same in a log with keys; without keys, such a field may be the key."""
 KEY_LIKE = frozenset(

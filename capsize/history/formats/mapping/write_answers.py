@@ -125,6 +125,12 @@ class _WriteAnswers:
         if "previous" not in self.names:
             return set(given)
         with_values = {f for f, rows in given.items() if any(self._previous(row) is not None for row in rows)}
+        values = {self._previous(row) for f in with_values for row in given[f]} - {None}
+        if values and self.are_single and "previous" not in self.chosen.fields and self.written.isdisjoint(values):
+            name = self.names["previous"]  # perhaps an index or a version
+            advice = f"if it is the value before, add {option('previous', name)}"
+            self.omitted.other.append(f"not checked: {name!r}, because no client wrote its values; {advice}")
+            return set()
         echoes = {
             f
             for f in with_values - {"delete"}
@@ -168,8 +174,10 @@ class _WriteAnswers:
             return None
         if not entries:
             return self._of_delete(row) if f == "delete" else self._cell("result", row)
-        if f == "cas":
+        if f == "cas" and (f in self.with_previous or entries.get("found") is None):
             return self._of_cas(row)
+        if f == "cas":
+            return bool(entries["found"])
         found = entries.get("found") if f in self.with_found else None
         if found is not False and f in self.with_previous and "previous" in entries:
             previous = self._previous(row)

@@ -186,6 +186,10 @@ class Answers:
         ends = self.ends
         answered = ends.changes & filled(self.result)
         answered[answered] = among(self.result[answered], NULLS)
+        nulls = answered & ends.deletes
+        nulls[nulls] = self.result[nulls] != ""
+        for f, times in self.f.counted(nulls).items():
+            ends.omitted.add_answer(f, self.result[first(nulls)], times)
         self.result[answered] = None
         writes = self.f.are(CONFIRMED) & filled(self.result)
         answered = writes.copy()

@@ -137,6 +137,7 @@ class Outcomes:
         self.result = parts["result"].copy() if "result" in parts else self._answers_among_values()
         self.answers_have_previous = "previous" in names and names["previous"] == names.get("result")
         self.answers_have_flags = "found" in names and names["found"] in (names.get("result"), names.get("value"))
+        self.answers_have_errors = False
         self.absent, self.found = empty_cells(size), empty_cells(size)
         self.has_outcome = np.zeros(size, dtype=bool)
         """The rows that the column of outcomes speaks of."""
@@ -284,6 +285,9 @@ class Outcomes:
         for part in ("found", "applied", "deleted"):
             if part in self.parts and not self.answers_have_flags:
                 answered |= filled(self.parts[part])
+        if set(words) <= {"", "true", "false"} and blank[self.changes].all() and self.changes.sum() > 1:
+            was_read = not distinct(self.result[self.reads]).isdisjoint(distinct(self.value[self.changes]) - {None})
+            without |= self.changes & was_read  # a flag of reads or of cas
         for word in self.f.words:
             own = self.f.are({word})
             if succeeded[own].any() or not answered[own].any():
@@ -327,6 +331,7 @@ class Outcomes:
                 self._settle(rows, meaning if meaning in OUTCOMES else "nothing", item, is_answer=True)
             elif word in OUTCOMES and word:
                 rows = rows if OUTCOMES[word] == OK else rows[decides[rows]]
+                self.answers_have_errors |= OUTCOMES[word] != OK and word not in TRUTHS and len(rows) > 0
                 unsettled = rows[self.outcome[rows] == OK]
                 self.outcome[unsettled], self._reason[unsettled] = OUTCOMES[word], spellings(item)[0]
             elif item in NULLS or item == "-" or is_nothing(item):

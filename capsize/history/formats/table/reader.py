@@ -147,7 +147,7 @@ def history_of(
     table = table.places(order)
     value, result, unordered, errors = answers.value, answers.result, answers.unordered, _errors(ends.error[order])
     assumed_unit, form = times.assumed_unit, times.form
-    fields = ends.names
+    fields, answers_have_errors = ends.names, ends.answers_have_errors
     del answers, ends, times  # the table of values needs their memory
     for part in parts.keys() - {"client", "key", "node"}:
         del parts[part]
@@ -186,6 +186,7 @@ def history_of(
         last_lines=last_lines[order],
         lines=table.lines.data,
         answer_field=names.get("result" if "result" in fields else "value", "result"),
+        answers_have_errors=answers_have_errors,
         unread=tuple(omitted.fields),
         files=files,
         clients=named,
