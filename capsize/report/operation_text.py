@@ -6,6 +6,7 @@ from typing import Any
 
 from capsize.diagnosis.root_cause.parts import short_key
 from capsize.history.operation import Value
+from capsize.history.previous import CHANGES, previous_of
 from capsize.text.formatting import answer_text, middle_out, visible
 
 WRITES = frozenset({"write", "put", "append", "enqueue"})
@@ -21,6 +22,8 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
     ('write 18', 'read → 17', 'read → ?')
     >>> describe("write", None, None, "ok"), describe("cas", (None, False), True, "ok")
     ('write nil', 'cas nil to false → swapped')
+    >>> describe("delete", None, (("found", False),), "ok")
+    'delete → found nil'
     """
     word = visible(f, 40)
     if word == "txn" and (parts := transaction_parts(result if outcome == "ok" else value)):
@@ -35,6 +38,8 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
         text = f"{word} {_brief(value, 60)}"
     if word == "cas" or (result is None and (value is not None or word in SILENT)):
         return text if outcome != "info" else f"{text} ?"
+    if outcome == "ok" and f in CHANGES and (previous := previous_of(result)):
+        return f"{text} → found {_brief(previous.value, 60) if previous.is_exact else 'a value'}"
     if outcome == "ok":
         return f"{text} → {_brief(result, 60)}"
     return f"{text} → ?" if outcome == "info" else text
