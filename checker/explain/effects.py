@@ -8,7 +8,7 @@ from typing import Any
 
 from capsize.checker.models.model import Model
 from capsize.history.operation import Operation, Value
-from capsize.history.previous import previous_in
+from capsize.history.previous import Previous, previous_in
 
 READS = frozenset({"read", "get"})
 PLAIN_WRITES = {"register": "write", "cas-register": "write", "kv": "put"}
@@ -24,7 +24,12 @@ def asked(op: Operation) -> tuple[Value, ...]:
 def written(op: Operation) -> tuple[Value, ...]:
     """Return the value that `op` wrote or may have written, in a tuple; () if it wrote none."""
     refused = op.outcome == "fail" or (op.f == "cas" and op.outcome == "ok" and op.result is False)
-    return () if refused else asked(op)
+    return () if refused or deleted_nothing(op) else asked(op)
+
+
+def deleted_nothing(op: Operation) -> bool:
+    """Return whether `op` is a delete that found no key: it only read that."""
+    return op.f == "delete" and previous_in(op) == Previous(None)
 
 
 def observed(op: Operation) -> tuple[Value, ...]:

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
+from capsize.checker.explain.effects import deleted_nothing
 from capsize.checker.explain.minimize.ddmin import Item
 from capsize.checker.models import CasRegister, Counter, Inconsistent, KeyValue, Model, MultiRegister, Register, Set
 from capsize.checker.models.maps import appended
@@ -186,6 +187,8 @@ def _of_register(op: Operation) -> Transition | None:
     match op.f:
         case "read" | "get":
             return reading((_ONE, op.result)) if is_known else Transition(changes=False)
+        case "delete" if deleted_nothing(op):
+            return reading((_ONE, None))
         case "write" | "put" | "delete":
             return Transition(_found_before(op), ((_ONE, "to", None if op.f == "delete" else op.value),))
         case "cas" if isinstance(op.value, tuple) and len(op.value) == 2:

@@ -21,7 +21,8 @@ from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen, Need
 from capsize.history.formats.mapping.records import kind_of
 from capsize.history.formats.mapping.survey import SeenField, Survey, survey
 from capsize.history.formats.mapping.vocabulary import FIELDS, NOTHING, OUTCOMES, plain
-from capsize.history.formats.table.outcomes import MEANINGS, operation_name
+from capsize.history.formats.table.operations import operation_name
+from capsize.history.formats.table.outcomes import MEANINGS
 
 OF_USERS = ("operations", "json", "edn", "")
 """The formats that people's own programs write; "" is an unknown one."""
@@ -46,6 +47,8 @@ class Refusal:
     def headline(self, error: CapsizeError) -> str:
         """Return the error with the shortest way to a verdict: a function, if it would take many options."""
         needed = [option for option in self.options if option != _INSTEAD]
+        if isinstance(error, NeedsOptions) and not error.advice:
+            return f"{error.cause}; no option explains that, so write a function: {self._command}"
         if not isinstance(error, NeedsOptions | UnknownOperations) or not needed:
             return str(error)
         if len(needed) <= MAX_OPTIONS:

@@ -17,7 +17,7 @@ from capsize.history.formats.mapping.options import NOTHING_CHOSEN, Chosen
 from capsize.history.formats.mapping.records import kind_of
 from capsize.history.formats.mapping.survey import Survey, survey
 from capsize.history.formats.mapping.vocabulary import OUTCOMES, Part, plain
-from capsize.history.formats.table.outcomes import operation_name
+from capsize.history.formats.table.operations import operation_name
 from capsize.history.store import store_errors
 
 RECORDS = {

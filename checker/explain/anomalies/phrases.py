@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from capsize.checker.explain.effects import READS
+from capsize.checker.explain.effects import READS, deleted_nothing
 from capsize.checker.models.locks import token_of
 from capsize.checker.models.model import plain, typed
 from capsize.history.operation import Operation, Value
@@ -37,7 +37,7 @@ def action(op: Operation, key: Value = None) -> str:
         return f"tried to change {change}{f', but it was not {old}' if succeeded else ''}"
     if previous := previous_in(op):
         found = short(previous.value) if previous.is_exact else "a value"
-        if op.f == "delete" and previous.is_exact and previous.value is None:
+        if deleted_nothing(op):
             return f"tried to delete {where or 'the key'} and found nothing"
         return f"{action(replace(op, result=None), key)} and found {found} there"
     if op.f == "delete":

@@ -24,6 +24,7 @@ from capsize.checker.explain.transitions import Transition, as_transitions, proo
 from capsize.checker.models import Model, MultiRegister
 from capsize.checker.models.model import same, typed
 from capsize.history.operation import Operation, Value
+from capsize.history.previous import CHANGES
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,6 +104,8 @@ def _explain_came_back(
     changed = key.of(proof).changes
     did = "deleted it" if proof.f == "delete" else f"replaced it with {new}" if changed else f"already found {new}"
     verb = "read" if read.f in ("read", "get", "txn") else "found"
+    if read.f in CHANGES:
+        verb = f"called {read.f} and found"
     earlier = [op for op in writers if ends_before(op, proof)]
     newer = [op for op in key.writers(register, left, but=(read,)) if op.call < returned(proof)]
     # A read proves the order only if what it found was certainly written after the old value.

@@ -491,6 +491,7 @@ def test_a_field_that_may_be_the_outcome_the_answer_or_the_key_is_refused(
     ("header", "operation", "way"),
     [
         ("op,value,t0,t1", "put", "; add --field start=<NAME> --field end=<NAME>"),
+        ("op,value,start,end", "{Put}", "so write a function: capsize init --reader"),
         ("op,value,t0,t1", "store", "so write a function: capsize init --reader"),
     ],
 )

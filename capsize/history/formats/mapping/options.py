@@ -16,6 +16,7 @@ from capsize.history.formats.mapping.vocabulary import (
     NO_ERROR,
     NOTHING,
     OUTCOMES,
+    PARTS,
     UNITS,
     Part,
     is_nothing,
@@ -37,7 +38,7 @@ class NeedsOptions(HistoryError):
 
     def __init__(self, cause: str, advice: str = "", *, where: str = "") -> None:
         super().__init__(f"{cause}; {advice}" if advice else cause, where=where)
-        self.cause = f"{where}: {cause}"
+        self.cause, self.advice = f"{where}: {cause}", advice
 
 
 @dataclass(frozen=True, slots=True)
@@ -284,6 +285,8 @@ def parse_chosen(fields: Sequence[str], words: Sequence[str] = ()) -> Chosen:
             unmatched += [option(part, each) for each in path.split(",")]
             continue
         field_path, _, pattern = path.partition(":")
+        if part == "found" and PARTS.get(plain(field_path.rpartition(".")[2])) == "applied":
+            part = "applied"  # `found` also answers a cas, but such a field never answers a read
         if pattern and pattern != "base64" and pattern not in UNITS and pattern.count("*") != 1:
             field_path, pattern = path, ""
         unmatched.append(option(name, path))

@@ -24,7 +24,8 @@ from capsize.history.formats.table.cells import (
     only,
     scalars,
 )
-from capsize.history.formats.table.outcomes import CONFIRMED, COUNTS, LOCKED, Outcomes
+from capsize.history.formats.table.operations import CONFIRMED, COUNTS, LOCKED
+from capsize.history.formats.table.outcomes import Outcomes
 from capsize.history.formats.table.values import as_truth, is_unordered, unified, with_types
 from capsize.history.operation import INFO, OK
 

@@ -55,11 +55,11 @@ class LogTable:
     def __len__(self) -> int:
         return len(self.lines)
 
-    def error(self, row: int, problem: str, advice: str = "") -> HistoryError:
-        """Return the error for a row. `advice` names options, which may be only the first of several."""
+    def error(self, row: int, problem: str, advice: str | None = None) -> HistoryError:
+        """Return the error for a row. `advice` names options, which may be only the first of several, or none."""
         path = self.path if self.files is None else files_of(self.path)[self.files[row]]
         where = f"{path}:{self.lines[row]}"
-        return NeedsOptions(problem, advice, where=where) if advice else HistoryError(problem, where=where)
+        return HistoryError(problem, where=where) if advice is None else NeedsOptions(problem, advice, where=where)
 
     def take(self, rows: Ints | Mask) -> LogTable:
         """Return the table of some rows."""

@@ -22,7 +22,6 @@ from capsize.history.formats.mapping.vocabulary import (
     NOTHING,
     NULLS,
     OUTCOMES,
-    SYNONYMS,
     TRUTHS,
     Part,
     is_nothing,
@@ -38,7 +37,6 @@ from capsize.history.formats.table.cells import (
     distinct,
     empty_cells,
     filled,
-    first,
     mapped,
     numbered,
     only,
@@ -46,63 +44,16 @@ from capsize.history.formats.table.cells import (
 )
 from capsize.history.formats.table.columns import LogTable
 from capsize.history.formats.table.fields import Parts
+from capsize.history.formats.table.operations import CONFIRMED, COUNTS, LOCKED, Operations
 from capsize.history.formats.table.values import as_truth
 from capsize.history.operation import FAIL, INFO, OK
 from capsize.history.operation import OUTCOMES as OUTCOME_NAMES
 from capsize.history.previous import CHANGES
 
-CONFIRMED = frozenset({"write", "put"})
-"""Operations whose bare answer no model compares."""
-COUNTS = frozenset({"incr", "decr"})
-LOCKED = frozenset({"acquire", "release"})
 DONE = READS | CONFIRMED | COUNTS | LOCKED | {"add", "append", "delete", "enqueue", "remove"}
 """Operations for which true and false mean the outcome if there is no column for outcomes."""
 MEANINGS = ("ok", "fail", "info", "nothing", "false")
 """What `--word` can say about an outcome."""
-
-
-class Operations:
-    """The operation of each row: `codes` index `words`. Raises HistoryError for a cell that is no word."""
-
-    def __init__(self, table: LogTable, column: Cells, chosen: Chosen) -> None:
-        codes, items = numbered(column)
-        names = [operation_name(item, chosen) for item in items]
-        if None in names:
-            item = items[code := names.index(None)]
-            problem = "no operation" if item in (None, "") else f"operation {str(item)[:60]}"
-            advice = f"add its meaning: {open_word(item, 'OPERATION')}" if str(item).isdigit() else ""
-            raise table.error(first(codes == code), f"{problem}; expected a word such as read or write", advice)
-        self.words = tuple(dict.fromkeys(map(str, names)))
-        self.codes = np.array([self.words.index(str(name)) for name in names])[codes]
-
-    def __getitem__(self, row: int) -> str:
-        return self.words[int(self.codes[row])]
-
-    def are(self, words: frozenset[str] | set[str]) -> Mask:
-        """Return which rows have one of these operations."""
-        mask: Mask = np.array([word in words for word in self.words])[self.codes]
-        return mask
-
-    def counted(self, rows: Mask) -> Counter[str]:
-        """Return how often each operation stands in these rows."""
-        return Counter(
-            {word: n for word, n in zip(self.words, np.bincount(self.codes[rows]).tolist(), strict=False) if n}
-        )
-
-    def rename(self, rows: Mask, word: str) -> None:
-        """Give these rows another operation."""
-        self.words = tuple(dict.fromkeys([*self.words, word]))
-        self.codes[rows] = self.words.index(word)
-
-
-def operation_name(item: Any, chosen: Chosen) -> str | None:
-    """Return the operation in a cell, in lower case unless it is written `likeThis`; None if it is no word."""
-    word = chosen.operation(item.strip() if isinstance(item, str) else item)
-    if not isinstance(word, str) or not word or word.isdigit() or word[0] in "[{":
-        return None
-    word = word.removeprefix(":")
-    simple = word if word[1:] != word[1:].lower() and word != word.upper() else word.lower()
-    return SYNONYMS.get(simple, simple)
 
 
 def groups(cells: Cells, rows: Mask) -> Iterator[tuple[Any, Any]]:

@@ -46,7 +46,8 @@ from capsize.history.formats.table.fields import (
     unread_parts,
     with_answers_opened,
 )
-from capsize.history.formats.table.outcomes import LOCKED, Operations, Outcomes
+from capsize.history.formats.table.operations import LOCKED, Operations
+from capsize.history.formats.table.outcomes import Outcomes
 from capsize.history.formats.table.pairs import of_answers, with_calls_joined
 from capsize.history.formats.table.processes import processes_of, with_files
 from capsize.history.formats.table.times import NEVER, read_times
