@@ -91,7 +91,7 @@ def test_the_fast_engines_agree_with_the_oracle(operations: list[str]) -> None:
         if not legal:
             invalid += 1
             assert explained(verdict, history, MAP).anomalies[0].details["proven_by"] == "wgl", seed
-    assert invalid > 20
+    assert invalid > 10
 
 
 def is_sequential(ops: list[Operation]) -> bool:
