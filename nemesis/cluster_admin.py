@@ -20,7 +20,7 @@ from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus, System
-from capsize.errors import AdapterError, CapsizeError, DefiniteError
+from capsize.errors import AdapterError, CapsizeError, DefiniteError, in_words
 from capsize.history.operation import Invocation
 from capsize.nemesis.state.elections import Elections
 from capsize.raft.runtime.client import NotDone
@@ -67,6 +67,8 @@ class ClusterAdmin:
         self.timeout_s = max(timeout_s, MIN_TIMEOUT_S)
         """How long the system may refuse a removed member after all faults are healed."""
         self.system = cluster.system
+        self.refused_additions: dict[str, str] = {}
+        """For each node whose last request to be added was answered with a refusal, that answer."""
         self.unanswered_removals: set[str] = set()
         """Nodes with a removal whose outcome is unknown: it may take effect at any later time."""
         self.elections = Elections()
@@ -245,9 +247,12 @@ class ClusterAdmin:
             if voting and not votes():
                 raise CapsizeError(f"{name} is not a voter yet")
 
+        self.refused_additions.pop(name, None)
         try:
             self._through_others(name, ask, votes, within_s)
         except Exception:
+            if refusals:
+                self.refused_additions[name] = in_words(refusals[-1][1])
             if refusals and refusals[-1][0] - refusals[0][0] >= MIN_REFUSED_S:
                 answer = refusals[-1][1]
                 wrapped = answer.__cause__ if isinstance(answer, AdapterError) else None

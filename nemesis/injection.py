@@ -178,7 +178,11 @@ class Injection(Targeting):
         if recorded or not healed:
             self._record("heal-probe", landed=healed, detail=dict(probe.seen) if probe is not None else {})
         if not healed and not (fault.claims == "members" and active.has_no_leader()):
-            self._record("error", detail={"error": "not healed", **errors, **(dict(probe.seen) if probe else {})})
+            detail = {"error": "not healed", **errors, **(dict(probe.seen) if probe else {})}
+            if errors and errors.keys() <= active.admin.refused_additions.keys():
+                self._record("error", detail=detail, refused=sorted(errors))
+            else:
+                self._record("error", detail=detail)
 
     # -- at a failpoint ----------------------------------------------------------------------------------------
     def _at_failpoint(self, trigger: Failpoint) -> None:

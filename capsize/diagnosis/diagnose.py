@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capsize.diagnosis.cause import describe_cause
+from capsize.diagnosis.cause.members import describe_members
 from capsize.diagnosis.cause.stopped import describe_stopped_nodes
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.preemptions import describe_preemptions
@@ -103,6 +104,7 @@ class _Parts:
         return [
             lambda: describe_cause(self.verdict, self.traces.history, self.logs),
             self.stopped_nodes,
+            lambda: describe_members(self.verdict, self.traces.history, self.logs),
             lambda: cause_of_headline(self.root_cause, self.traces),
             self.broken_rule,
             lambda: describe_recovery(self.root_cause.problems[0].lead, self.traces.history),

@@ -15,6 +15,7 @@ LABELS = {
     "cause-facts": "Facts",
     "cause-log": "Logged",
     "stopped-serving": "Stopped serving",
+    "members-changed": "Members",
     # how the anomalies are related
     "likely-cause": "Likely cause",
     "same-event": "In the same event",
@@ -61,7 +62,9 @@ LABELS = {
     "last-leader": "Last leader",
     "members": "Members",
 }
-CAUSE = frozenset({"cause", "other-cause", "no-cause", "cause-facts", "cause-log", "stopped-serving"})
+CAUSE = frozenset(
+    {"cause", "other-cause", "no-cause", "cause-facts", "cause-log", "stopped-serving", "members-changed"}
+)
 """These lines come first, and belong on the first screen."""
 FROM_ANOMALIES = frozenset(
     {

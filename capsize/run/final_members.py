@@ -54,6 +54,7 @@ def record_members(
     if "members" not in cluster.system.capabilities():
         return
     line: dict[str, Any] = {"nodes": list(active.names), "ordered": _orders(active, at_start)}
+    line["at_start"] = dict(at_start)
     timeline = Timeline(recorder.nemesis_lines)
     goal = max(_applied(active).values(), default=0)
     began = changed = time.monotonic()

@@ -25,7 +25,7 @@ class Fit:
 
     assumption: str
     size: int
-    """How many separate things must have gone wrong: operations, nodes or returns to an earlier state."""
+    """How many separate things must have gone wrong: operations, nodes or returns. An estimate unless `minimal`."""
     operations: tuple[int, ...] = ()
     """Those that the assumption changes, or whose effect it loses; for a node's own state, its first own answer."""
     nodes: tuple[str, ...] = ()

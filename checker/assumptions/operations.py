@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -21,6 +22,8 @@ Edit = Callable[[Key, list[int]], History]
 Choice = dict[Key, list[int]]
 """For each key, the operations whose edit makes it linearizable."""
 
+STEPS_TO_REDUCE = 50_000
+"""Steps for each try to say more about an assumption that fits."""
 MAX_KEYS_FOR_OTHERS = 8
 """On this many keys, the search asks whether other operations would do as well."""
 
@@ -39,24 +42,29 @@ class Search:
         choice = self._for_all_keys(recheck, {}, ())
         if choice is None:
             return None
-        excluded: list[str] = []
         reduced: list[Key] = []
-        unique = True
-        try:
-            for node in reversed(_nodes(choice)) if self.fewest_nodes else ():
-                if (fewer := self._for_all_keys(recheck, choice, (*excluded, node))) is not None:
-                    choice = fewer
-                    excluded.append(node)
+        unique = False
+        # If these steps run out, the assumption is proved, but perhaps for more operations than it needs.
+        with suppress(OutOfSteps), recheck.within(STEPS_TO_REDUCE):
+            if self.fewest_nodes:
+                self._prefer_few_nodes(recheck, choice)
+        with suppress(OutOfSteps), recheck.within(STEPS_TO_REDUCE):
             for key in recheck.keys:
                 choice[key] = smallest(choice[key], partial(self._helps, recheck, key))
                 reduced.append(key)
             unique = not any(self._others_help(recheck, key, choice[key]) for key in reduced[:MAX_KEYS_FOR_OTHERS])
-        except OutOfSteps:  # the assumption is proved, but perhaps for more operations than it needs
-            unique = False
         rows = sorted(row for key in reduced for row in key.rows(choice[key]))
-        size = len(rows) + len(choice) - len(reduced)
+        size = len(rows) * len(choice) // len(reduced) if reduced else sum(map(len, choice.values()))
         nodes = tuple(sorted(_nodes(choice)))
         return Fit(name, size, tuple(rows), nodes, len(reduced) == len(choice), unique, narrow=True), choice
+
+    def _prefer_few_nodes(self, recheck: Recheck, choice: Choice) -> None:
+        """Change `choice` so that it does without as many nodes as possible."""
+        excluded: list[str] = []
+        for node in reversed(_nodes(choice)):
+            if (fewer := self._for_all_keys(recheck, choice, (*excluded, node))) is not None:
+                choice.update(fewer)
+                excluded.append(node)
 
     def _for_all_keys(self, recheck: Recheck, known: Choice, excluded: Collection[str]) -> Choice | None:
         """Return operations that help each key, none from an `excluded` node."""
@@ -102,11 +110,9 @@ def applied_twice(recheck: Recheck) -> Fit | None:
     if result is None:
         return None
     fit, choice = result
-    recheck.left = max(recheck.left, 1)
-    try:
+    in_time = False
+    with suppress(OutOfSteps), recheck.within(STEPS_TO_REDUCE):
         in_time = fit.minimal and all(recheck.holds(_with_timely_copies(key, choice[key])) for key in choice)
-    except OutOfSteps:
-        in_time = False
     return replace(fit, narrow=in_time)
 
 
@@ -161,10 +167,11 @@ def never_applied(recheck: Recheck) -> Fit | None:
     if result is None:
         return None
     fit, choice = result
-    if not fit.minimal:
-        raise OutOfSteps
-    recheck.left = max(recheck.left, 1)
-    return fit if all(recheck.holds(without(key.history, chosen)) for key, chosen in choice.items()) else None
+    with recheck.within(STEPS_TO_REDUCE):
+        if all(recheck.holds(without(key.history, chosen)) for key, chosen in choice.items()):
+            return fit
+    recheck.was_undecided |= not fit.minimal
+    return None
 
 
 def _unseen_changes(key: Key) -> Mask:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
+from contextlib import contextmanager
 from functools import cached_property
 from typing import Any
 
@@ -88,9 +89,19 @@ class Recheck:
     """The checker with the steps that one assumption may use. A check without steps raises OutOfSteps."""
 
     def __init__(self, history: History, model: Model[Any], keys: Sequence[Key], steps: int) -> None:
-        self.history, self.model, self.keys, self.left = history, model, keys, steps
+        self.history, self.model, self.keys, self.limit = history, model, keys, steps
+        self.spent = 0
         self.was_undecided = False
         """An engine gave up on some question, so "does not fit" is not proved."""
+
+    @contextmanager
+    def within(self, steps: int) -> Generator[None]:
+        """Allow this many further steps for a part of the search, instead of those that are left."""
+        limit, self.limit = self.limit, self.spent + steps
+        try:
+            yield
+        finally:
+            self.limit = limit
 
     def outcomes(self, edited: History) -> list[KeyOutcome]:
         """Return the outcome of each key."""
@@ -98,12 +109,12 @@ class Recheck:
         outcomes = check_keys(edited, self.model, Budget(steps=STEPS_EACH)) if len(edited) else []
         for item in outcomes:
             if item.engine == FRONTIER:  # its first try counts no steps, and is slow with many unknown outcomes
-                self.left -= (
+                self.spent += (
                     len(edited) * int((edited.columns.outcome == INFO).sum()) // (PENDING_A_STEP * len(outcomes))
                 )
             # The steps to a legal order of registers depend on whether machine code is loaded.
             if item.engine not in (UNIQUE, FRONTIER) or not isinstance(item.outcome, Legal):
-                self.left -= item.outcome.steps
+                self.spent += item.outcome.steps
             self.was_undecided |= isinstance(item.outcome, Exhausted)
         return outcomes
 
@@ -115,9 +126,9 @@ class Recheck:
         """Return whether `history` is proved to be linearizable if these rollbacks happened."""
         self._spend(STEPS_TO_BEGIN + 4 * len(history))
         each = Budget(steps=STEPS_EACH)
-        shared = SharedBudget(each, self.left)
+        shared = SharedBudget(each, self.limit - self.spent)
         outcomes = check_across_rollbacks(history, self.model, rollbacks, each, shared)
-        self.left = shared.left
+        self.spent = self.limit - shared.left
         if outcomes.anomalies or any(isinstance(item.outcome, Illegal) for item in outcomes.keys):
             return False
         is_decided = not outcomes.undecided and all(isinstance(item.outcome, Legal) for item in outcomes.keys)
@@ -134,9 +145,9 @@ class Recheck:
         return int(answered[last])
 
     def _spend(self, steps: int) -> None:
-        if self.left <= 0:
+        if self.spent >= self.limit:
             raise OutOfSteps
-        self.left -= steps
+        self.spent += steps
 
     def _elements(self, history: History) -> int:
         """Return about how many elements all answers have, judged by a few of them."""

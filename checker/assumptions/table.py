@@ -67,7 +67,7 @@ def try_assumptions(history: History, model: Model[Any], verdict: Verdict, steps
             result = assumption.search(recheck) or []
         except OutOfSteps:
             result, recheck.was_undecided = [], True
-        left -= left // 2 - recheck.left
+        left -= recheck.spent
         fits += result if isinstance(result, list) else [result]
         if not result and recheck.was_undecided:
             undecided.append(assumption.name)

@@ -25,7 +25,7 @@ from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.liveness.limits import LAST_TRY_S, Limits
 from capsize.checker.liveness.limits import LINE as LIMITS
 from capsize.checker.models.model import Model, typed
-from capsize.history.cluster.timeline import Line, RecordedFault, Timeline
+from capsize.history.cluster.timeline import Line, RecordedFault, Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict
@@ -109,6 +109,12 @@ class Health:
         for fault in timeline.faults.values():
             if fault.healed is False and not fault.errors:  # else it is the tool's: see harness
                 because.append(f"{fault.name} on {', '.join(fault.targets)} was not undone: no leader could do it")
+            because += [
+                f"the system refused to add {node} again after {fault.name}, which can be a bug of its own: "
+                f"{line.detail.get(node)}"
+                for line in fault.errors
+                for node in names(line.value.get("refused"))
+            ]
         if "final" not in timeline.phases:
             because.append("there were no final reads")
         else:
@@ -148,7 +154,8 @@ def _harness(history: History, timeline: Timeline, final: FinalReads) -> Finding
         f"fault {fault.name} on {', '.join(fault.targets)}: {_error(line)}" if fault.targets else _error(line)
         for fault in timeline.faults.values()
         for line in fault.errors
-        if refused.keys().isdisjoint(fault.targets) and not _is_a_crash(fault, line, crashed)
+        if refused.keys().isdisjoint(fault.targets) and not line.value.get("refused")
+        if not _is_a_crash(fault, line, crashed)
     ]
     because += map(_error, timeline.errors)
     if because:

@@ -3,6 +3,7 @@
 sentences   an assumption that the checker has proved to fit (`checker/assumptions`), in words
 facts       the roles and faults at that time; plain facts, which claim no cause
 stopped     a node that serves no more: since when, and after which fault
+members     what nodes that disagree about the members named before and after
 logged      the lines of the nodes' own logs that go with these
 """
 

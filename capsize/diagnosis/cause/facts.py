@@ -29,7 +29,10 @@ def facts_about(fit: Fit, history: History, logs: Sequence[NodeLog]) -> Iterator
         spans = [(one.to_ns, one.before_ns) for one in fit.returns]
         yield line("cause-facts", _active(faults, spans, "times"))
     elif fit.assumption in ("own-state", "two-groups", "wrong-node"):
-        yield from _restarts_before(fit, history, faults, logs)
+        first_ns = history[fit.operations[0]].call_ns
+        parted_ns = None if fit.contradicted is None else history[fit.contradicted].return_ns
+        since_ns = parted_ns if parted_ns is not None and parted_ns < first_ns else 0
+        yield from last_faults_on(fit.nodes, faults_between(faults, since_ns, first_ns), first_ns, logs)
     else:
         columns, rows = history.columns, list(fit.operations)
         spans = [
@@ -81,29 +84,24 @@ def _active(faults: Sequence[ActiveFault], spans: Sequence[tuple[int, int]], wha
     return f"Active then: {'; '.join(named)}{more}."
 
 
-def _restarts_before(
-    fit: Fit, history: History, faults: Sequence[ActiveFault], logs: Sequence[NodeLog]
+def last_faults_on(
+    nodes: Sequence[str], faults: Sequence[ActiveFault], until_ns: int, logs: Sequence[NodeLog]
 ) -> Iterator[Diagnosis]:
-    """Yield the last faults on the nodes before their first own answer, and what the nodes logged in them.
+    """Yield the last of `faults` that hit the nodes, and what the nodes logged in them before `until_ns`.
 
     If a node was restarted, only restarts count: it then rebuilds its state from its files.
     """
-    first_ns = history[fit.operations[0]].call_ns
-    parted_ns = None if fit.contradicted is None else history[fit.contradicted].return_ns
-    since_ns = parted_ns if parted_ns is not None and parted_ns < first_ns else 0
-    theirs = [fault for fault in faults_between(faults, since_ns, first_ns) if {*fault.targets} & {*fit.nodes}]
+    theirs = [fault for fault in faults if {*fault.targets} & {*nodes} and not fault.facts.is_harmless]
     restarts = [fault for fault in theirs if "restarts" in (fault.facts.does or ())]
     last = (restarts or theirs)[-MAX_FAULTS:]
     if not last:
         return
     what = "restarted" if restarts else "hit"
-    yield line(
-        "cause-facts", f"Before that, {joined(fit.nodes, 'or')} was last {what} by {joined(list(map(str, last)))}."
-    )
+    yield line("cause-facts", f"Before that, {joined(nodes, 'or')} was last {what} by {joined(list(map(str, last)))}.")
     periods = [
-        Period(node, fault.start_ns, min(first_ns, (fault.end_ns or first_ns) + AFTER_HEAL_NS))
+        Period(node, fault.start_ns, min(until_ns, (fault.end_ns or until_ns) + AFTER_HEAL_NS))
         for fault in last
-        for node in fit.nodes
+        for node in nodes
     ]
     interrupted = quote_interrupted_snapshot(logs, periods)
     yield from quote_logs(logs, periods) if interrupted is None else [interrupted]

@@ -13,6 +13,7 @@ from capsize.diagnosis.kinds import line
 from capsize.history.cluster.active_faults import ActiveFault
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Diagnosis, Verdict
 from capsize.text.formatting import count, seconds
 from capsize.text.joining import joined
@@ -43,18 +44,20 @@ def describe_stopped_nodes(verdict: Verdict, history: History, logs: Sequence[No
     if not history.timed:
         return
     timeline = Timeline.of(history)
-    ends_ns = dict.fromkeys(_silent_at_the_end(timeline), history.last_ns)
+    spans = dict.fromkeys(_silent_at_the_end(timeline), (history.last_ns, history.last_ns))
     crashed_in: list[Period] = []
     for anomaly in verdict.anomalies:
         if "stall" in anomaly.details and anomaly.facts is not None and anomaly.facts.time_ns is not None:
             nodes, stalled_ns = anomaly.facts.nodes, anomaly.facts.time_ns
             if 2 * len(nodes) < len(history.nodes):
-                ends_ns |= dict.fromkeys(nodes, stalled_ns)
+                end_ns = JsonObject.of(anomaly.details["stall"]).whole("end_ns") or stalled_ns
+                spans |= dict.fromkeys(nodes, (stalled_ns, min(end_ns, history.last_ns)))
             else:
                 crashed_in += [Period(node, _last_success_ns(history, node, stalled_ns), stalled_ns) for node in nodes]
     alike: dict[tuple[ActiveFault | None, str, bool], list[Outage]] = {}
-    for node, at_ns in sorted(ends_ns.items()):
-        if (outage := _outage(history, timeline, node, at_ns)) is not None:
+    for node, (start_ns, end_ns) in sorted(spans.items()):
+        outage = _outage(history, timeline, node, start_ns)
+        if outage is not None and outage.until_ns >= end_ns:  # else it still served other requests
             alike.setdefault((outage.fault, outage.error, outage.is_silent), []).append(outage)
     for outages in list(alike.values())[:MAX_OUTAGES]:
         named = [outage.node for outage in outages]

@@ -10,17 +10,20 @@ import json
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 from unittest.mock import patch
 
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.checker.assumptions.fit import Fit
+from capsize.checker.assumptions.table import try_assumptions
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import KeyValue
+from capsize.diagnosis.cause import MAX_OTHERS
 from capsize.history.columns import History
+from capsize.history.operation import Operation
 from capsize.history.verdict import Verdict
 from capsize.raft.applying import Applying
 from capsize.raft.state_machine import StateMachine
@@ -112,6 +115,30 @@ class Truth:
     values: dict[int, str]
     last: dict[str, Executed]
 
+    def __reduce__(self) -> Any:
+        stored = (
+            list(self.history),
+            self.history.faults,
+            self.verdict,
+            self.ids,
+            self.executed,
+            self.values,
+            self.last,
+        )
+        return _restored, stored
+
+    def named(self) -> tuple[Fit, ...]:
+        """Return the assumptions that a report names."""
+        return try_assumptions(self.history, KeyValue(), self.verdict).fits[: 1 + MAX_OTHERS]
+
+    def grade(self) -> tuple[str, str]:
+        """Return how the explanation agrees with what happened, and its first assumption."""
+        fits = self.named()
+        if not fits:
+            return "none", "-"
+        confirmed = list(map(self.confirms, fits))
+        return "right" if confirmed[0] else "also named" if any(confirmed) else "contradicted", fits[0].assumption
+
     def confirms(self, fit: Fit) -> bool:
         """Return whether what `fit` assumes has happened, to the very operations or nodes that it names."""
         rows = list(fit.operations)
@@ -181,6 +208,10 @@ class Truth:
             for other in rows
             if fit.as_leader or other not in own
         )
+
+
+def _restored(operations: list[Operation], faults: Any, *rest: Any) -> Truth:
+    return Truth(replace(History.of(operations), faults=faults), *rest)
 
 
 def _begins(start: Executed, whole: Executed) -> bool:

@@ -61,3 +61,12 @@ def test_a_refused_member_is_no_mistake_of_capsize() -> None:
 
     assert harness(error, done) is False
     assert harness(error, ("member-refused", REFUSED), done) is True
+
+
+def test_a_refusal_during_the_run_is_left_to_the_system_although_the_member_came_back_later() -> None:
+    detail = {"error": "not healed", "n3": "this member exists already"}
+    error = {"id": 1, "targets": ["n3"], "phase": "error", "detail": detail, "refused": ["n3"]}
+    lines = history(("remove-member", error), ("phase", {"phase": "done"}))
+    axes = Health(["remove-member"]).check(lines, Budget()).axes
+    assert (axes[Axis.HARNESS].valid, axes[Axis.COVERAGE].valid) == (True, "unknown")
+    assert any("n3" in reason and "exists already" in reason for reason in axes[Axis.COVERAGE].because)

@@ -136,6 +136,7 @@ def test_a_leader_that_keeps_refusing_a_member_is_recorded_with_its_own_answer(s
     assert errors == {}
     assert (lines["n3"]["leader"], lines["n3"]["down"]) == ("n1", [])
     assert "unhealthy cluster" in lines["n3"]["error"]
+    assert "unhealthy cluster" in system.active.admin.refused_additions["n3"]
 
 
 @pytest.mark.parametrize(

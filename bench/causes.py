@@ -1,0 +1,94 @@
+"""Compare explanations with what really happened: `python bench/causes.py --runs 500`.
+
+Simulates the mutants of the reference Raft in turn until that many histories are not linearizable, and explains each
+from its history alone. tests/checker/assumptions/truth.py watches the state machines meanwhile. A mutant that clients
+seldom notice is dropped. An explanation is
+
+    right          if the first assumption that it names has happened
+    also named     if another one has, among those that the report names
+    contradicted   if none of them has; the exit code is then 1
+    none           if no assumption fits
+"""
+
+from __future__ import annotations
+
+import argparse
+import pickle
+import sys
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
+from functools import partial
+from importlib import import_module
+from itertools import count, islice
+from pathlib import Path
+
+from capsize.raft.mutants import catalogue
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+
+COLUMNS = ("right", "also named", "contradicted", "none")
+MAX_OF_A_MUTANT = 40
+FREE_MISSES, MISSES_FOR_A_HIT = 3, 2
+NOT_SIMULATED = ("stall.", "txn.", "force.", "restore.", "upgrade.")
+"""These need faults or requests that generated runs lack, or harm no answer."""
+
+
+def grade(mutant: str, seed: int, keep: Path | None) -> tuple[str, str] | None:
+    """Return the column of a run, and its first assumption; None if its history is linearizable."""
+    truth = import_module("tests.checker.assumptions.truth")
+    path = None if keep is None else keep / f"{mutant}-{seed}.pickle"
+    if path is not None and path.exists():
+        run = pickle.loads(path.read_bytes())
+    else:
+        run = truth.invalid_run(mutant, seed)
+        if path is not None:
+            path.write_bytes(pickle.dumps(run))
+    if run is None:
+        return None
+    graded: tuple[str, str] = run.grade()
+    return graded
+
+
+def graded_runs(pool: ProcessPoolExecutor, keep: Path | None) -> Iterator[tuple[str, int, str, str]]:
+    """Yield the mutant, the seed, the column and the first assumption of each invalid run."""
+    mutants = sorted(each.name for each in catalogue() if not each.control and not each.name.startswith(NOT_SIMULATED))
+    hits = Counter[str]()
+    for seed in count():
+        mutants = [
+            name
+            for name in mutants
+            if hits[name] < MAX_OF_A_MUTANT and seed - hits[name] < FREE_MISSES + MISSES_FOR_A_HIT * hits[name]
+        ]
+        if not mutants:
+            return
+        for name, graded in zip(mutants, pool.map(partial(grade, seed=seed, keep=keep), mutants), strict=True):
+            if graded is not None:
+                hits[name] += 1
+                yield name, seed, *graded
+
+
+def main() -> int:
+    """Print each run, then a table by the first assumption."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--runs", type=int, default=500, help="invalid runs to explain")
+    parser.add_argument("--jobs", type=int, default=None, help="processes; by default one for each core")
+    parser.add_argument("--keep", type=Path, help="a folder of your own that keeps the runs for the next measurement")
+    asked = parser.parse_args()
+    if asked.keep is not None:
+        asked.keep.mkdir(parents=True, exist_ok=True)
+    cells, mutants = Counter[tuple[str, str]](), set[str]()
+    with ProcessPoolExecutor(asked.jobs) as pool:
+        for number, (mutant, seed, column, first) in enumerate(islice(graded_runs(pool, asked.keep), asked.runs), 1):
+            cells.update([(first, column), ("all", column)])
+            mutants.add(mutant)
+            print(f"{number} {mutant} seed {seed}: {column}, {first}", file=sys.stderr, flush=True)
+    print(f"| first assumption | {' | '.join(COLUMNS)} |\n|{'---|' * (1 + len(COLUMNS))}")
+    for first in sorted({first for first, _ in cells}, key=lambda first: (first == "all", first)):
+        print(f"| {first} | {' | '.join(str(cells[first, column]) for column in COLUMNS)} |")
+    print(f"\n{sum(cells['all', column] for column in COLUMNS)} runs of {len(mutants)} mutants")
+    return 1 if cells["all", "contradicted"] else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
