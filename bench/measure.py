@@ -10,6 +10,7 @@
     python bench/measure.py relay          the latency of clients that connect directly, and through the relay
     python bench/measure.py harness        capsize's own CPU time for an operation; --against PYTHON: beside another one
     python bench/measure.py versions --against PYTHON    checks and simulations, beside those of another capsize
+    python bench/measure.py causes         CPU time to explain default runs, valid and with a mutant; or --runs FOLDER …
     python bench/measure.py report         the page of 100,000 operations: writing, opening, zooming
 
 Two sides are measured in turns, and their ratio is printed: one figure alone tells more of the machine's other work.
@@ -392,6 +393,33 @@ def runs(folder: Path, *, rounds: int = 5) -> int:
 
 
 # -- relay ---------------------------------------------------------------------------------------------------------
+def default_runs(folder: Path) -> list[Path]:
+    """Make default runs without traces: a sound one, one with hundreds of wrong answers, and one with a few."""
+    stores: list[Path] = []
+    for mutant in ("", "read.follower_local", "disk.ack_before_fsync"):
+        store = folder / (mutant or "sound")
+        options = ["--opt", "trace=off", *(["--opt", f"mutant={mutant}"] if mutant else [])]
+        argv = [*CAPSIZE, "run", "--backend", "local", "--seed", "1", "--store", str(store), "--quiet", *options]
+        subprocess.run(argv, capture_output=True, timeout=600, check=False)
+        stores.append(store / "latest")
+    return stores
+
+
+def causes(folders: Sequence[Path]) -> int:
+    """Compare the processor time of checking each run with that of all that follows: witnesses, causes, diagnosis."""
+    from capsize.analysis.analyze import check_stored_run
+
+    head("run", "verdict", "anomalies", "checking", "explaining", "steps of the assumptions")
+    for folder in folders:
+        times = [time.process_time()]
+        verdict = check_stored_run(folder, on_verdict=lambda _, times=times: times.append(time.process_time()))  # type: ignore[misc]
+        checking_s, explaining_s = times[1] - times[0], time.process_time() - times[1]
+        steps = verdict.figures.get("assumptions", {}).get("steps", 0)
+        name = folder.parent.name if folder.name == "latest" else folder.name
+        row(name, verdict.valid, len(verdict.anomalies), f"{checking_s:.2f} s", f"{explaining_s:.2f} s", f"{steps:,}")
+    return 0
+
+
 def latencies_ms(folder: Path, *, relayed: bool) -> list[float]:
     """Load five containers at the default rate, without faults; return the latency of each operation that succeeded."""
     store = folder / "store"
@@ -499,12 +527,15 @@ PARTS = {
 def main() -> int:
     """Measure one part; return 1 if it showed a wrong verdict."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("part", choices=["check", "core", "harness", "versions", *PARTS])
+    parser.add_argument("part", choices=["check", "core", "harness", "versions", "causes", *PARTS])
     parser.add_argument("--all", action="store_true", help="check: all 104 histories of the suite")
     parser.add_argument(
         "--core", default="raft", help="core: the program around a Raft library (docs/how-to/simulate-a-library.md)"
     )
     parser.add_argument("--against", metavar="PYTHON", help="harness, versions: the interpreter of another capsize")
+    parser.add_argument(
+        "--runs", metavar="FOLDER", type=Path, nargs="+", help="causes: stored runs, instead of new ones"
+    )
     asked = parser.parse_args()
     if asked.part == "versions" and not asked.against:
         parser.error("versions needs --against PYTHON")
@@ -515,6 +546,8 @@ def main() -> int:
             return check(Path(folder), everything=asked.all)
         if asked.part == "harness":
             return harness(Path(folder), asked.against)
+        if asked.part == "causes":
+            return causes(asked.runs or default_runs(Path(folder)))
         if asked.part == "versions":
             return versions(Path(folder), asked.against)
         return PARTS[asked.part](Path(folder))

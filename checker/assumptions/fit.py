@@ -35,6 +35,8 @@ class Fit:
     """False if other operations would do as well, as with equal additions to a counter."""
     narrow: bool = False
     """It changes single operations, and nothing after their answers."""
+    is_overtaken: bool = False
+    """Each key was read again after its last old read, and then showed the newer state."""
     as_leader: bool = False
     """`nodes` stands for all operations while it led, whichever node got them."""
     contradicted: int | None = None
@@ -53,6 +55,7 @@ class Fit:
             minimal=stored.get("minimal") is True,
             unique=stored.get("unique") is True,
             narrow=stored.get("narrow") is True,
+            is_overtaken=stored.get("is_overtaken") is True,
             as_leader=stored.get("as_leader") is True,
             contradicted=stored.whole("contradicted"),
             differing=tuple(stored.array("differing")),

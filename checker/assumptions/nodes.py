@@ -79,11 +79,9 @@ def _leaders(recheck: Recheck) -> Iterator[Group]:
 
 
 def _fits(recheck: Recheck, name: str, groups: Iterator[Group]) -> list[Fit]:
-    fits: list[Fit] = []
-    for group in groups:
-        if len(fits) < MAX_FITS and (fit := _fit(recheck, name, group)) is not None:
-            fits.append(fit)
-    return fits
+    """Return the fits; first the one that begins last, as it doubts the fewest answers."""
+    fits = [fit for group in groups if (fit := _fit(recheck, name, group)) is not None]
+    return sorted(fits, key=lambda fit: -fit.operations[0])[:MAX_FITS]
 
 
 def _fit(recheck: Recheck, name: str, group: Group) -> Fit | None:

@@ -13,6 +13,7 @@ from capsize.checker.assumptions.fit import Fit
 from capsize.checker.assumptions.recheck import Key, Mask, OutOfSteps, Recheck, enough, smallest
 from capsize.checker.explain.effects import PLAIN_WRITES, observed, reads_and_writes_only, written
 from capsize.checker.models.model import typed
+from capsize.history.cluster.node_status import integer
 from capsize.history.columns import FAIL, History
 from capsize.history.edits import as_unknown, backdated, merged, with_cells, without
 from capsize.history.operation import Operation, Value
@@ -183,8 +184,7 @@ def _unseen_changes(key: Key) -> Mask:
         isinstance(value, tuple) and len(value) == 1 and value[0] in shown and values.count(value) == 1
         for value in values
     ]
-    is_amount = key.model.name == "counter" or key.history.has_f(["incr", "delete"])
-    unseen: Mask = key.ok & changes & (~np.array(is_seen, dtype=bool) | is_amount)
+    unseen: Mask = key.ok & changes & (~np.array(is_seen, dtype=bool) | key.amounts | key.history.has_f(["delete"]))
     return unseen
 
 
@@ -198,9 +198,16 @@ def _shown(key: Key) -> set[object]:
 
 
 def old_reads(recheck: Recheck) -> Fit | None:
-    """Let reads take effect before their calls. Final reads may not: they show what is left after the recovery."""
+    """Let reads take effect before their calls."""
     result = Search(_early_reads, _with_old_answers, fewest_nodes=True).run(recheck, "old-reads")
-    return None if result is None else result[0]
+    if result is None:
+        return None
+    fit, choice = result
+    return replace(fit, is_overtaken=all(_is_read_again(key, chosen) for key, chosen in choice.items()))
+
+
+def _is_read_again(key: Key, chosen: list[int]) -> bool:
+    return bool((key.ok & key.reads & (key.columns.call > key.columns.ret[chosen].max())).any())
 
 
 def old_comparisons(recheck: Recheck) -> Fit | None:
@@ -219,7 +226,18 @@ def old_answers(recheck: Recheck) -> Fit | None:
 
 
 def _early_reads(key: Key) -> Mask:
-    return key.ok & key.reads & key.where(lambda op: not op.meta.get("final"))
+    """Return the reads that may be old. A final read is not: it shows what is left after the recovery.
+
+    Neither is one that names a log index as high as that of every earlier answer.
+    """
+    indexes = np.array([-1 if (index := integer(op.meta.get("log_index"))) is None else index for op in key.operations])
+    answered = np.flatnonzero(key.ok)
+    answered = answered[np.argsort(key.columns.ret[answered])]
+    # A change without an index may be anywhere in the log.
+    known = np.where((indexes < 0) & ~key.observes, np.iinfo(np.int64).max, indexes)[answered]
+    highest = np.maximum.accumulate(np.concatenate([[0], known]))
+    may_lag: Mask = indexes < highest[np.searchsorted(key.columns.ret[answered], key.columns.call)]
+    return key.ok & key.reads & may_lag & key.where(lambda op: not op.meta.get("final"))
 
 
 def _comparisons(key: Key) -> Mask:

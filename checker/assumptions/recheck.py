@@ -66,6 +66,11 @@ class Key:
         return self.observes & ~self.history.has_f(["cas"])
 
     @cached_property
+    def amounts(self) -> Mask:
+        """The changes of a number. No answer shows which of them it counts."""
+        return ~self.observes if self.model.name == "counter" else self.history.has_f(["incr"])
+
+    @cached_property
     def servers(self) -> npt.NDArray[np.str_]:
         """The node that answered each operation if its answer names one, else the node that got it, else ""."""
         return np.array([server_of(op) for op in self.operations])

@@ -43,14 +43,20 @@ def went_back(recheck: Recheck) -> Fit | None:
             return None
         of_keys[key] = losses
     events = _at_the_same_time([loss for losses in of_keys.values() for loss in losses])
+    lost = sorted(row for key, losses in of_keys.items() for row in _gone(recheck, key.history, losses))
+    unique = not any(key.amounts.any() for key in of_keys)
     try:
-        if len(events) <= MAX_RETURNS and (fit := _of_all_keys(recheck, events)) is not None:
-            return fit
+        if lost and len(events) <= MAX_RETURNS and (timed := _of_all_keys(recheck, events)) is not None:
+            gone = sorted({*lost, *_gone(recheck, recheck.history, timed)})
+            return Fit("state-went-back", len(timed), tuple(gone), unique=unique, returns=tuple(map(_as_return, timed)))
     except OutOfSteps:
         recheck.was_undecided = True
-    lost = sorted(row for key, losses in of_keys.items() for row in _gone(recheck, key.history, losses))
     size = sum(map(len, of_keys.values()))
-    return Fit("keys-went-back", size, tuple(lost), returns=tuple(map(_as_return, events))) if lost else None
+    return (
+        Fit("keys-went-back", size, tuple(lost), unique=unique, returns=tuple(map(_as_return, events)))
+        if lost
+        else None
+    )
 
 
 def _losses_of(recheck: Recheck, key: Key) -> list[Loss] | None:
@@ -111,15 +117,15 @@ def _at_the_same_time(losses: Sequence[Loss]) -> list[Loss]:
     return events
 
 
-def _of_all_keys(recheck: Recheck, events: Sequence[Loss]) -> Fit | None:
-    """Try the rollbacks on the whole history: in the longest silence of each, else as early as possible."""
+def _of_all_keys(recheck: Recheck, events: Sequence[Loss]) -> Sequence[Loss] | None:
+    """Return the losses at times that suit the whole history: in the longest silence of each, else at its start."""
     history = recheck.history
     for timed in dict.fromkeys((tuple(_in_silence(history, event) for event in events), tuple(events))):
         rollbacks = _as_rollbacks(timed)
         if not recheck.holds(surviving(history, rollbacks, len(rollbacks))):  # necessary, and much cheaper
             continue
-        if recheck.holds_across(history, rollbacks) and (lost := _gone(recheck, history, timed)):
-            return Fit("state-went-back", len(timed), tuple(lost), returns=tuple(map(_as_return, timed)))
+        if recheck.holds_across(history, rollbacks):
+            return timed
     return None
 
 

@@ -34,14 +34,14 @@ def _any_of(*names: str) -> Callable[[Sequence[Fit]], bool]:
 
 
 ASSUMPTIONS = (
-    Assumption("failed-but-applied", operations.failed_but_applied),
     Assumption("old-reads", operations.old_reads),
     Assumption("never-applied", operations.never_applied),
     Assumption("applied-twice", operations.applied_twice),
+    Assumption("failed-but-applied", operations.failed_but_applied),
     Assumption("old-comparisons", operations.old_comparisons),
     Assumption("old-answers", operations.old_answers, _any_narrow),
     Assumption("state-went-back", returns.went_back),
-    Assumption("own-state", nodes.own_state, _any_narrow),
+    Assumption("own-state", nodes.own_state),
     Assumption("two-groups", nodes.two_groups, lambda fits: _any_narrow(fits) or _any_of("own-state")(fits)),
     Assumption("wrong-node", nodes.wrong_node, bool),
 )
@@ -71,10 +71,18 @@ def try_assumptions(history: History, model: Model[Any], verdict: Verdict, steps
         fits += result if isinstance(result, list) else [result]
         if not result and recheck.was_undecided:
             undecided.append(assumption.name)
-    if _any_narrow(fits):
-        fits = [fit for fit in fits if fit.assumption != "keys-went-back"]
-    fits.sort(key=lambda fit: (fit.size, not fit.narrow, fit.assumption == "keys-went-back"))
-    return Attempt(tuple(fits), tuple(undecided), len(keys), "unknown" not in verdict.figures, steps - left)
+    return Attempt(_smallest_first(fits), tuple(undecided), len(keys), "unknown" not in verdict.figures, steps - left)
+
+
+def _smallest_first(fits: Sequence[Fit]) -> tuple[Fit, ...]:
+    """Return the fits by their size. A node's own state allows more than a narrow fit, so it comes after the first."""
+    ranked = sorted(fits, key=lambda fit: (fit.size, not fit.narrow, fit.assumption == "keys-went-back"))
+    narrow = next((fit for fit in ranked if fit.narrow), None)
+    if narrow is None:
+        return tuple(ranked)
+    ranked = [fit for fit in ranked if fit.assumption != "keys-went-back"]
+    first = [fit for fit in ranked[: ranked.index(narrow) + 1] if fit.assumption != "own-state"]
+    return (*first, *(fit for fit in ranked if fit not in first))
 
 
 def _illegal_keys(history: History, model: Model[Any], verdict: Verdict) -> list[Key]:

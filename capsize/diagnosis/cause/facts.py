@@ -17,7 +17,7 @@ from capsize.text.joining import joined
 from capsize.trace.logs.reader import NodeLog
 
 MAX_FAULTS = 2
-ROLES = {"L": "leader", "F": "a follower", "C": "a candidate"}
+ROLES = {"L": "a leader", "F": "a follower", "C": "a candidate"}
 
 
 def facts_about(fit: Fit, history: History, logs: Sequence[NodeLog]) -> Iterator[Diagnosis]:
@@ -59,13 +59,10 @@ def _roles(fit: Fit, history: History, spans: Sequence[tuple[int, int]]) -> str:
     for role, word in ROLES.items():
         nodes = sorted(node for node, its in proven if its == role)
         times = sum(proven[node, role] for node in nodes)
-        if times == len(spans):
-            parts.append(
-                f"{joined(nodes, 'or')} was {word} during {'this operation' if times == 1 else 'each of these'}"
-            )
-        elif nodes:
-            parts.append(f"{joined(nodes, 'or')} was {word} during {times:,} of the {len(spans):,} operations")
-    return f"By the nodes' status, {'; '.join(parts)}." if parts else ""
+        if nodes:
+            which = "it" if len(spans) == 1 else "each" if times == len(spans) else f"{times:,} of {len(spans):,}"
+            parts.append(f"{which} went to {word} ({', '.join(nodes)})")
+    return f"As far as polls show, {joined(parts)}." if parts else ""
 
 
 def _active(faults: Sequence[ActiveFault], spans: Sequence[tuple[int, int]], what: str) -> str:
@@ -81,7 +78,9 @@ def _active(faults: Sequence[ActiveFault], spans: Sequence[tuple[int, int]], wha
         for fault in ranked[:MAX_FAULTS]
     ]
     more = f"; and {len(ranked) - MAX_FAULTS} more" if len(ranked) > MAX_FAULTS else ""
-    return f"Active then: {'; '.join(named)}{more}."
+    calm = sum(not faults_between(faults, *span) for span in spans)
+    rest = f" No fault was active for {calm:,} of them." if calm else ""
+    return f"Active then: {'; '.join(named)}{more}.{rest}"
 
 
 def last_faults_on(

@@ -27,14 +27,16 @@ def condition(fit: Fit, history: History) -> str:
 
 def consequence(fit: Fit, history: History) -> list[str]:
     """Return the sentences that follow the condition."""
+    if fit.returns and not fit.unique:
+        return ["Then writes are gone whose effect clients had seen."]
     if fit.returns:
         rows = fit.operations
         verb = "is" if len(rows) == 1 else "are"
         return [f"Then at least {count(len(rows), 'acknowledged write')} {verb} gone{_such_as(rows, history)}."]
     if fit.assumption in ("own-state", "two-groups"):
         return [text for text in (_difference(fit, history), _parting(fit, history)) if text]
-    if fit.assumption == "old-reads":
-        return ["Then no write was lost."]
+    if fit.is_overtaken:
+        return ["Later reads show the newer state again."]
     if fit.minimal and not fit.unique and fit.assumption in ("applied-twice", "never-applied", "failed-but-applied"):
         return ["Other writes may fit as well."]
     return []
@@ -82,17 +84,17 @@ def _refusal(op: Operation) -> str:
 
 def _never_applied(fit: Fit, history: History) -> str:
     rows = fit.operations
-    acknowledged = f"{joined(fit.nodes)} acknowledged" if fit.nodes else "were acknowledged"
+    acknowledged = f"{_who(fit, history)} acknowledged" if fit.nodes else "were acknowledged"
     if _is_one(fit):
         acknowledged = acknowledged if fit.nodes else "was acknowledged"
         return f"{request(rows[0], history)}, which {acknowledged}{_when(fit, history)}, never took effect"
-    return f"{len(rows):,} writes that {acknowledged}{_when(fit, history)} never took effect{_such_as(rows, history)}"
+    return f"{_some(fit, 'write')} that {acknowledged}{_when(fit, history)} never took effect{_such_as(rows, history)}"
 
 
 def _from_old_state(noun: str, plural: str) -> Callable[[Fit, History], str]:
     def words(fit: Fit, history: History) -> str:
         what = _some(fit, noun, plural)
-        answered = f"{joined(fit.nodes)} answered {what}" if fit.nodes else f"the system answered {what}"
+        answered = f"{_who(fit, history)} answered {what}" if fit.nodes else f"the system answered {what}"
         return f"{answered} from an old state{_when(fit, history)}{_such_as(fit.operations, history)}"
 
     return words
@@ -103,7 +105,15 @@ def _is_one(fit: Fit) -> bool:
 
 
 def _some(fit: Fit, noun: str, plural: str = "") -> str:
-    return count(len(fit.operations), noun, plural) if fit.minimal else f"several {plural or f'{noun}s'}"
+    """Return how many operations the fit changes; it lists only some of them if the budget ran out."""
+    if not fit.operations:
+        return f"some {plural or f'{noun}s'}"
+    number = count(len(fit.operations), noun, plural)
+    return number if fit.minimal else f"more than {number}"
+
+
+def _who(fit: Fit, history: History) -> str:
+    return "all nodes" if len(fit.nodes) > 2 and set(fit.nodes) >= set(history.nodes) else joined(fit.nodes)
 
 
 def _when(fit: Fit, history: History) -> str:

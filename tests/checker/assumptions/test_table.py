@@ -8,10 +8,11 @@ from capsize.checker.assumptions.fit import Attempt
 from capsize.checker.assumptions.table import try_assumptions
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import CasRegister
+from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from tests.checker.rollbacks.notation import history_of
 
-from .stories import story
+from .stories import events_of, story
 
 REGISTER = "cas-register"
 
@@ -27,7 +28,7 @@ def attempt(model_name: str, words: str, **budget: int) -> Attempt:
     ("model", "words", "assumption", "rows"),
     [
         (REGISTER, "x=1? x:1 x=2 x:2 y=5 x:1 x~1>3 x:3 y:5", "applied-twice", (0,)),
-        (REGISTER, "x=1 x~1>2/no x:2", "failed-but-applied", (1,)),
+        (REGISTER, "x=1 x~1>2/no x:2", "applied-twice", (1,)),
         ("kv", "x+1? x:1 x:2 x+5 x:7", "applied-twice", (0,)),
         ("counter", "x+1 x+10 x:21 x+100 x:121", "applied-twice", (1,)),
         ("list", "x+1 x+2 x:1,2,2", "applied-twice", (1,)),
@@ -90,6 +91,16 @@ def test_a_node_that_invents_values_is_only_disregarded() -> None:
     assert [(fit.assumption, fit.nodes) for fit in attempt(REGISTER, "x=1 x:9@n2 x:1").fits] == [
         ("wrong-node", ("n2",))
     ]
+
+
+@pytest.mark.parametrize(("index", "may_be_old"), [(1, True), (2, False)])
+def test_a_read_from_the_newest_log_index_is_not_old(index: int, may_be_old: bool) -> None:
+    events = events_of(REGISTER, "x=1 x=2 x:1@n2 x:2")
+    for answer, log_index in zip(events[1::2], (1, 2, index, 2), strict=True):
+        answer["meta"] = {"log_index": log_index}
+    history = History.from_events(events)
+    fits = try_assumptions(history, CasRegister(), check_linearizable(history, CasRegister())).fits
+    assert fits[0].assumption == ("old-reads" if may_be_old else "own-state")
 
 
 def test_all_that_fit_are_named() -> None:

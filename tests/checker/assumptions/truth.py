@@ -144,8 +144,8 @@ class Truth:
         rows = list(fit.operations)
         if fit.assumption in ("own-state", "two-groups", "wrong-node"):
             return any(self._differ(fit, key) for key in self._keys)
-        if fit.assumption == "old-reads" and any(self._is_lost(row) for row in self._rows(*self._keys)):
-            return False  # it says that no write was lost
+        if fit.returns and not fit.unique:
+            return any(self._is_old(row) for row in self._rows(*self._keys))
         happened = {
             "applied-twice": self._is_twice,
             "failed-but-applied": self._wrote,

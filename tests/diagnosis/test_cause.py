@@ -1,0 +1,153 @@
+"""What a reader sees first: the assumptions that fit, stopped nodes, members, and lines of the nodes' logs."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from capsize.analysis.analyze import analyze_history
+from capsize.analysis.consistency_model import ConsistencyModel
+from capsize.checker.cluster.members import check_members
+from capsize.checker.linearizability import Linearizability
+from capsize.checker.models import MODELS
+from capsize.diagnosis.cause.logged import Period, quote_interrupted_snapshot, quote_logs
+from capsize.diagnosis.diagnose import with_diagnosis
+from capsize.diagnosis.kinds import CAUSE
+from capsize.history.columns import History
+from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
+from capsize.trace.logs.reader import NodeLog, RunClock
+from tests.checker.assumptions.stories import SECOND, events_of
+
+
+def nemesis(second: int, word: str, **value: Any) -> dict[str, Any]:
+    return {"time_ns": second * SECOND, "process": "nemesis", "type": "info", "f": word, "value": value}
+
+
+def kill(node: str, first: int, last: int) -> list[dict[str, Any]]:
+    fault = {"id": first, "targets": [node], "fault": {"fault": "kill"}}
+    return [nemesis(first, "kill", phase="inject", landed=True, **fault), nemesis(last, "kill", phase="heal", **fault)]
+
+
+def history_of(words: str, *more: dict[str, Any], model: str = "cas-register") -> History:
+    return History.from_events(sorted([*events_of(model, words), *more], key=lambda event: event["time_ns"]))
+
+
+def first_screen(verdict: Verdict) -> list[tuple[str, str]]:
+    return [(line.kind, line.text) for line in verdict.diagnosis or () if line.kind in CAUSE]
+
+
+def checked(words: str, *more: dict[str, Any], model: str = "cas-register") -> Verdict:
+    fitting = MODELS[model]()
+    return analyze_history(
+        history_of(words, *more, model=model), [ConsistencyModel(model, [Linearizability(fitting)], fitting)]
+    )
+
+
+@pytest.mark.parametrize(
+    ("model", "words", "expected"),
+    [
+        ("list", "x+1 x+2@n3 x:1,2,2", ["`append 2`", "#1, sent to n3", "twice"]),
+        ("set", "x+1! x+2! x+3! x:1,2,3", ["3 writes", "`leadership lost`", "took effect"]),
+        ("kv", "x=1 x=2 x:1@n2 x:2 x:1@n2 x:2", ["n2 answered 2 reads", "7.000 s and 11.000 s", "newer state again"]),
+        ("set", "x+1 x+2@n2 x+3 x:1,3", ["`add 2`", "n2 acknowledged at 5.000 s", "never"]),
+        ("cas-register", "x=1 x=2 x:2 y=1 x~1>3 x:3 x=4 x~4>5/no x:4", ["2 compare-and-sets", "old state"]),
+        (
+            "set",
+            "x+1 y+1 x+2 y+2 x:1,2 y:1,2 x+3 x:1,3 y:1",
+            ["whole state", "before 7.000 s", "2 acknowledged writes"],
+        ),
+        ("set", "x+1 x+2 y+1 x:1,2 x+3 x:1,3 y:1", ["key `x` alone went back", "1 acknowledged write"]),
+        ("kv", "x=1 x=2 x:2@n3 x:1@n2 x:2 x:1$@n2", ["n2 has a state", "`1` on n2", "`2` on n3", "not `put 2`"]),
+        ("kv", "x=1@n3 x=2 x=3@n3 x:2@n2 x:3@n4 x:2$ x:3$@n5 x:2$@n2", ["n1 and n2 have one", "n3, n4 and n5 another"]),
+        ("kv", "x=1 x:9@n2 x:1", ["all answers of n2"]),
+    ],
+)
+def test_the_first_line_names_the_assumption_with_its_operations(model: str, words: str, expected: list[str]) -> None:
+    kind, text = first_screen(checked(words, model=model))[0]
+    assert kind == "cause"
+    assert [part for part in expected if part not in text] == [], text
+
+
+def test_a_second_assumption_is_named_too_and_none_is_said() -> None:
+    assert [kind for kind, _ in first_screen(checked("x=1 x=2 x:1"))] == ["cause", "other-cause", "other-cause"]
+    assert [kind for kind, _ in first_screen(checked("x=1 x:9"))] == ["no-cause"]
+
+
+def test_a_valid_history_is_not_checked_again() -> None:
+    verdict = checked("x=1 x:1")
+    assert (verdict.valid, verdict.diagnosis, "assumptions" in verdict.figures) == (True, None, False)
+
+
+def test_only_the_faults_of_that_time_are_named() -> None:
+    facts = dict(first_screen(checked("x=1 x=2! x:2", *kill("n2", 3, 6), *kill("n3", 8, 9))))["cause-facts"]
+    assert "kill of n2" in facts
+    assert "n3" not in facts
+
+
+def stalled(words: str) -> list[tuple[str, str]]:
+    stall = Anomaly(
+        "node-stalled",
+        ("n3 stalled.",),
+        details={"stall": {"end_ns": 16 * SECOND}},
+        facts=Facts(nodes=("n3",), time_ns=12 * SECOND),
+    )
+    verdict = Verdict("run", {Axis.LIVENESS: Finding(False)}, (stall,))
+    return first_screen(with_diagnosis(verdict, history_of(words, *kill("n3", 5, 7))))
+
+
+def test_a_node_that_stops_serving_is_dated_from_its_first_error_not_from_the_stall() -> None:
+    ((kind, text),) = stalled("x=1@n3 x=2@n2 x=3 x=4!@n3 x=5 x=6!@n3 x=7!@n3 x=8")
+    assert kind == "stopped-serving"
+    assert all(part in text for part in ("n3", "from 8.000 s", "restart in kill", "3 of 3", "leadership lost")), text
+
+
+def test_a_node_that_still_answers_reads_has_not_stopped_serving() -> None:
+    assert stalled("x=1@n3 x=2@n2 x=3 x=4!@n3 x=5 x=6!@n3 x:5@n3 x=8") == []
+
+
+def test_nodes_that_disagree_about_members_show_their_answers_before_and_after() -> None:
+    everyone = {"voters": ["n1", "n2", "n3"], "learners": []}
+    at_start = dict.fromkeys(everyone["voters"], everyone)
+    answers = at_start | {"n3": {"voters": ["n3"], "learners": []}}
+    final = nemesis(9, "final-members", nodes=everyone["voters"], at_start=at_start, answers=answers, still_s=10.0)
+    history = history_of("x=1", *kill("n3", 5, 7), final)
+    verdict = check_members(history)
+    assert verdict is not None
+    lines = dict(first_screen(with_diagnosis(verdict, history)))
+    assert lines["members-changed"].startswith(
+        "n3 named the voters n1, n2, n3 at the start and the voters n3 in the end"
+    )
+    assert "kill of n3" in lines["cause-facts"]
+
+
+def logs_of(folder: Path, *lines: str) -> list[NodeLog]:
+    (folder / "node.log").write_text("\n".join(lines))
+    return [NodeLog("n1", folder / "node.log", RunClock(60 * SECOND, 0, 0))]
+
+
+WHOLE_RUN = [Period("n1", 0, 60 * SECOND)]
+NOISE = [f"00:00:0{second} [ERROR] peer {second} is unreachable" for second in range(1, 5)]
+
+
+def test_a_panic_is_quoted_with_its_message(tmp_path: Path) -> None:
+    logs = logs_of(tmp_path, *NOISE, "thread 'raft' panicked at node.rs:4:", "no leader", "00:00:09 [WARN] odd")
+    (line,) = quote_logs(logs, WHOLE_RUN)
+    assert [each["text"] for each in line.details["lines"]] == ["thread 'raft' panicked at node.rs:4: no leader"]
+
+
+def test_rare_warnings_are_preferred_to_repeated_errors(tmp_path: Path) -> None:
+    logs = logs_of(tmp_path, *NOISE, "00:00:05 [WARN] torn file", "00:00:06 [INFO] ready", "00:00:07 [WARN] no header")
+    (line,) = quote_logs(logs, WHOLE_RUN)
+    assert [each["time_ns"] for each in line.details["lines"]] == [5 * SECOND, 7 * SECOND]
+    assert list(quote_logs(logs, [Period("n1", 20 * SECOND, 30 * SECOND)])) == []
+
+
+def test_a_snapshot_counts_as_interrupted_only_just_before_a_restart(tmp_path: Path) -> None:
+    first, receiving = "00:00:00 starting v1", "00:00:01 receiving snapshot 7"
+    again = ("00:00:08 starting v1", "00:00:09 snapshot 7 is current")
+    line = quote_interrupted_snapshot(logs_of(tmp_path, first, receiving, *again), WHOLE_RUN)
+    assert line is not None
+    assert [each["time_ns"] for each in line.details["lines"]] == [SECOND, 9 * SECOND]
+    assert quote_interrupted_snapshot(logs_of(tmp_path, first, receiving, *NOISE, *NOISE, *again), WHOLE_RUN) is None
