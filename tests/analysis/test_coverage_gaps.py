@@ -90,7 +90,7 @@ def test_several_runs_did_not_test_what_none_of_them_tested(tmp_path: Path) -> N
     verdicts = [finished.verdict for finished in runs]
     for verdict in verdicts:
         expect_verdict(verdict.valid, True, verdict.axes)
-    assert "not tested: paused processes; 3 faults (add members" in str(find_common_gaps(verdicts, runs[0].config))
+    assert "not tested: paused processes; 3 faults (the adapter" in str(find_common_gaps(verdicts, runs[0].config))
 
 
 def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
