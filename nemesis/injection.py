@@ -226,6 +226,8 @@ class Injection(Targeting):
         try:
             while True:
                 situation = self._situation(self._until_ns())
+                if not shared.clock.wait_while_held(shared.ending):
+                    return "the load ended while the cluster stalled"
                 names = situation.resolve(aim, stream(shared.seed, "target", self.step.kind, self.step.nth))
                 caught = self._wait_at(names[0], situation, armed) if names else no_match(aim)
                 if isinstance(caught, Caught):
