@@ -34,9 +34,10 @@ SIMULATED_RUNS = 200
 MUTANT_RUNS = 40
 """The simulator gets at most this many runs to show the mutant."""
 MUTANT = "stall.waits_for_slowest"
-ONE_NODE_DOWN = {"steps": [{"at_s": 2, "duration_s": 10, "fault": {"fault": "kill", "target": "n2"}}]}
-"""The faults of a real run with the mutant. A sound cluster goes on without the node; the mutant waits for it."""
-MUTANT_OPTIONS = ("--time-limit", "14", "--rate", "60", "--recovery-timeout", "10")
+ONE_NODE_DOWN = {"steps": [{"at_s": 2, "duration_s": 40, "fault": {"fault": "kill", "target": "n2"}}]}
+"""The faults of a real run with the mutant. A sound cluster goes on without the node; the mutant waits for it
+once it lags by 20 entries, which takes long on a busy machine. A proved stall ends the run."""
+MUTANT_OPTIONS = ("--time-limit", "44", "--rate", "60", "--recovery-timeout", "10")
 """They keep such a run short: a stall is proved after 30 s, twice as long as the slowest quirk takes to start."""
 SEED = 1
 RUN_TIMEOUT_S = 3600

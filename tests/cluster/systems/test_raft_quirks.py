@@ -50,6 +50,6 @@ def test_a_default_run_is_valid(quirk, tmp_path):
 @pytest.mark.long
 @EVERY_QUIRK
 def test_a_leader_that_waits_for_a_dead_node_is_invalid(quirk, tmp_path):
-    words = [*killing(tmp_path, "n2", duration_s=10), "--opt", "mutant=stall.waits_for_slowest", "--time-limit", "14"]
+    words = [*killing(tmp_path, "n2", duration_s=40), "--opt", "mutant=stall.waits_for_slowest", "--time-limit", "44"]
     answer = run(tmp_path, quirk, *words, "--recovery-timeout", "10", expect=1)
     assert {anomaly["name"] for anomaly in answer["anomalies"]} <= STALLS
