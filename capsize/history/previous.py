@@ -6,6 +6,7 @@ result only confirms the operation: clients answer with `true`, "OK" or a revisi
 
 from __future__ import annotations
 
+from functools import cache
 from typing import Any, NamedTuple
 
 from capsize.history.operation import Operation, Unordered, Value
@@ -26,6 +27,7 @@ def previous_result(value: Any) -> Value:
     return Unordered((("previous", value),))
 
 
+@cache
 def found_result(found: bool) -> Value:
     """Return the result of an operation that says whether the key existed."""
     return Unordered((("found", found),))

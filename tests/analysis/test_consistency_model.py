@@ -123,7 +123,8 @@ def test_reads_of_balances_alone_suggest_the_bank(tmp_path: Path) -> None:
 )
 def test_similar_names_suggest_the_model(operations: tuple[str, ...], model: str, tmp_path: Path) -> None:
     judgement = judged(tmp_path, edn(*((0, f, "1", "1") for f in operations)))
-    assert judgement.error.endswith(f"=<OPERATION>; the model {model}")
+    assert judgement.error.endswith(f"; the model {model}")
+    assert "=<OPERATION>" in judgement.error
 
 
 @pytest.mark.parametrize("name", WORKLOADS)

@@ -168,7 +168,7 @@ class EventNames:
         if "scope" in chosen.fields:
             self._add_scopes(named, event, called=called)
         f, old = str(named.get("f")).removeprefix(":"), named.pop("old", named)
-        before = {part: named.pop(part) for part in _ABOUT_BEFORE if part in named}
+        before: dict[Part, Any] = {part: named.pop(part) for part in _ABOUT_BEFORE if part in named}
         process = named.get("process")
         if self._ended and (times := self._ended[str(process)]):
             named["process"] = process + times * _RENUMBERED if isinstance(process, int) else f"{process}/{times}"

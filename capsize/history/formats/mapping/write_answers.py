@@ -69,7 +69,9 @@ def with_write_answers(history: History, names: Mapping[Part, str], chosen: Chos
         return history
     answers = _WriteAnswers(history, rows.tolist(), names, chosen, omitted)
     result = columns.result.copy()
-    result[rows] = [history.table.code(answers.result(row)) for row in rows.tolist()]
+    code = history.table.code
+    common = {id(each): code(each) for each in map(found_result, (True, False))}  # coding an object is slow
+    result[rows] = [common.get(id(each)) or code(each) for each in map(answers.result, rows.tolist())]
     return _with_reads(history.with_columns(result=result), answers.reads, answers.pending, omitted)
 
 

@@ -174,6 +174,7 @@ class Answers:
             rows[rows] = ~among(cells[rows], _NO_ARGUMENT if cells is old else NULLS)
             if rows.any():
                 self.unchecked[name] = only(cells, rows)
+            if (rows if cells is old else rows & ~ends.deletes).any():  # the whole log decides on those of deletes
                 ends.omitted.answer_fields[name] = None
             for f, times in self.f.counted(rows).items() if cells is old else ():
                 ends.omitted.add_answer(f, cells[first(rows)], times)

@@ -137,7 +137,7 @@ def history_of(
     for part in ("start", "end", "duration"):
         parts.pop(part, None)  # their texts take most of the memory
     f = Operations(table, parts["op"], chosen)
-    paths = {part: each[0].path for part, each in chosen.fields.items() if part in names}
+    paths: dict[Part, str] = {part: each[0].path for part, each in chosen.fields.items() if part in names}
     ends = Outcomes(table, parts, names | paths, f, chosen, omitted)
     ends.read(times.end != NEVER)
     answers = Answers(ends)
