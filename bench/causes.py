@@ -28,7 +28,7 @@ from capsize.raft.mutants import catalogue
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 COLUMNS = ("right", "also named", "contradicted", "none")
-MAX_OF_A_MUTANT = 40
+MAX_OF_A_MUTANT = 70
 FREE_MISSES, MISSES_FOR_A_HIT = 3, 2
 NOT_SIMULATED = ("stall.", "txn.", "force.", "restore.", "upgrade.")
 """These need faults or requests that generated runs lack, or harm no answer."""

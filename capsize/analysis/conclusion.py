@@ -86,7 +86,11 @@ def _with_assumptions(verdict: Verdict, results: CheckResults) -> Verdict:
         from capsize.checker.assumptions.fit import FIGURE
         from capsize.checker.assumptions.table import try_assumptions
 
-        attempt = try_assumptions(results.history, results.model, refuted[0])
+        is_twice = any(
+            anomaly.name == "request-applied-twice" for anomaly in verdict.anomalies
+        )  # by revisions or traces
+        known = "applied-twice" if is_twice else None
+        attempt = try_assumptions(results.history, results.model, refuted[0], known=known)
     except Exception:  # the verdict stands without an explanation
         import logging
 

@@ -48,9 +48,12 @@ ASSUMPTIONS = (
 """Of two fits of the same size, the earlier one is named first."""
 
 
-def try_assumptions(history: History, model: Model[Any], verdict: Verdict, steps: int = STEPS) -> Attempt:
+def try_assumptions(
+    history: History, model: Model[Any], verdict: Verdict, steps: int = STEPS, *, known: str | None = None
+) -> Attempt:
     """Return the assumptions under which `history` is linearizable; `verdict` is that of `check_linearizable`.
 
+    `known` is an assumption that other evidence has shown to be true; it comes first if it fits.
     Each assumption may use half of the steps that are left.
     """
     if rollbacks_in(history):
@@ -71,7 +74,8 @@ def try_assumptions(history: History, model: Model[Any], verdict: Verdict, steps
         fits += result if isinstance(result, list) else [result]
         if not result and recheck.was_undecided:
             undecided.append(assumption.name)
-    return Attempt(_smallest_first(fits), tuple(undecided), len(keys), "unknown" not in verdict.figures, steps - left)
+    ranked = sorted(_smallest_first(fits), key=lambda fit: fit.assumption != known)
+    return Attempt(tuple(ranked), tuple(undecided), len(keys), "unknown" not in verdict.figures, steps - left)
 
 
 def _smallest_first(fits: Sequence[Fit]) -> tuple[Fit, ...]:

@@ -75,6 +75,15 @@ def test_a_second_assumption_is_named_too_and_none_is_said() -> None:
     assert [kind for kind, _ in first_screen(checked("x=1 x:9"))] == ["no-cause"]
 
 
+def test_if_revisions_show_that_a_write_took_effect_twice_that_comes_first() -> None:
+    events, model = events_of("kv", "x=1 x=2 x:2 x:1"), MODELS["kv"]()
+    for answer, revision in zip(events[1::2], (5, 8, 8, 11), strict=True):
+        answer["meta"] = {"revision": revision}
+    verdict = analyze_history(History.from_events(events), [ConsistencyModel("kv", [Linearizability(model)], model)])
+    assert verdict.anomalies[0].name == "request-applied-twice"
+    assert (verdict.diagnosis or ())[0].details["assumption"] == "applied-twice"
+
+
 def test_a_valid_history_is_not_checked_again() -> None:
     verdict = checked("x=1 x:1")
     assert (verdict.valid, verdict.diagnosis, "assumptions" in verdict.figures) == (True, None, False)

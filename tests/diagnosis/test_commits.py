@@ -1,14 +1,14 @@
-"""What commits without a majority have in common."""
+"""Commits without a majority."""
 
 from __future__ import annotations
 
-from mentions import mentions, mentions_only
+from mentions import mentions_only
 
 from capsize.diagnosis.traces.commits import Commit, how_leaders_counted
 
 
-def commit(voters: str, holders: str, exactly: str = "") -> Commit:
-    return Commit("n1", 2, *(frozenset(f"n{digit}" for digit in nodes) for nodes in (voters, holders, exactly)))
+def commit(voters: str, holders: str) -> Commit:
+    return Commit("n1", 2, *(frozenset(f"n{digit}" for digit in nodes) for nodes in (voters, holders)))
 
 
 def test_commits_with_a_majority_need_no_sentence() -> None:
@@ -20,11 +20,5 @@ def test_the_fewest_confirmations_are_given_for_each_number_of_voters() -> None:
     assert mentions_only(sentence, "1 of 3", "lacked a majority", "fewest", "2 of 3", "2 of 4")
 
 
-def test_a_learner_that_made_the_majority_is_named() -> None:
-    assert mentions_only(how_leaders_counted([commit("12", "13")]).partition("no vote")[2], "n3")
-
-
-def test_a_follower_is_named_only_if_it_decided_every_commit() -> None:
-    following = [commit("12345", "13", "3"), *[commit("12345", "1234", "23")] * 4]
-    assert mentions(how_leaders_counted(following), "5 commits", "n1", "term 2", "exactly", "n3")
-    assert "exactly" not in how_leaders_counted([*following, commit("12345", "12", "2")])
+def test_a_learner_that_had_acknowledged_is_named() -> None:
+    assert mentions_only(how_leaders_counted([commit("12", "13")]).partition("without a vote")[2], "n3")

@@ -14,7 +14,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis, facts_of
 from capsize.text.formatting import count, name_text, visible
 from capsize.text.joining import joined
-from capsize.trace.events import ROLES, STARTS, Entry, TraceEvent
+from capsize.trace.events import STARTS, Entry, TraceEvent
 from capsize.trace.replica import changed_state
 from capsize.trace.requests import session_of
 from capsize.trace.seeking_reader import Traces
@@ -32,10 +32,8 @@ class Applied:
     """An entry that a node applied, with the hashes of its data; a hash is "" if the trace lacks it."""
 
     at_ns: int
-    boot: int
     index: int
     entry: Entry
-    role: str
     before: str
     after: str
     changed: bool | None
@@ -91,9 +89,8 @@ class _Applications:
             elif event.ev == "apply":
                 hashes = [*[""] * len(event.e), *event.hashes]
                 for entry, after in zip(event.entries(), hashes[-len(event.e) :], strict=False):
-                    index, role = entry.index, ROLES.get(event.state.role or "", "")
                     changed = changed_state(event, digest, after)
-                    applied.append(Applied(event.at_ns, event.inc, index, entry, role, digest, after, changed, reloads))
+                    applied.append(Applied(event.at_ns, entry.index, entry, digest, after, changed, reloads))
                     digest = after
         return applied
 
@@ -108,40 +105,20 @@ class _Applications:
 
 
 def _repeats(node: str, applications: _Applications) -> str:
-    """Return what the repeats that took effect again have in common, and the others lack."""
-    applied = applications.of(node)
-    log = {entry.index: entry.request for entry in applications.everywhere}
-    effective = {entry.index for entry in applied if entry.changed}
-    own = {(entry.index, entry.reloads) for entry in applied}
-    skipped = {(entry.index, entry.reloads) for entry in applied if entry.changed is False}
-    indices_of: dict[Request, list[int]] = {}
-    for index, request in sorted(log.items()):
-        if request is not None:
-            indices_of.setdefault(request, []).append(index)
-    repeats: dict[int, tuple[int, bool]] = {}
-    """By index: the other clients since the request's last entry, and whether only a snapshot had that entry."""
-    for entry in applied:
-        earlier = [index for index in indices_of.get(entry.request or ("", ""), ()) if index < entry.index]
-        if not earlier or all((index, entry.reloads) in skipped for index in earlier):
-            continue
-        clients = {request[0] for index in range(earlier[-1], entry.index) if (request := log.get(index))}
-        if entry.changed or entry.index not in effective:
-            from_snapshot = (earlier[-1], entry.reloads) not in own and repeats.get(entry.index, (0, True))[1]
-            repeats[entry.index] = len(clients) - 1, from_snapshot
-    harmful = [gap for index, gap in repeats.items() if index in effective]
-    if not harmful:
+    """Return the entries that changed a node's data although an earlier entry with the same request had."""
+    backwards = sorted((entry for entry in applications.everywhere if entry.changed), key=lambda entry: -entry.index)
+    first_at = {entry.request: entry.index for entry in backwards}
+    repeats = {
+        entry.index: first_at[entry.request]
+        for entry in applications.of(node)
+        if entry.request and entry.changed and first_at[entry.request] < entry.index
+    }
+    if not repeats:
         return ""
-    text = f"{visible(node, 40)} applied {count(len(repeats), 'entry', 'entries')} with a request that was in the log"
-    text += f" before; {len(harmful):,} changed its data."
-    if all(from_snapshot for _, from_snapshot in harmful):
-        return f"{text} Each time, it had got the earlier entry only as a part of a snapshot."
-    fewest = min(others for others, _ in harmful)
-    if not fewest:
-        return f"{text} No snapshot was needed for that, nor a request of another client."
-    text += f" Each time, requests of {count(fewest, 'other client')} or more had come between the two entries"
-    if closer := sum(others < fewest for others, _ in repeats.values()):
-        return f"{text}; the {closer:,} with fewer clients between them changed nothing."
-    return f"{text}; the run has no repeat with fewer, so this may be chance."
+    which = [f"{index} (first {first})" for index, first in sorted(repeats.items())[:MAX_SKIPPED]]
+    which += ["more"] if len(repeats) > MAX_SKIPPED else []
+    requests = count(len(repeats), "repeated request")
+    return f"On {visible(node, 40)}, {requests} took effect again, at index {joined(which)}."
 
 
 def _equal_inputs(anomaly: Anomaly, applied: TraceEvent) -> str:
@@ -163,13 +140,12 @@ def _skipped(applications: _Applications) -> str:
     ]
     if not skips:
         return ""
-    nodes, roles = (joined(sorted(names)) for names in ({n for n, _ in skips}, {entry.role for _, entry in skips}))
-    restarts = "always after a restart" if all(entry.boot > 1 for _, entry in skips) else "also without any restart"
+    nodes = joined(sorted({node for node, _ in skips}))
     indices = sorted({entry.index for _, entry in skips})
     which = joined([*map(str, indices[:MAX_SKIPPED]), *(["more"] if len(indices) > MAX_SKIPPED else [])])
     return visible(
         f"At least {'entries' if len(indices) > 1 else 'entry'} {which} had no effect, but changed the same data at "
-        f"another time. That happened on {nodes}, as {roles}, {restarts} of that node.",
+        f"another time. That happened on {nodes}.",
         400,
     )
 
@@ -188,12 +164,7 @@ def _shifted(loaded: TraceEvent, applications: _Applications) -> str:
     ]
     if not alike or any(other == index for _, other in alike):
         return ""
-    text = f"It claims to end at entry {name_text(index, 20)}, but has the data after entry {alike[0][1]}."
-    taken = [e for e in applications.traces.between(0, at_ns, ["snapshot_taken"]) if e.ev == "snapshot_taken"]
-    for event in [event for event in taken if event.h == loaded.h][:1]:
-        if event.state.applied == alike[0][1] and event.extra.array("base")[:1] == [index]:
-            text += f" {visible(event.node, 40)} had already applied entry {alike[0][1]} when it chose that index."
-    return text
+    return f"It claims to end at entry {name_text(index, 20)}, but has the data after entry {alike[0][1]}."
 
 
 def _of_the_key(anomaly: Anomaly, applications: _Applications) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import groupby
 from typing import NamedTuple
 
 from capsize.text.formatting import count, visible
@@ -12,9 +11,6 @@ from capsize.text.joining import joined
 from capsize.trace.events import TraceEvent
 from capsize.trace.replica import Replica, majority_of
 from capsize.trace.seeking_reader import Traces
-
-MIN_PATTERN = 5
-"""The fewest commits that make a pattern."""
 
 
 class Commit(NamedTuple):
@@ -24,8 +20,6 @@ class Commit(NamedTuple):
     term: int
     voters: frozenset[str]
     holders: frozenset[str]
-    exactly: frozenset[str]
-    """The followers that had acknowledged up to this entry, and no further."""
 
     @property
     def confirmed(self) -> int:
@@ -51,12 +45,11 @@ def _commits(events: Sequence[TraceEvent]) -> Iterator[Commit]:
         elif event.ev == "commit" and event.state.cfg:
             index = event.state.commit or 0
             holders = leader.acknowledged_by(index)
-            exactly = frozenset(node for node, reached in acknowledged.items() if reached == index)
-            yield Commit(event.node, event.state.term, frozenset(event.state.cfg), frozenset(holders), exactly)
+            yield Commit(event.node, event.state.term, frozenset(event.state.cfg), frozenset(holders))
 
 
 def how_leaders_counted(commits: Sequence[Commit]) -> str:
-    """Return what the commits without a majority have in common; "" if there are none."""
+    """Return how many commits lacked a majority, and which nodes had acknowledged them; "" if there are none."""
     early = [commit for commit in commits if commit.is_early]
     if not early:
         return ""
@@ -64,16 +57,9 @@ def how_leaders_counted(commits: Sequence[Commit]) -> str:
     least = joined([f"{number} of {count(voters, 'voter')}" for voters, number in sorted(fewest.items())])
     text = f"{len(early):,} of {count(len(commits), 'commit')} lacked a majority."
     text += f" Among all commits, the fewest confirmations were {least}."
-    if all(len(commit.holders) >= majority_of(len(commit.voters)) for commit in early):
-        others = sorted({node for commit in early for node in commit.holders - commit.voters})
-        return visible(f"{text} Each had a majority if nodes count that had no vote then: {joined(others)}.", 400)
-    for (leader, term), group in groupby(commits, key=lambda commit: (commit.leader, commit.term)):
-        its = list(group)
-        followed = frozenset[str].intersection(*(commit.exactly for commit in its))
-        if len(its) >= MIN_PATTERN and len(followed) == 1 and len(its[0].voters) > 2 and any(c.is_early for c in its):
-            pattern = f"All {len(its):,} commits of {leader} in term {term} went exactly as far as {min(followed)}"
-            return visible(f"{text} {pattern} had acknowledged, whatever the others had.", 400)
-    return text
+    if others := sorted({node for commit in early for node in commit.holders - commit.voters}):
+        text += f" Nodes without a vote had also acknowledged some of them: {joined(others)}."
+    return visible(text, 400)
 
 
 def needed_before(behind: Sequence[str], commits: Sequence[Commit]) -> str:

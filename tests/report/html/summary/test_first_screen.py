@@ -102,11 +102,6 @@ def test_a_violation_after_the_wrong_response_is_not_called_its_cause(tmp_path: 
     ("bug", "case", "false"),
     [
         (
-            "dedup.none",
-            "replayed-repeat",
-            "only as a part of a snapshot",
-        ),  # it applied both entries itself, and later replayed one
-        (
             "read.index_no_wait_apply",
             "repeated-write",
             "wrote 40001",
