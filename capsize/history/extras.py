@@ -12,6 +12,8 @@ import numpy as np
 import numpy.typing as npt
 import orjson
 
+from capsize.history.operation import Unordered
+
 
 class Extras:
     """The error and the meta data of some rows, in one buffer.
@@ -69,6 +71,11 @@ class Extras:
 def dump_json(value: Mapping[str, Any]) -> bytes:
     """Return `value` as JSON in one line; objects of other types become their text."""
     try:
-        return orjson.dumps(value, default=str)
+        return orjson.dumps(value, default=_for_json)
     except TypeError:  # more than 64 bits, a lone surrogate, a key that is no string: use Python's slower writer
-        return json.dumps(value, default=str).encode()
+        return json.dumps(value, default=_for_json).encode()
+
+
+def _for_json(item: Any) -> Any:
+    """Return a frozen map or set as a list, which is read as an equal value; orjson knows only plain tuples."""
+    return list(item) if isinstance(item, Unordered) else str(item)

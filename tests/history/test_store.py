@@ -15,7 +15,7 @@ from mentions import mentions_only
 from capsize.errors import StoreError, UsageError
 from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
-from capsize.history.operation import Invocation
+from capsize.history.operation import Invocation, freeze
 from capsize.history.recorder import Recorder
 from capsize.history.store import link_latest, new_folder, read_given, read_json, run_folder, runs, write_json
 
@@ -126,6 +126,15 @@ def test_a_recorder_keeps_huge_numbers_and_look_alike_keys_apart(tmp_path: Path)
     recorder.close()
     assert list(map(repr, recorder.keys.values())) == ["1", "True", "(1,)", "(True,)"]
     assert [op.value for op in load_history(recorder.path)] == [2**64 + process for process in range(5)]
+
+
+def test_a_recorder_keeps_an_answer_that_is_an_object(tmp_path: Path) -> None:
+    recorder = Recorder(tmp_path / "history.jsonl", MonotonicClock())
+    delete, answer = Invocation("delete", 1), freeze({"previous": {"a": 1}})
+    recorder.invoke(0, delete, "n1")
+    recorder.complete(0, delete, "n1", "ok", result=answer)
+    recorder.close()
+    assert load_history(recorder.path)[0].result == answer
 
 
 def test_no_two_events_of_a_recording_share_a_nanosecond(tmp_path: Path) -> None:
