@@ -12,7 +12,7 @@ import pkgutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from ..core import Core
 from ..persistence.storage import DiskStorage
@@ -101,8 +101,7 @@ def with_quirks(cls: type[T], names: Sequence[str]) -> type[T]:
     overrides = [item for found in find(names) for item in found.overrides if issubclass(cls, _extended(item))]
     if not overrides:
         return cls
-    made: type[T] = type(f"Odd{cls.__name__}", (*overrides, cls), {})
-    return made
+    return cast("type[T]", type(f"Odd{cls.__name__}", (*overrides, cls), {}))
 
 
 def settings_with(settings: Settings, names: Sequence[str]) -> Settings:
