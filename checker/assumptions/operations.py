@@ -206,6 +206,25 @@ def old_reads(recheck: Recheck) -> Fit | None:
     return replace(fit, is_overtaken=all(_is_read_again(key, chosen) for key, chosen in choice.items()))
 
 
+def old_final_reads(recheck: Recheck) -> Fit | None:
+    """Let final reads be old, too, if another final read of each key is not: a node may still be catching up."""
+    if not any(_final(key).any() for key in recheck.keys):
+        return None
+    result = Search(_lagging_reads, _with_old_answers, fewest_nodes=True).run(recheck, "old-reads")
+    if result is None:
+        return None
+    fit, choice = result
+    for key, chosen in choice.items():
+        finals = set(np.flatnonzero(key.ok & _final(key)).tolist())
+        if fit.minimal and finals and finals <= set(chosen):
+            return None
+    return fit
+
+
+def _final(key: Key) -> Mask:
+    return key.where(lambda op: op.meta.get("final"))
+
+
 def _is_read_again(key: Key, chosen: list[int]) -> bool:
     return bool((key.ok & key.reads & (key.columns.call > key.columns.ret[chosen].max())).any())
 
@@ -226,10 +245,12 @@ def old_answers(recheck: Recheck) -> Fit | None:
 
 
 def _early_reads(key: Key) -> Mask:
-    """Return the reads that may be old. A final read is not: it shows what is left after the recovery.
+    """Return the reads that may be old, without the final ones: these show what is left after the recovery."""
+    return _lagging_reads(key) & ~_final(key)
 
-    Neither is one that names a log index as high as that of every earlier answer.
-    """
+
+def _lagging_reads(key: Key) -> Mask:
+    """Return the reads, except those that name a log index as high as that of every earlier answer."""
     indexes = np.array([-1 if (index := integer(op.meta.get("log_index"))) is None else index for op in key.operations])
     answered = np.flatnonzero(key.ok)
     answered = answered[np.argsort(key.columns.ret[answered])]
@@ -237,7 +258,7 @@ def _early_reads(key: Key) -> Mask:
     known = np.where((indexes < 0) & ~key.observes, np.iinfo(np.int64).max, indexes)[answered]
     highest = np.maximum.accumulate(np.concatenate([[0], known]))
     may_lag: Mask = indexes < highest[np.searchsorted(key.columns.ret[answered], key.columns.call)]
-    return key.ok & key.reads & may_lag & key.where(lambda op: not op.meta.get("final"))
+    return key.ok & key.reads & may_lag
 
 
 def _comparisons(key: Key) -> Mask:

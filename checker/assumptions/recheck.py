@@ -25,8 +25,10 @@ from capsize.history.operation import Operation
 
 Mask = npt.NDArray[np.bool_]
 
-STEPS_EACH = 10_000
+STEPS_EACH = 5_000
 """Most steps of an engine for one key, so that a hard question leaves enough for the others."""
+SEARCH_STEP = 6
+"""A step of an engine's search takes as long as reading this many operations."""
 STEPS_TO_BEGIN = 100
 """The cost of any check, beside one step for each operation."""
 ELEMENTS_A_STEP = 30
@@ -117,9 +119,8 @@ class Recheck:
                 self.spent += (
                     len(edited) * int((edited.columns.outcome == INFO).sum()) // (PENDING_A_STEP * len(outcomes))
                 )
-            # The steps to a legal order of registers depend on whether machine code is loaded.
-            if item.engine not in (UNIQUE, FRONTIER) or not isinstance(item.outcome, Legal):
-                self.spent += item.outcome.steps
+            if item.engine != UNIQUE:  # a step for each operation is paid already
+                self.spent += SEARCH_STEP * max(0, item.outcome.steps - 2 * len(edited))
             self.was_undecided |= isinstance(item.outcome, Exhausted)
         return outcomes
 
@@ -131,9 +132,10 @@ class Recheck:
         """Return whether `history` is proved to be linearizable if these rollbacks happened."""
         self._spend(STEPS_TO_BEGIN + 4 * len(history))
         each = Budget(steps=STEPS_EACH)
-        shared = SharedBudget(each, self.limit - self.spent)
+        steps = (self.limit - self.spent) // SEARCH_STEP
+        shared = SharedBudget(each, steps)
         outcomes = check_across_rollbacks(history, self.model, rollbacks, each, shared)
-        self.spent = self.limit - shared.left
+        self.spent += SEARCH_STEP * (steps - shared.left)
         if outcomes.anomalies or any(isinstance(item.outcome, Illegal) for item in outcomes.keys):
             return False
         is_decided = not outcomes.undecided and all(isinstance(item.outcome, Legal) for item in outcomes.keys)

@@ -13,8 +13,13 @@ from capsize.checker.models.model import Model, typed
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
-STEPS = 400_000
+STEPS = 320_000
 """Steps for all assumptions together: a few seconds in plain Python."""
+
+
+def _never(fits: Sequence[Fit]) -> bool:
+    del fits
+    return False
 
 
 class Assumption(NamedTuple):
@@ -22,7 +27,7 @@ class Assumption(NamedTuple):
 
     name: str
     search: Callable[[Recheck], Fit | list[Fit] | None]
-    is_implied: Callable[[Sequence[Fit]], bool] = lambda fits: False
+    is_implied: Callable[[Sequence[Fit]], bool] = _never
 
 
 def _any_narrow(fits: Sequence[Fit]) -> bool:
@@ -43,6 +48,7 @@ ASSUMPTIONS = (
     Assumption("state-went-back", returns.went_back),
     Assumption("own-state", nodes.own_state),
     Assumption("two-groups", nodes.two_groups, lambda fits: _any_narrow(fits) or _any_of("own-state")(fits)),
+    Assumption("old-final-reads", operations.old_final_reads, bool),
     Assumption("wrong-node", nodes.wrong_node, bool),
 )
 """Of two fits of the same size, the earlier one is named first."""

@@ -39,6 +39,7 @@ def attempt(model_name: str, words: str, **budget: int) -> Attempt:
         ("list", "x+1 x+2! x:1,2", "failed-but-applied", (1,)),
         (REGISTER, "x=1 x=2 x:1@n2 x:2 x:1@n2 x:2", "old-reads", (2, 4)),
         ("kv", "x=1 x=2 x:1@n2 x:2", "old-reads", (2,)),
+        ("set", "x+1 x+2 x:1,2@n2 x:1$@n2 x:1,2$ y+1 y:1 y:-$ y:1$@n2", "old-reads", (3, 7)),
         ("set", "x+1 x+2 x:1@n2 x:1,2", "old-reads", (2,)),
         ("counter", "x+1 x+10 x:11 x:1@n2 x:11", "old-reads", (3,)),
         ("list", "x+1 x+2 x:1@n2 x:1,2", "old-reads", (2,)),
