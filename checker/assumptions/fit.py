@@ -32,7 +32,7 @@ class Fit:
     minimal: bool = True
     """No operation can be left out. If the budget ran out, `operations` has only those of some keys."""
     unique: bool = True
-    """False if other operations would do as well, as with equal additions to a counter."""
+    """False if other operations were found that would do as well, as with equal additions to a counter."""
     narrow: bool = False
     """It changes single operations, and nothing after their answers."""
     is_overtaken: bool = False

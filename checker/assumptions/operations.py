@@ -53,6 +53,7 @@ class Search:
             for key in recheck.keys:
                 choice[key] = smallest(choice[key], partial(self._helps, recheck, key))
                 reduced.append(key)
+            unique = True  # as far as the steps last
             unique = not any(self._others_help(recheck, key, choice[key]) for key in reduced[:MAX_KEYS_FOR_OTHERS])
         rows = sorted(row for key in reduced for row in key.rows(choice[key]))
         size = len(rows) * len(choice) // len(reduced) if reduced else sum(map(len, choice.values()))

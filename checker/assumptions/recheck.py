@@ -29,6 +29,8 @@ STEPS_EACH = 5_000
 """Most steps of an engine for one key, so that a hard question leaves enough for the others."""
 SEARCH_STEP = 6
 """A step of an engine's search takes as long as reading this many operations."""
+ROLLBACK_STEP = 2
+"""The same for the checker of rollbacks, whose searches are mostly short."""
 STEPS_TO_BEGIN = 100
 """The cost of any check, beside one step for each operation."""
 ELEMENTS_A_STEP = 30
@@ -131,11 +133,11 @@ class Recheck:
     def holds_across(self, history: History, rollbacks: Sequence[Rollback]) -> bool:
         """Return whether `history` is proved to be linearizable if these rollbacks happened."""
         self._spend(STEPS_TO_BEGIN + 4 * len(history))
-        each = Budget(steps=STEPS_EACH)
-        steps = (self.limit - self.spent) // SEARCH_STEP
+        each = Budget(steps=2 * STEPS_EACH if history is self.history else STEPS_EACH)
+        steps = (self.limit - self.spent) // ROLLBACK_STEP
         shared = SharedBudget(each, steps)
         outcomes = check_across_rollbacks(history, self.model, rollbacks, each, shared)
-        self.spent += SEARCH_STEP * (steps - shared.left)
+        self.spent += ROLLBACK_STEP * (steps - shared.left)
         if outcomes.anomalies or any(isinstance(item.outcome, Illegal) for item in outcomes.keys):
             return False
         is_decided = not outcomes.undecided and all(isinstance(item.outcome, Legal) for item in outcomes.keys)
