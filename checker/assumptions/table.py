@@ -34,8 +34,8 @@ def _any_narrow(fits: Sequence[Fit]) -> bool:
     return any(fit.narrow for fit in fits)
 
 
-def _any_of(*names: str) -> Callable[[Sequence[Fit]], bool]:
-    return lambda fits: any(fit.assumption in names for fit in fits)
+def _any_narrow_or_own(fits: Sequence[Fit]) -> bool:
+    return any(fit.narrow or fit.assumption == "own-state" for fit in fits)
 
 
 ASSUMPTIONS = (
@@ -47,7 +47,7 @@ ASSUMPTIONS = (
     Assumption("old-answers", operations.old_answers, _any_narrow),
     Assumption("state-went-back", returns.went_back),
     Assumption("own-state", nodes.own_state),
-    Assumption("two-groups", nodes.two_groups, lambda fits: _any_narrow(fits) or _any_of("own-state")(fits)),
+    Assumption("two-groups", nodes.two_groups, _any_narrow_or_own),
     Assumption("old-final-reads", operations.old_final_reads, bool),
     Assumption("wrong-node", nodes.wrong_node, bool),
 )

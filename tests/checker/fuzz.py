@@ -27,11 +27,14 @@ from capsize.checker.linearizability.outcome import Exhausted, Legal
 from capsize.checker.linearizability.wgl import decide_wgl
 from capsize.checker.models import MODELS
 from capsize.checker.online import PrefixChecker
+from capsize.checker.rollbacks.eras import floats
 from capsize.checker.transactions import check_transactions
 from capsize.checker.transactions.decide import Isolation
 from capsize.checker.transactions.levels import STRICT, Level
 from capsize.checker.transactions.table import transactions_of
 from capsize.cli.checking.path_result import analyze_path
+from capsize.history.cluster.rollbacks import rollbacks_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Validity, Verdict, most_severe
 from capsize.workloads import WORKLOADS
@@ -269,7 +272,10 @@ def rolled_back(name: str, dice: random.Random) -> list[str]:
         verdict = check_linearizable(history, MODELS[name](), budget=BUDGET)
     else:
         verdict = check_transactions(history, STRICT)
-    if name in MODELS or verdict.valid != "unknown":  # all its reads may have failed
+    # The oracle lets a request that spans a rollback take effect twice in the old cluster; transactions may not.
+    spans = any(op.outcome == "ok" and floats(rollbacks_of(Timeline.of(history)), op) for op in history)
+    is_stricter = bug is not None and spans and verdict.valid is False
+    if name in MODELS or not (is_stricter or verdict.valid == "unknown"):  # all its reads may have failed
         agreed(verdict.valid, expected, f"{name} with rollbacks ({bug})", lines)
     words = counted(verdict, unanswered=any(op.outcome == "info" for op in history))
     return [*words, *{anomaly.name for anomaly in verdict.anomalies}]
