@@ -39,6 +39,18 @@ MAJORITY_FIRST_SHARE = 0.4
 """Share of runs in which a majority must serve before the other nodes are healed."""
 QUIRK_SHARE = 0.125
 """Share of runs in which a core that has quirks gets one."""
+SAMPLED_QUIRKS = frozenset(
+    {
+        "backoff.growing",
+        "elections.slow",
+        "errors.other_words",
+        "members.learners",
+        "members.moving_votes",
+        "requests.rate_limit",
+        "start.slow",
+    }
+)
+"""The quirks that a run may get at random. Add one only after `bench/quirks.py` has shown no false alarm for it."""
 FIRST_QUIRK_SEED = 100
 """Runs with a lower seed get no quirk: docs and scores quote these seeds, and new quirks must not change them."""
 CRASH_FAULTS = ("kill", "power-loss", "power-loss:reordered")
@@ -132,7 +144,9 @@ def _choose_quirks(seed: int, about: About, fixed: Mapping[str, Any], nodes: int
     possible = [
         quirk
         for quirk in about.quirks
-        if (nodes is None or nodes >= quirk.min_nodes) and not fixed.keys() & quirk.settings.keys()
+        if quirk.name in SAMPLED_QUIRKS
+        and (nodes is None or nodes >= quirk.min_nodes)
+        and not fixed.keys() & quirk.settings.keys()
     ]
     return sorted(possible, key=lambda quirk: stream(seed, "quirk", quirk.name).random())[:1]
 
