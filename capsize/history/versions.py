@@ -25,6 +25,7 @@ NEMESIS_LINES = {
     "rollback": 2,
     **dict.fromkeys(faults_where(lambda facts: facts.rolls_back_to is not None), 2),
     "liveness-mode": 2,
+    "key-probe": 2,
 }
 """By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
 capsize may be killed before the rollback is recorded."""

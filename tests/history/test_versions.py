@@ -39,6 +39,7 @@ LINES = {
     "a renamed recovery": ("kv", fault("recover-quorum", "intend", "mine"), 2),
     "a rollback": ("kv", lambda recorder: record_rollback(recorder.nemesis, Rollback("restore", 1, 2, 3, 4)), 2),
     "liveness mode": (None, lambda recorder: recorder.nemesis("liveness-mode", {}), 2),
+    "a key that refused the last write": (None, lambda recorder: recorder.nemesis("key-probe", {}), 2),
 }
 
 
