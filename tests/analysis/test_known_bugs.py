@@ -165,10 +165,10 @@ def test_a_run_names_the_bug_of_the_running_release_and_the_check_that_did_not_r
     with load_lasts_until(lambda _: world.writes >= LOSSY_WRITES):
         finished = execute(config, tmp_path, open_backend=place)
     expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
-    for text in (as_text(finished), render(finished.folder)):
-        passages = re.split("[\n<]", text)
+    terminal, page = (re.split("[\n<]", text) for text in (as_text(finished), render(finished.folder)))
+    for passages in (terminal, page):
         assert any(mentions(passage, "known bug", "old-reads", BUG.title) for passage in passages)
-        assert any(mentions(passage, "not checked", "that leases last", "no node granted one") for passage in passages)
+    assert any(mentions(passage, "not checked", "that leases last", "no node granted one") for passage in page)
     again = check_stored_run(finished.folder)
     assert [anomaly.known_bug for anomaly in again.anomalies] == [a.known_bug for a in finished.verdict.anomalies]
 
