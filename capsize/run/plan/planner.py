@@ -112,15 +112,19 @@ def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
     Raises Refused if the backend cannot inject a fault that the user named, or none of the default faults.
     """
     if plan.default_faults is None:
-        requirements.check_backend(plan.config, plan.system, plan.schedule, backend)
+        check_backend(plan, backend)
         return plan
     names, left_out = _choose_default_faults(plan.default_faults, plan, backend)
     return replace(_generate_schedule(plan, names), left_out=left_out)
 
 
 def check_backend(plan: RunPlan, backend: Backend) -> None:
-    """Raise as `plan_for_backend`, before the system is downloaded or a host is made."""
-    plan_for_backend(plan, backend)
+    """Raise as `plan_for_backend`, before the system is downloaded or a host is made. Generates no schedule."""
+    if plan.default_faults is None:
+        requirements.check_backend(plan.config, plan.system, plan.schedule, backend)
+    else:
+        names, _ = _choose_default_faults(plan.default_faults, plan, backend)
+        requirements.check_pattern(plan.config, choose(names))
 
 
 def _choose_default_faults(
