@@ -173,7 +173,7 @@ def _built_image(client: DockerClient, base: str) -> str:
                 labels={IMAGE_LABEL: "node", BASE_LABEL: base},
             )
     except docker.errors.BuildError as error:
-        raise BackendError(f"{NO_IMAGE}: {_build_problem(error)}") from None
+        raise BackendError(f"docker: cannot build the node image: {_build_problem(error)}") from None
     except docker.errors.APIError as error:
         raise BackendError(f"{NO_IMAGE}: {explanation(error)}") from None
     return tag
