@@ -56,8 +56,8 @@ def test_findings_of_the_library_stand_beside_those_of_the_nodes(
     hunt = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})
     hunt.run(Limits(3600, runs=6))
     names = sorted(finding.folder.name for finding in hunt.confirmed)
-    assert names == ["library-stale-read", "lost-write"]
-    (found,) = [finding for finding in hunt.confirmed if finding.exact]
+    assert names == ["library-lost-write", "library-stale-read", "lost-write"]
+    _, found = sorted((each for each in hunt.confirmed if each.exact), key=lambda each: each.folder.name)
     assert hunt.triage.command(found) == f"capsize simulate --system {SYSTEM} --trial {found.folder / 'trial.json'}"
     assert (tmp_path / "hunt" / "library-stale-read" / "report.html").exists()
     again = Hunt(tmp_path / "hunt", testbed, seed=7, asked={})

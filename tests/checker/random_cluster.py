@@ -142,7 +142,7 @@ class RandomCluster:
     # --- what must not be ---
 
     def break_a_rule(self, wrong: str) -> None:
-        """Do what Raft forbids, slowly enough for the polls to see it."""
+        """Do what Raft forbids, slowly enough for the polls to see it, and serve in that state."""
         one, other, third = self.dice.sample(list(self.members.values()), 3)
         term = 3 + max(member.term for member in self.members.values())
         one.role, one.term, other.role, other.term, third.role = "leader", term, "follower", 1, "follower"
@@ -153,7 +153,7 @@ class RandomCluster:
         elif wrong == "a forgotten term":
             one.promised = term - 1
             self._restart(one, "kill", ["restarts"])
-            self._seen()
+            self._seen(one)
         elif wrong == "a leader of the past":
             other.role, other.term = "leader", term - 1
             self._seen(other)
@@ -161,7 +161,7 @@ class RandomCluster:
             third.commit = self.committed + 9
             self._seen()
             third.commit -= 5
-            self._seen()
+            self._seen(third)
 
     def _seen(self, *writing: Member) -> None:
         for number in range(5):  # the first two may still show what was before

@@ -163,7 +163,7 @@ def test_a_run_leads_to_its_report_and_back(visit: Visit) -> None:
     assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
     page.fill("[name=search]", "90001")
     page.keyboard.press("Enter")
-    assert page.locator("#found").inner_text() == "1 of 2"
+    assert page.locator("#found").inner_text() == "2 of 2", "the search begins at the anomaly, after the write"
     with page.expect_navigation():
         page.click("text=Files, logs, compare")
     with page.expect_navigation():
