@@ -18,7 +18,7 @@ from capsize.history.recorder import Recorder
 MARGIN_NS = 300_000_000
 """The run and the history take their times at slightly different moments."""
 MORE_LIMITS = 3
-"""Nodes that catch up get so many further limits. Then the run goes on without them."""
+"""The number of further limits for nodes that catch up. Then the run goes on without them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,7 @@ END_NS = 1 << 62
 NAMED_LATE_NS = 3_000_000_000
 """A change of the voters is recorded at most this long after it happened."""
 MIN_VOTERS = 3
-"""A system that moves votes keeps at least so many, if it has the nodes."""
+"""A system that moves votes keeps at least this number of voters, if it has the nodes."""
 
 
 class Excuse(NamedTuple):
