@@ -217,6 +217,9 @@ class FaultProfile(tuple[tuple[str, ...], ...]):
 
 ESSENTIAL_FAULTS = frozenset({"hand-over:late", "hand-over", "kill-leader", "partition", "pause-disk", "remove-member"})
 """A default run that has these injects them early, so that even a slow cluster gets them."""
+SPARE_FAULTS = (("kill-again",), ("lead-after-restart",), ("kill-catching-up", "lose-replies"))
+"""A brisk default run injects one of these groups last, and only if time is left; consecutive seeds take them in turn.
+Each makes room for the `brisk_extras` of its seed, which restart nodes in much the same way."""
 OUTAGE_SHARE = 1 / 3
 OUTAGES = (("partition:long", "kill:long"), ("kill:long", "partition:long"), ("partition:long", "kill:long"))
 """Each default run has one of these groups; consecutive seeds take them in turn. A node that is cut off comes more

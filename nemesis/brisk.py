@@ -91,6 +91,14 @@ def bring_forward(steps: Sequence[Step], kinds: Collection[str]) -> list[Step]:
     return [replace(next(moved), at_s=step.at_s) if step in first_round else step for step in steps]
 
 
+def put_last(steps: Sequence[Step], kinds: Collection[str]) -> list[Step]:
+    """Return the steps with these kinds at the end of the first round, and optional: they do not lengthen the load."""
+    first_round = [step for step in steps if step.queue == QUEUE and step.nth == 0]
+    spare = [replace(step, optional=True) for step in first_round if step.kind in kinds]
+    moved = iter([step for step in first_round if step.kind not in kinds] + spare)
+    return [replace(next(moved), at_s=step.at_s) if step in first_round else step for step in steps]
+
+
 def hold_s(election_s: float) -> float:
     """Return how long a step waits for the cluster to serve, apart from the time in liveness mode."""
     return elections_s(election_s) + BACKOFF_S

@@ -146,13 +146,13 @@ class Nemesis:
         while waiting:
             number, step = self._take_next(waiting, outage_ends_s)
             injection = Injection(number, step, self._shared)
-            if not self._wait_for(step):
+            if not self._wait_for(step) or (step.optional and self._elapsed_s() >= optional_until_s):
                 injection.skip("the load ended before its turn; raise --time-limit")
             elif step.fault.is_outage:
                 self._begin(injection)
                 injection.probed.wait()
                 outage_ends_s = self._elapsed_s() + step.duration_s
-            elif not step.optional or self._elapsed_s() < optional_until_s:
+            else:
                 thread.name, self._threads[thread] = f"{number} ({step.kind})", step
                 injection.run()
 

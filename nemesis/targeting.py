@@ -273,8 +273,8 @@ class Targeting:
         self._record("intend", detail=self._intent | dict(detail))
 
     def skip(self, reason: str) -> None:
-        """Record that the fault is skipped; for an optional one only if its intention was recorded."""
-        if self.step.optional and not self._intended:
+        """Record the skip; of an optional fault only if it was intended, or is a queue's first of its kind."""
+        if self.step.optional and not self._intended and not (self.step.queue and self.step.nth == 0):
             log.debug("%s: %s", self.step.kind, reason)
             return
         self._record("skip", landed=False, detail={"reason": reason})

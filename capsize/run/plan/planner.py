@@ -23,11 +23,11 @@ from capsize.cluster.fetch.platforms import fetch_for
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
 from capsize.cluster.system import System, why_without
-from capsize.config import DEFAULT, ESSENTIAL_FAULTS, RunConfig
+from capsize.config import DEFAULT, ESSENTIAL_FAULTS, SPARE_FAULTS, RunConfig
 from capsize.errors import BackendError, Refused, UsageError
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.store import read_given
-from capsize.nemesis.brisk import bring_forward, paced
+from capsize.nemesis.brisk import bring_forward, paced, put_last
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, choose, find
 from capsize.nemesis.faults.partition import Partition
@@ -301,7 +301,10 @@ def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
     every_s = profile_of(plan.system).every_s
     generated = generate_schedule(config.seed, short, config.time_limit_s, pattern=config.pattern, every_s=every_s)
     if plan.default_faults is not None:
-        generated = replace(generated, steps=tuple(bring_forward(generated.steps, ESSENTIAL_FAULTS)))
+        steps = bring_forward(generated.steps, ESSENTIAL_FAULTS)
+        if config.faults == (DEFAULT,) and profile_of(plan.system).pattern is None:
+            steps = put_last(steps, SPARE_FAULTS[config.seed % len(SPARE_FAULTS)])
+        generated = replace(generated, steps=tuple(steps))
     generated = add_outages(generated, faults, config.nodes, config.time_limit_s, outage_length_s(config, plan.system))
     return _adapt_schedule(replace(plan, fault_names=names, faults=faults, generated=generated), generated)
 

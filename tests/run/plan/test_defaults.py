@@ -13,7 +13,15 @@ from capsize.cli.commands.run import run
 from capsize.cluster.loading.declarations import ATTRIBUTES
 from capsize.cluster.loading.find import load
 from capsize.cluster.loading.typed_values import convert
-from capsize.config import DEFAULT, DEFAULT_RUNS, INFREQUENT_FAULTS, SLOW_FAULTS, RunConfig, SchedulePattern
+from capsize.config import (
+    DEFAULT,
+    DEFAULT_RUNS,
+    INFREQUENT_FAULTS,
+    SLOW_FAULTS,
+    SPARE_FAULTS,
+    RunConfig,
+    SchedulePattern,
+)
 from capsize.errors import UsageError
 from capsize.nemesis.schedule import parse as parse_schedule
 from capsize.nemesis.trigger import After
@@ -128,9 +136,17 @@ def test_the_founder_returns_empty_while_nodes_take_snapshots_and_the_leader_res
 def test_a_slow_cluster_still_gets_the_kill_of_its_leader_and_a_partition(seed: int) -> None:
     plan = planned(f"--seed {seed}")
     required = [step for step in plan.schedule.steps if not step.optional]
-    assert sorted(step.kind for step in required) == sorted(plan.fault_names)
-    queue = [step.kind for step in required if step.queue == "faults" and not step.fault.is_outage]
+    assert sorted(step.kind for step in required) == sorted(set(plan.fault_names) - set(SPARE_FAULTS[seed]))
+    first_round = [step for step in plan.schedule.steps if step.queue == "faults" and step.nth == 0]
+    queue = [step.kind for step in first_round if not step.fault.is_outage]
     assert {"hand-over", "partition"} <= set(queue[: (len(queue) + 1) // 2])
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_spare_faults_come_last_in_the_first_round_and_do_not_lengthen_the_load(seed: int) -> None:
+    plan, spare = planned(f"--seed {seed}"), SPARE_FAULTS[seed]
+    first_round = [step for step in plan.schedule.steps if step.queue == "faults" and step.nth == 0]
+    assert {(step.kind, step.optional) for step in first_round[-len(spare) :]} == {(kind, True) for kind in spare}
 
 
 def declare(monkeypatch: pytest.MonkeyPatch, toml: str) -> None:
