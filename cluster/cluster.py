@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from concurrent.futures import TimeoutError as FutureTimeout
 from dataclasses import dataclass
-from itertools import islice, pairwise
+from itertools import pairwise
 from pathlib import Path
 from typing import TypeVar
 
@@ -24,26 +24,25 @@ from capsize.cluster.system import NodeStatus, System
 from capsize.cluster.upgrade import Installation, share_state
 from capsize.errors import AdapterError, CapsizeError, NotReady, UsageError, in_words
 from capsize.history.operation import Invocation
-from capsize.trace.logs.levels import BELOW_ERROR_LEVEL, CRASH_LINE, ERROR_LEVEL, LEVEL_WITHIN
+from capsize.trace.logs.last_error import from_last_error, last_error
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 READY_KEY = "capsize-ready"
 """The key that `wait_ready` writes; no workload uses it."""
 READY_PROCESS = 10**9
+FOUNDING_S = 30.0
+"""How long a single founder may take to accept a write."""
 PORTS_S = 5.0
 """How long nodes may take to open their client ports after the cluster has accepted a write."""
+JOIN_S = 15.0
+"""How long they may take to report the leader's term. Until then the first node may be a cluster of its own."""
 PROCESSES_EVERY = 4
 """While nodes start, their processes are checked only in every fourth poll."""
 LAST_GRACE_S = 0.5
 """How long `stop` waits for nodes that have lost their majority."""
 LOG_END = 16_384
 """How many bytes at the end of a log are searched for the reason why a process ended."""
-MAX_LINE = 300
-STACK_LINES = 40
-"""How many lines of a stack trace are kept."""
-SHUTDOWN_LINES = 30
-"""How many lines of a lower level a server may log between its last error and its end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,8 +138,34 @@ class Cluster:
             self._on_all("install", self._install)
         else:
             self._install_before_upgrade(self.then)
-        self._on_all("start", lambda node: node.start(self.command(node)))
+        if self.system.one_founder:
+            self._start_in_order()
+        else:
+            self._on_all("start", lambda node: node.start(self.command(node)))
         self._set_up.begin()
+
+    def _start_in_order(self) -> None:
+        """Start the first node, and each further one when the one before is a member: a leader adds one at a time."""
+        founder = self.nodes[0]
+        founder.start(self.command(founder))
+        for previous, node in pairwise(self.nodes):
+            self._wait_for_founder()
+            if previous is not founder:
+                self._wait_for_clients([previous], time.monotonic() + PORTS_S)
+                self._wait_for_joins([previous], time.monotonic() + JOIN_S)
+            node.start(self.command(node))
+
+    def _wait_for_founder(self) -> None:
+        """Wait until the first node takes a write; raise NotReady if it ends, or does not in time."""
+        founder, timeout_s = self.nodes[0], max(FOUNDING_S, self.system.start_timeout_s, 2 * self.system.election_s)
+        deadline = time.monotonic() + timeout_s
+        while error := self._try_write(founder, self._write_ready, deadline):
+            if time.monotonic() >= deadline or not founder.process().alive:
+                raise NotReady(
+                    f"{self.system.name}: {founder.name} founds the cluster (one_founder), but took no write: "
+                    f"{in_words(error)}; {self._processes()}"
+                )
+            time.sleep(0.05)
 
     def _install(self, node: Node) -> None:
         with configuring_nodes():
@@ -180,7 +205,7 @@ class Cluster:
             return self.system_of(node).command(node)
 
     def wait_ready(self, timeout_s: float = 30.0, *, write: Callable[[Client], object] | None = None) -> float:
-        """Wait until there is a leader, a write succeeds, and all nodes accept clients; return the seconds it took.
+        """Wait until there is a leader, a write succeeds, and all nodes take part; return the seconds it took.
 
         `write` is tried on one node after the other. By default it writes the key `capsize-ready`; if the system lacks
         "write", connecting is enough. A system without `status` is ready without a known leader.
@@ -204,7 +229,8 @@ class Cluster:
                 attempt += 1
                 error = self._try_write(node, write or self._write_ready, deadline)
                 if error is None:
-                    self._wait_for_clients(min(deadline, time.monotonic() + PORTS_S))
+                    self._wait_for_joins(self.nodes, time.monotonic() + JOIN_S)
+                    self._wait_for_clients(self.nodes, min(deadline, time.monotonic() + PORTS_S))
                     return time.monotonic() - began
                 # The last tries have little time and just time out: an earlier error says more.
                 if not isinstance(error, TimeoutError) or not last.startswith("a write"):
@@ -221,11 +247,24 @@ class Cluster:
         if "write" not in self.system.lacks:
             client.invoke(Invocation("write", READY_KEY, 1))
 
-    def _wait_for_clients(self, deadline: float) -> None:
-        """Wait until every running node accepts a client; log a warning for one that does not before the deadline."""
+    def _wait_for_joins(self, nodes: Sequence[Node], deadline: float) -> None:
+        """Wait until these nodes, if they run, give a status that is not behind the leader's term; else log them."""
+        waiting = list(nodes) if "status" in self.system.capabilities() else []
+        while waiting:
+            statuses = self.statuses()
+            _, term = leading(statuses)
+            waiting = [node for node in waiting if not _has_joined(statuses[node.name], term) and node.process().alive]
+            if waiting and time.monotonic() >= deadline:
+                log.warning("not known to have joined: %s", ", ".join(node.name for node in waiting))
+                return
+            if waiting:
+                time.sleep(0.05)
+
+    def _wait_for_clients(self, nodes: Sequence[Node], deadline: float) -> None:
+        """Wait until these nodes, if they run, accept a client; log a warning for one that does not in time."""
 
         def opens(node: Node) -> Exception | None:
-            while error := self._try_write(node, lambda client: None, deadline):
+            while node in nodes and (error := self._try_write(node, lambda client: None, deadline)):
                 if time.monotonic() >= deadline or not node.process().alive:
                     return error
                 time.sleep(0.05)
@@ -271,6 +310,8 @@ class Cluster:
         for name, state in self.at_once(lambda node: node.process()).items():
             if isinstance(state, Exception):
                 states[name] = str(state)
+            elif state.pid is None:
+                states[name] = f"{name} was not started"
             elif state.alive:
                 states[name] = f"{name} is running (pid {state.pid})"
             else:
@@ -445,37 +486,11 @@ def leading(statuses: Mapping[str, NodeStatus | None]) -> tuple[str | None, int 
     return name, (term if term >= 0 else None)
 
 
-def last_error(log: str) -> str:
-    """Return the last error in a log, without its stack trace, or the last line if there is no error.
-
-    For a program that rejects a flag, return the line before its usage text. A line at the level ERROR counts if
-    only lines of a lower level follow it.
-
-    >>> last_error("ready\\npanic: log is empty\\n\\ngoroutine 1 [running]:\\nmain.main()\\n\\t/srv/main.go:12\\n")
-    'panic: log is empty'
-    >>> last_error("flag provided but not defined: -raft\\nUsage of server:\\n  -addr string\\n    \\tthe address\\n")
-    'flag provided but not defined: -raft'
-    >>> last_error("[ERROR] agent: Error starting agent: the node ID is empty\\n[INFO] agent: Exit code: code=1\\n")
-    '[ERROR] agent: Error starting agent: the node ID is empty'
-    """
-    lines = [line.rstrip()[:MAX_LINE] for line in log.splitlines() if line.strip()]
-    errors = [line for line in lines if CRASH_LINE.match(line)]
-    errors = errors or [line for line, below in pairwise(lines) if below.lower().startswith("usage")]
-    if not errors:
-        last = (line for line in reversed(lines[-SHUTDOWN_LINES:]) if not BELOW_ERROR_LEVEL.search(line[:LEVEL_WITHIN]))
-        errors = [line for line in islice(last, 1) if ERROR_LEVEL.search(line)]
-    return (errors or lines or [""])[-1].strip()
-
-
-def from_last_error(log: str) -> str:
-    """Return the end of a log from its last error on, at most `STACK_LINES` lines.
-
-    >>> from_last_error("ready\\npanic: log is empty\\n\\ngoroutine 1 [running]:\\nmain.main()\\n")
-    'panic: log is empty\\n\\ngoroutine 1 [running]:\\nmain.main()'
-    """
-    lines, error = [line.rstrip()[:MAX_LINE] for line in log.splitlines()], last_error(log)
-    first = max((number for number, line in enumerate(lines) if line.strip() == error), default=len(lines))
-    return "\n".join(lines[first : first + STACK_LINES]).strip()
+def _has_joined(status: NodeStatus | None, leaders_term: int | None) -> bool:
+    """Return whether a node has heard of the leader, as far as its status tells."""
+    if status is None:
+        return False
+    return status.leader is not None or status.term is None or status.term >= (leaders_term or 0)
 
 
 def _alike(texts: Mapping[str, str]) -> dict[str, list[str]]:

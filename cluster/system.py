@@ -171,6 +171,8 @@ class System(ABC):
 
     See docs/how-to/ignore-known-bugs.md.
     """
+    one_founder: bool = False
+    """Whether the first node founds the cluster alone. The others then start one by one, once it takes writes."""
     first_node: int = 1
     """The number of its first node: 1 gives n1, n2 …"""
     node_names: tuple[str, ...] = ()

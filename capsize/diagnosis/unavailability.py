@@ -79,7 +79,7 @@ def _nodes_at_the_end(nodes: Sequence[NodeTimeline], history: History, since_us:
     applied = {visible(status.node): status.line.get("applied_index") for status in timeline.statuses}
     roles: list[str] = []
     for node in nodes:
-        if node.spans:
+        if node.spans and node.spans[-1].end_us >= last_us:  # without a status, only past downtimes are known
             _, _, role, term = node.spans[-1]
             in_term = f" in term {term}" if term >= 0 and role != "down" else ""
             candidacies = sum(1 for at, event, _ in node.marks if event == "become_candidate" and at > since_us)

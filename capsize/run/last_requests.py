@@ -60,6 +60,10 @@ class LastRequests:
         """Return the nodes that have crashed and do not run. Nothing restarts them now, so no wait can help."""
         return {node for node in self._probes.deadlines.crashed() if not is_running(self._probes.cluster.node(node))}
 
+    def is_hopeless(self) -> bool:
+        """Return whether so few nodes are left that the cluster cannot serve again."""
+        return 2 * len(self.dead()) >= len(self._probes.nodes)
+
     def send(self) -> bool:
         """Run the experiments; return False if a member is still behind."""
         probes = self._probes

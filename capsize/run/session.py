@@ -282,7 +282,7 @@ class ClusterSession:
             if not self.interruption.is_set():
                 self.recorder.phase("recover")
                 last = LastRequests(self.probes, self.interruption, has_stalled=self.liveness.has_stalled)
-                self._recover(last.cluster_left_s())
+                self._recover(last)
                 self._raise_failure()
                 if not self.interruption.is_set():
                     self._read_finally(last)
@@ -324,15 +324,16 @@ class ClusterSession:
             self.recorder.phase("interrupted", by=self.interruption.by)
         self.log(f"{self.interruption.by}: ending early; healing, checking what was recorded, cleaning up")
 
-    def _recover(self, within_s: float) -> None:
+    def _recover(self, last: LastRequests) -> None:
         recover(
             self.cluster,
             self.recorder,
             self.poller,
-            within_s=within_s,
+            within_s=last.cluster_left_s(),
             interrupted=self.interruption,
             log=self.log,
             on_poll=lambda: self.show("recovery"),
+            is_hopeless=last.is_hopeless,
         )
 
     def _read_finally(self, last: LastRequests) -> None:
@@ -353,7 +354,7 @@ class ClusterSession:
             on_poll=lambda left: self.show("final reads", left),
             patient=not one_refusal,
             first_within_s=last.cluster_left_s(),
-            dead=last.dead,
+            dead=lambda: self.probes.nodes if last.is_hopeless() else last.dead(),
         )
         if left:
             self.log(f"warning   {left} final reads got no answer")

@@ -48,10 +48,12 @@ def recover(
     interrupted: threading.Event,
     log: Callable[[str], object],
     on_poll: Callable[[], object] = lambda: None,
+    is_hopeless: Callable[[], bool] = bool,
 ) -> None:
     """Restart processes that ended by themselves, and wait until the cluster has a leader.
 
-    If it has none after `within_s`, that is recorded. `on_poll` is called a few times a second meanwhile.
+    If it has none after `within_s`, that is recorded. `on_poll` is called a few times a second meanwhile, and the wait
+    ends as soon as it `is_hopeless`.
     """
     poller.detect_crashes()
     for name, state in cluster.at_once(lambda node: node.process()).items():
@@ -67,7 +69,7 @@ def recover(
     deadline = time.monotonic() + within_s
     while time.monotonic() < deadline and not interrupted.is_set():
         on_poll()
-        if cluster.leader()[0] is not None:
+        if cluster.leader()[0] is not None or is_hopeless():
             return
         interrupted.wait(POLL_S)
     if not interrupted.is_set():

@@ -5,6 +5,8 @@
 Nodes with the same crash output are one anomaly. These ends prove no bug: a fault that may end the process was active
 on it (its disk was full, it was removed from the members); a signal came from outside (SIGKILL: from the kernel because
 memory ran out, or from a person); its host lacked a resource; or it exited with code 0, as if it had been asked to.
+A process that was started after the last heal, and ends with the same words as the one before, has failed to start,
+whatever its code.
 """
 
 from __future__ import annotations
@@ -50,7 +52,7 @@ def check_crashes(history: History) -> Verdict:
     alike: dict[str, list[Line]] = {}
     unknown: dict[Axis, list[str]] = {}
     for line in crashes:
-        doubt = _doubt(line, faults)
+        doubt = _doubt(line, faults, timeline)
         if doubt is None:
             alike.setdefault(signature(_message(line)), []).append(line)
         elif doubt[1]:
@@ -78,17 +80,20 @@ def _message(crash: Line) -> str:
     return ": ".join(filter(None, fields)).replace('\\"', '"') or line
 
 
-def _doubt(line: Line, faults: Sequence[ActiveFault]) -> tuple[Axis, str] | None:
+def _doubt(line: Line, faults: Sequence[ActiveFault], timeline: Timeline) -> tuple[Axis, str] | None:
     """Return why this end does not prove a crash, "" if a fault explains it; None if the server crashed."""
     when, _, crash = line
     node, code, words = str(crash.get("node")), crash.get("code"), str(crash.get("last_words", ""))
     met = [fault for fault in faults if node in fault.targets and fault.start_ns <= when and fault.facts.may("ends")]
     met = [fault for fault in met if not _over(fault, node, when, faults)]
+    ends_again = _ends_again(line, timeline)
+    if ends_again:
+        met = [fault for fault in met if fault.facts.may("damages") or fault.facts.fewer_members]
     if any(fault.facts.does is not None for fault in met):
         return Axis.SAFETY, ""
     if met:
         return Axis.SAFETY, f"under {met[0].name}; it is not recorded whether that fault may end a process"
-    if not isinstance(code, int) or code == 0:
+    if not isinstance(code, int) or (code == 0 and not ends_again):
         why = "with code 0, like one that was asked to" if code == 0 else "by itself, with an unknown code"
         return Axis.SAFETY, f"{why} (see its node.log)"
     signal = -code if code < 0 else code - 128
@@ -100,6 +105,20 @@ def _doubt(line: Line, faults: Sequence[ActiveFault]) -> tuple[Axis, str] | None
     if HOST.search(words):
         return Axis.HARNESS, f"because its host lacked a resource: {words}"
     return None
+
+
+def _ends_again(crash: Line, timeline: Timeline) -> bool:
+    """Return whether the node had ended with these words before, and was restarted after the last heal."""
+    if "recover" not in timeline.phases or crash.time_ns < timeline.phases["recover"].time_ns:
+        return False
+    words = signature(_message(crash))
+    return any(
+        earlier.value.get("node") == crash.value.get("node")
+        and earlier.value.get("pid") != crash.value.get("pid")
+        and earlier.time_ns < crash.time_ns
+        and signature(_message(earlier)) == words
+        for earlier in timeline.lines("crash")
+    )
 
 
 def _over(fault: ActiveFault, node: str, when: int, faults: Iterable[ActiveFault]) -> bool:
@@ -193,7 +212,7 @@ def _files_in_words(node: str, sizes: Mapping[str, Sequence[int]]) -> list[str]:
 def crashed_nodes(timeline: Timeline) -> dict[str, int]:
     """Return the nodes whose server crashed by its own bug, each with the time of its last crash."""
     faults = timeline.intended()
-    crashes = (line for line in timeline.lines("crash") if _doubt(line, faults) is None)
+    crashes = (line for line in timeline.lines("crash") if _doubt(line, faults, timeline) is None)
     return {str(line.value.get("node")): line.time_ns for line in crashes}
 
 

@@ -29,6 +29,7 @@ from capsize.history.cluster.timeline import Line, RecordedFault, Timeline, name
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict
+from capsize.text.joining import joined
 
 SLOW_NODE = "; if it is only slow, raise --recovery-timeout"
 TRIES_THAT_SHOULD_DO = 20
@@ -139,6 +140,8 @@ def _liveness(timeline: Timeline, final: FinalReads, harness: Finding) -> Findin
     limits = Limits.of(timeline)
     waited_s = (final.last_ns - (timeline.began_ns("recover") or 0)) / 1e9
     if timeline.lines(LIMITS) and waited_s + LAST_TRY_S < limits.cluster_s:
+        if crashed := crashed_nodes(timeline):
+            return Finding("unknown", (f"no final read was answered after {joined(sorted(crashed))} had crashed",))
         gave_up = f"capsize gave up after {waited_s:.0f} s, before the limit of {limits.cluster_s:g} s"
         return Finding("unknown", (f"no final read was answered, but {gave_up}; raise --recovery-timeout",))
     if waited := timeline.phases.get("not-recovered"):

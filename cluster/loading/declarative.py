@@ -38,6 +38,8 @@ LEFT_OUT: Mapping[str, str] = {
 }
 """Optional hook -> why a described system does not have it, unless its file gives a reason."""
 SETUP_S = 25.0
+ADVERTISED = ("peer", "reach", "founder")
+"""The placeholders for addresses at which nodes reach each other."""
 
 
 class DescribedSystem(System):
@@ -115,29 +117,47 @@ class DescribedSystem(System):
         for source in self._files:
             mode = 0o755 if source.is_file() and source.stat().st_mode & 0o100 else 0o644
             node.upload(source, f"{node.install_dir}/{source.name}", mode=mode)
+        for name, text in self._configs().items():
+            node.upload(fill(text, self._values_with_peers(node)).encode(), f"{node.install_dir}/{name}")
 
     def command(self, node: Node) -> Command:
         node_table = self.description["node"]
-        values = self._values(node)
-        members = {peer.name: self._peer_arguments(peer, node, values) for peer in self.nodes}
-        peers = {name: arguments for name, arguments in members.items() if name != node.name}
-        values |= {"members": ",".join(chain(*members.values())), "peers": ",".join(chain(*peers.values()))}
-        words = [*node_table["command"], *node_table.get("joining" if node.name in self._joined else "founding", [])]
+        values = self._values_with_peers(node)
+        joins = node.name in self._joined or (self.one_founder and node.name != self.nodes[0].name)
+        words = [*node_table["command"], *node_table.get("joining" if joins else "founding", [])]
         if node.name in self._forced and node.process().pid == self._forced[node.name]:
             words += node_table["alone"]
         argv = [fill(argument, values) for argument in words]
         if not any("{peers}" in argument or "{members}" in argument for argument in self._all_arguments()):
-            argv += chain(*peers.values())
+            argv += chain(*(self._peer_arguments(peer, node, values) for peer in self.nodes if peer.name != node.name))
         env = {str(name): fill(str(value), values) for name, value in node_table.get("env", {}).items()}
         cwd = fill(node_table["cwd"], values) if "cwd" in node_table else None
         command = self.started(node, Command(tuple(argv), env, cwd, str(node_table.get("log", "node.log"))))
         return command.as_service() if node_table.get("service") else command
 
     def _all_arguments(self) -> list[str]:
-        """Return the arguments of every form of the server's command."""
+        """Return the arguments of every form of the server's command, and the texts of its configuration files."""
         node_table = self.description["node"]
         forms = ("command", "founding", "joining", "alone")
-        return [str(argument) for key in forms for argument in node_table.get(key, [])]
+        return [*(str(argument) for key in forms for argument in node_table.get(key, [])), *self._configs().values()]
+
+    def _configs(self) -> Mapping[str, str]:
+        configs: Mapping[str, str] = self.description.get("node", {}).get("configs", {})
+        return configs
+
+    def _values_with_peers(self, node: Node) -> dict[str, str]:
+        """Return the values of the placeholders in `node.command`, with those that name other nodes."""
+        values, separator = self._values(node), self.description["node"].get("separator", ",")
+        members = {peer.name: self._peer_arguments(peer, node, values) for peer in self.nodes}
+        peers = [arguments for name, arguments in members.items() if name != node.name]
+        founder = next((peer for peer in self.nodes if peer.name != node.name), node)
+        used = [port for port in self._ports() if f"{{founder.{port}}}" in " ".join(self._all_arguments())]
+        return {
+            **values,
+            **{f"founder.{port}": self._peer_address(founder, port) for port in used},
+            "members": separator.join(chain(*members.values())),
+            "peers": separator.join(chain(*peers)),
+        }
 
     def force_alone_by_arguments(self, node: Node) -> None:
         """Add `node.alone` to the next command of `node`; before that, the client may change its data."""
@@ -209,7 +229,7 @@ class DescribedSystem(System):
         arguments = [*self._all_arguments(), *node_table.get("each_peer", []), *node_table.get("env", {}).values()]
         used = set(PLACEHOLDER.findall(" ".join(map(str, arguments))))
         ports = [port for port in self._ports() if port not in self.direct_ports]
-        return [port for port in ports if self.same_ports or used & {f"peer.{port}", f"reach.{port}"}]
+        return [port for port in ports if self.same_ports or used & {f"{whose}.{port}" for whose in ADVERTISED}]
 
     def _why_no_clock(self) -> str:
         """Return why the server's clock cannot be set; "" if it can, or if `build` has not made the server yet."""
@@ -236,8 +256,7 @@ class DescribedSystem(System):
         values |= self._option_values() | {"name": node.name, "python": sys.executable}
         if any("{members}" in str(argument) for argument in arguments):
             itself = next(peer for peer in self.nodes if peer.name == node.name)  # `node` may be a copy
-            on_node = self._values(itself)
-            values["members"] = ",".join(chain(*(self._peer_arguments(peer, itself, on_node) for peer in self.nodes)))
+            values["members"] = self._values_with_peers(itself)["members"]
         return [fill(argument, values) for argument in arguments]
 
     def _addresses(self) -> str:
@@ -281,7 +300,7 @@ class DescribedSystem(System):
             raise AdapterError(f"`{shlex.join(argv)}` ended with code {process.returncode}: {last[:300]}")
 
     def _values(self, node: Node) -> dict[str, str]:
-        """Return the values of the placeholders in `node.command`."""
+        """Return the values of the placeholders that name no other node."""
         values = {"install": node.install_dir, "data": node.data_dir, "logs": node.log_dir, "python": node.python}
         values |= {"name": node.name, "number": str(self.nodes.index(node) + 1), "count": str(len(self.nodes))}
         for port in self._ports():

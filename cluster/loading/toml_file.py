@@ -55,6 +55,8 @@ TOP_KEYS: Mapping[str, Any] = {
 NODE_KEYS: Mapping[str, Any] = {
     "command": list[Any],
     "each_peer": list[Any],
+    "separator": str,
+    "configs": dict[str, str],
     "founding": list[Any],
     "joining": list[Any],
     "alone": list[Any],
@@ -221,13 +223,19 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
     on_node = anywhere | {"install", "data", "logs", "number", "count"}
     on_node |= {word for port in ports for word in (f"listen.{port}", f"port.{port}", "host.listen", "host.reach")}
     node = table.get("node", {})
-    in_command = on_node | {"peers", "members"}
+    in_command = on_node | {"peers", "members", *(f"founder.{port}" for port in ports)}
+    problems += [
+        f"node.configs: {name!r} is not a plain file name"
+        for name in node.get("configs", {})
+        if name != Path(name).name or name in ("", "..")
+    ]
     on_controller = anywhere | ({"members"} if node else set())
     for where, words, known in (
         ("node.command", node.get("command", []), in_command),
         ("node.founding", node.get("founding", []), in_command),
         ("node.joining", node.get("joining", []), in_command),
         ("node.alone", node.get("alone", []), in_command),
+        ("node.configs", node.get("configs", {}).values(), in_command),
         ("node.env", node.get("env", {}).values(), in_command),
         ("node.cwd", [node.get("cwd", "")], in_command),
         (

@@ -86,3 +86,9 @@ def test_committed_entries_are_not_applied_or_the_leaders_log_is_not_synced(tmp_
 
 def test_leaders_replace_each_other(tmp_path: Path) -> None:
     assert stuck(tmp_path, n1=("leader", {}, [("become_leader", {})])).endswith("there were 4 elections, won by n1.")
+
+
+def test_nothing_is_said_about_leaders_if_only_past_downtimes_are_known() -> None:
+    lanes = [NodeTimeline("n1", spans=[Span(0, 1000, "down at times", -1)])]
+    history = History.of([Operation(0, "read", None, None, 0, END_NS, "ok", ret=1)])
+    assert what_is_stuck(lanes, Traces({}, 0, {}, history)) == ""

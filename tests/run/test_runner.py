@@ -278,6 +278,24 @@ def test_a_run_does_not_wait_for_a_node_that_crashes_at_every_start(
 
 
 @pytest.mark.slow
+def test_a_run_does_not_wait_for_a_cluster_that_has_crashed_for_good(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    world = World()
+    world.code = 70
+
+    def crash_for_good() -> None:
+        monkeypatch.setattr(FakeNode, "start", lambda node, command: 1)
+        world.alive.update(dict.fromkeys(("n1", "n2", "n3"), False))
+
+    listener = ActsOnce(1.0, crash_for_good)
+    with load_lasts_until(lambda _: listener.has_acted):
+        finished = execute(tmp_path, world, faults=(), time_limit_s=3.5, recovery_timeout_s=3600.0, listener=listener)
+    assert [anomaly.name for anomaly in finished.verdict.anomalies] == ["crashed"]
+    assert "--recovery-timeout" not in " ".join(finished.verdict.axes[Axis.LIVENESS].because)
+
+
+@pytest.mark.slow
 @pytest.mark.long
 def test_a_system_in_which_only_the_leader_answers_can_be_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch

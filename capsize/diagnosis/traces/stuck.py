@@ -38,7 +38,7 @@ def what_is_stuck(nodes: Sequence[NodeTimeline], traces: Traces) -> str:
             continue
         events = {node.name: its for node in running if (its := [e for e in recent if e.node == node.name])}
         roles = {span.role for node in nodes for span in node.spans if span.end_us * 1000 > start_ns}
-        if running and roles <= {"follower", "down"}:
+        if running and roles - {"down"} == {"follower"}:
             found = ["no node led, and none became candidate."]
         else:
             found = [*_not_applied(events)]

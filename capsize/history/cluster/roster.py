@@ -168,8 +168,20 @@ class Roster:
         possible = [*last.values(), *later]
         if not possible and self.moves_votes:
             return 2 * len(nodes) > min(len(self._nodes), MIN_VOTERS)
-        possible = possible or self._first_and_last or [self._nodes]
+        possible = possible or self._first_and_last or [self._nodes - self._not_joined(start_ns).difference(nodes)]
         return any(2 * len(voters.intersection(nodes)) > len(voters) for voters in possible)
+
+    def _not_joined(self, time_ns: int) -> frozenset[str]:
+        """Return the nodes that may not have joined by then: others had given a status with a term, and they had not.
+
+        The first node of many systems is a cluster of its own until the others join it.
+        """
+        joined = {node for node, first_ns in self._first_terms_ns.items() if first_ns <= time_ns}
+        return self._nodes - joined if self._first_terms_ns else frozenset()
+
+    @cached_property
+    def _first_terms_ns(self) -> dict[str, int]:
+        return {status.node: status.time_ns for status in reversed(self._timeline.statuses) if status.term}
 
     @property
     def changes_ns(self) -> list[int]:

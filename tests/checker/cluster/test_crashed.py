@@ -147,3 +147,14 @@ def test_a_crash_does_not_come_before_an_earlier_anomaly(read_s: int, first: str
     read = Operation(1, "read", 1, None, read_s * S, read_s * S + 1, "ok", 1, node="n1")
     both = replace(verdict, anomalies=(*verdict.anomalies, Anomaly("stale-read", ("An old value.",), (read,))))
     assert find_root_cause(both).order[0].name == first
+
+
+@pytest.mark.parametrize(("earlier_fault", "valid"), [("full-disk", False), ("kill", False), ("bit-flip", True)])
+def test_a_server_that_ends_in_the_same_way_after_the_last_heal_has_crashed_whatever_its_code(
+    earlier_fault: str, valid: bool
+) -> None:
+    before = [*fault(earlier_fault, "n1", 1, 2), ended("n1", 3, 0), line("phase", 5, {"phase": "recover"})]
+    again = line("crash", 6, {"node": "n1", "pid": 8, "code": 0, "last_words": BUG})
+    other = line("crash", 6, {"node": "n1", "pid": 8, "code": 0, "last_words": "bye"})
+    assert (not judged(*before, again).anomalies) == valid
+    assert not judged(*before, other).anomalies

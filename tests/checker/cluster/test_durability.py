@@ -20,6 +20,7 @@ def judged(
     f: str = "write",
     value: object = 7,
     voters: dict[str, object] | None = None,
+    terms: tuple[int, ...] = (),
 ) -> Verdict:
     """Judge a write from 10 to 20 ms; each disk is a list of (fsync done, last byte of it written), in ms."""
     events = [
@@ -32,6 +33,9 @@ def judged(
     ]  # fmt: skip
     if voters is not None:
         events.insert(0, {"time_ns": 0, "process": "nemesis", "type": "info", "f": "voters", "value": voters})
+    for number, term in enumerate(terms, 1):
+        status = {"node": f"n{number}", "term": term}
+        events.insert(0, {"time_ns": 0, "process": "nemesis", "type": "info", "f": "status", "value": status})
     synced = {
         f"n{number}": Synced.of([(done * MS, written * MS) for done, written in disk])
         for number, disk in enumerate(disks, 1)
@@ -87,3 +91,8 @@ def test_a_write_after_the_members_are_back_is_checked() -> None:
 def test_a_transaction_is_a_write_when_it_writes() -> None:
     assert judged([], [], [], f="txn", value=[["r", "x", None], ["append", "y", 7]]).valid is False
     assert judged([], [], [], f="txn", value=[["r", "x", None]]).figures == {}
+
+
+@pytest.mark.parametrize(("terms", "valid"), [((1,), True), ((1, 0, 0), True), ((1, 1), False), ((1, 1, 1), False)])
+def test_a_founder_is_a_majority_until_others_have_joined(terms: tuple[int, ...], valid: bool) -> None:
+    assert (not judged([(15, 12)], [], [], terms=terms).anomalies) == valid
