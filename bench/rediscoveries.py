@@ -87,6 +87,16 @@ def words(item: Mapping[str, Any], side: str, here: str) -> list[str]:
     return [str(word).replace("{here}", here) for word in (*item["command"], *item[side])]
 
 
+def install(item: Mapping[str, Any]) -> bool:
+    """Return whether the server of a bug is in place. If it is missing and has a build command, run that."""
+    folder = ROOT / item.get("folder", ".")
+    if "needs" not in item or (folder / item["needs"]).exists():
+        return True
+    if "build" in item:
+        subprocess.run(item["build"], shell=True, cwd=folder, check=True)
+    return "build" in item
+
+
 def measure(item: Mapping[str, Any], side: str, runs: int, store: Path) -> dict[str, Any]:
     """Return the figures of one side."""
     verdicts, names, found = Counter[str](), Counter[str](), 0
@@ -124,6 +134,9 @@ def main() -> None:
             print("; ".join(filter(None, [f"cd {item.get('folder', '.')}", item.get("build"), command])), flush=True)
             if chosen.runs == 0:
                 continue
+            if not install(item):
+                print(f"{item['name']} skipped: {item['folder']}/{item['needs']} is missing; see system.toml there")
+                break
             measured = measure(item, side, chosen.runs or 1, chosen.store)
             print(item["name"], side, json.dumps(measured), flush=True)
             if chosen.runs:

@@ -10,6 +10,7 @@ import hashlib
 import json
 import re
 import runpy
+import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -36,6 +37,11 @@ HERE = ROOT / "findings"
 FINDINGS: list[dict[str, Any]] = json.loads((HERE / "commands.json").read_text())
 COMMANDS = {item["name"]: item for item in FINDINGS if not item.get("withheld")}
 FIGURES = json.loads((HERE / "figures.json").read_text())
+SCRIPT = ROOT / "bench" / "rediscoveries.py"
+INSTALLABLE = sorted(
+    name for name, item in COMMANDS.items() if "program" not in item and ("needs" not in item or "build" in item)
+)
+"""The bugs of real servers, without those whose server the user must supply."""
 
 
 def execute(item: dict[str, Any], side: str, seed: int, store: Path, *more: str) -> dict[str, Any]:
@@ -181,19 +187,21 @@ def test_watches_of_etcd_are_whole_under_kills_partitions_and_compactions(tmp_pa
 @pytest.mark.long
 @pytest.mark.docker
 @pytest.mark.slow
-@pytest.mark.parametrize("name", sorted(name for name, item in COMMANDS.items() if "program" not in item))
+@pytest.mark.parametrize("name", INSTALLABLE)
 @pytest.mark.realtime
 def test_the_documented_command_finds_it_and_the_sound_side_stays_green(name: str, tmp_path: Path) -> None:
     """A bug that showed in every recorded run must show at once. A race gets as many runs as were recorded for it."""
+    assert runpy.run_path(str(SCRIPT))["install"](COMMANDS[name])
     recorded = FIGURES[name]["broken"]
     check_pair(name, tmp_path, runs=1 if recorded["found"] == recorded["runs"] else recorded["runs"])
 
 
 def test_every_command_names_its_sides_and_what_it_finds() -> None:
-    optional = {"searched", "informed", "folder", "program", "build", "runs"}
+    optional = {"searched", "informed", "folder", "program", "build", "needs", "runs"}
     for item in COMMANDS.values():
         assert set(item) - optional == {"name", "says", "reported", "command", "broken", "sound", "finds"}
         assert item["broken"] != item["sound"]
+        assert "--seed" not in item["command"], "each run gets a seed of its own"
 
 
 def test_every_file_and_module_that_a_command_names_exists() -> None:
@@ -238,10 +246,29 @@ def test_a_page_shows_no_command_of_a_withheld_bug() -> None:
 
 
 def test_a_bug_is_repeated_by_its_name_and_the_plain_commands_are_printed() -> None:
-    script = ROOT / "bench" / "rediscoveries.py"
-    argv = [sys.executable, str(script), "--runs", "0", "--only", "etcd-two-majorities"]
+    argv = [sys.executable, str(SCRIPT), "--runs", "0", "--only", "etcd-two-majorities"]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=True)
     faulty, control = done.stdout.splitlines()
     assert faulty.startswith("cd findings/etcd; capsize run --system etcd ")
     assert faulty.endswith(" --then snapshot_count=230")
     assert control.endswith(" --then snapshot_count=10000")
+
+
+def test_a_missing_server_is_built_once_if_it_has_a_build_command(tmp_path: Path) -> None:
+    install = runpy.run_path(str(SCRIPT))["install"]
+    item = {"folder": str(tmp_path), "needs": "server", "build": "echo built >> server"}
+    assert install(item)
+    assert install(item)
+    assert (tmp_path / "server").read_text() == "built\n"
+
+
+def test_a_bug_is_skipped_if_its_server_is_missing_and_has_no_build_command(tmp_path: Path) -> None:
+    for folder in ("bench", "findings"):
+        (tmp_path / folder).mkdir()
+    script = shutil.copy(SCRIPT, tmp_path / "bench")
+    shutil.copy(HERE / "commands.json", tmp_path / "findings")
+    argv = [sys.executable, script, "--runs", "1", "--only", "uhaha-forgets-term"]
+    done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=True)
+    assert "uhaha-forgets-term skipped: examples/survey/uhaha/bin/kvdb is missing" in done.stdout
+    assert not (tmp_path / "findings" / "figures.json").exists()
+    assert "uhaha-forgets-term" not in INSTALLABLE
