@@ -97,6 +97,7 @@ def generate_run(
     fixed = opt_ins.promised_settings(stream(seed, "promised"), about) | dict(fixed or {})
     limit_s = rng.choice((5.0, 7.0, 9.0))
     size = nodes or max([rng.choice((3, 3, 3, 4, 5, 5, 5)), *(quirk.min_nodes for quirk in quirks)])
+    size = nodes or opt_ins.large_size(stream(seed, "large"), about) or size
     options: dict[str, Any] = {
         "nodes": size,
         "voters": rng.choice((0, 0, 0, 1, 3)) % size if "remove-member" in words else 0,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Sequence, Set
 from dataclasses import dataclass
 from typing import Any
 
@@ -20,6 +20,11 @@ class Configuration:
     learners: frozenset[int] = frozenset()
     outgoing: frozenset[int] = frozenset()
     """The old voters, if it is joint."""
+
+    def has_majority(self, nodes: Set[int]) -> bool:
+        """Return whether these nodes are a majority of the voters, and of the old voters if it is joint."""
+        voters, outgoing = self.voters, self.outgoing
+        return 2 * len(voters & nodes) > len(voters) and (not outgoing or 2 * len(outgoing & nodes) > len(outgoing))
 
     def to_json(self) -> dict[str, list[str]]:
         """Return the names of the nodes in each part that has some."""

@@ -124,6 +124,14 @@ class Network:
         self._faults.clear()
         self._update()
 
+    def keep_order(self) -> None:
+        """Let all messages take the same time from now on, so that none overtakes another."""
+        self._low, self._span = self._low + self._span / 2, 0.0
+
+    def allow_overtaking(self, range_ms: Sequence[float]) -> None:
+        """Let each message take a random time in this range."""
+        self._low, self._span = range_ms[0] * 1000, (range_ms[1] - range_ms[0]) * 1000
+
     def _update(self) -> None:
         self._cut_links = {(frm, to) for cuts in self._cuts.values() for to, senders in cuts.items() for frm in senders}
         self.quiet = not self._cut_links and not self._faults and self._fixed is None and self.recorded is None

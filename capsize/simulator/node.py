@@ -56,6 +56,7 @@ class SimulatedNode:
         "client_syncs",
         "commit",
         "configuration",
+        "configurations",
         "disk",
         "for_client",
         "gone",
@@ -121,6 +122,8 @@ class SimulatedNode:
         """The latest `state` of its core."""
         self.configuration: Configuration | None = None
         """The members, if its core has reported them in this incarnation."""
+        self.configurations: list[Configuration] = []
+        """Those that it has had since its role changed, or since it last committed entries as the leader."""
         self.address = number + MAX_NODES
         """Only used in runs with addresses."""
         self.unannounced = False
@@ -147,6 +150,7 @@ class SimulatedNode:
         self.incarnation += 1
         self.traced = 0
         self.last_applied = self.configuration = None
+        self.configurations = []
         self.wake, self.ticking = 0, False
 
     def end(self) -> None:

@@ -24,6 +24,8 @@ from capsize.simulator.settings import Settings
 
 PROMISED_SHARE = 0.3
 """Share of runs that get the settings of a promise or claim. By chance, all nodes would rarely have them."""
+LARGE_SHARE = 0.02
+"""Share of runs with eight or nine nodes. Libraries have other code for more than seven voters."""
 PROMISE_DRILLS: Mapping[str, str] = {Check.STABLE_LEADER: "isolate-follower", Check.STEP_DOWN: "isolate-leader"}
 
 
@@ -37,6 +39,11 @@ def promised_settings(rng: random.Random, about: About) -> dict[str, Any]:
         if needs and all(value in about.settings.get(name, ()) for name, value in needs.items())
     ]
     return dict(rng.choice(possible)) if possible else {}
+
+
+def large_size(rng: random.Random, about: About) -> int | None:
+    """Return, in few runs of a core with guarantees, an unusually large number of nodes."""
+    return rng.choice((8, 9)) if about.guarantees is not None and rng.random() < LARGE_SHARE else None
 
 
 def varied_settings(seed: int, about: About, fixed: Collection[str], nodes: int) -> dict[str, Any]:
@@ -108,9 +115,11 @@ def drills(
     if "move" in possible and not options.get("addresses"):
         possible.remove("move")
     core = Settings(0, core=options["options"], varied=options.get("varied", {}))
-    favoured = {PROMISE_DRILLS.get(name) for name, needs in guarantees.promises.items() if core.always_has(needs)}
+    promised = {name for name, needs in guarantees.promises.items() if core.always_has(needs)}
+    possible = [name for name in possible if DRILLS[name].promise in (None, *promised)]
+    favoured = {PROMISE_DRILLS.get(name) for name in promised}
     weights = [4 if name in favoured else 1 for name in possible]
-    names = rng.choices(possible, weights, k=rng.randint(1, 3)) if possible else []
+    names = rng.choices(possible, weights, k=rng.randint(2, 4)) if possible else []
     if "change" in possible and rng.random() < 0.4:  # so that the others meet learners and small clusters
         names.insert(0, "change")
     return [[name, rng.getrandbits(16)] for name in names]

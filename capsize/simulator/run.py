@@ -20,6 +20,7 @@ from capsize.simulator.checks.deadlines import DeadlineMissed
 from capsize.simulator.checks.drills import DRILLS, Drills
 from capsize.simulator.checks.liveness import Liveness
 from capsize.simulator.checks.message_flood import Flood
+from capsize.simulator.checks.standing_promises import StandingPromises
 from capsize.simulator.checks.successes import Successes
 from capsize.simulator.checks.violations import Violated
 from capsize.simulator.clients import NOT_LEADER, Clients
@@ -64,6 +65,8 @@ class Run:
         self.missed: Missed | None = None
         self._deadlines = self.liveness.deadlines
         self._open_requests = None if self._deadlines is None else self._deadlines.requests
+        promised = () if self._deadlines is None else self._deadlines.promised
+        self._standing = StandingPromises(self.world, promised, self.liveness.checks)
         log = self.nemesis.log
         self.world.network.changed = self._on_outage
         self.world.hooks = Hooks(
@@ -75,6 +78,9 @@ class Run:
             writes_lost=log.record_lost_writes,
             rare=self.nemesis.rare_answers.on_given,
             requested=None if self._open_requests is None else self._open_requests.on_request,
+            voted=self._standing.on_vote,
+            logged=self._standing.on_logged,
+            committed=self._standing.on_committed,
             restored=self._on_restored,
             booted=self._on_booted,
             stopped=self._on_stopped,
@@ -103,6 +109,7 @@ class Run:
             self.clients.on_reply(request, *step[2 : 5 if has_meta else 4])
 
     def _on_role_changed(self, node: SimulatedNode, old_role: str | None) -> None:
+        self._standing.on_role_changed(node)
         if self._open_requests is not None:
             self._open_requests.on_role_changed(node, old_role)
         self.nemesis.triggers.poll()

@@ -11,7 +11,7 @@ import random
 from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
-from typing import Any
+from typing import Any, NoReturn
 
 from capsize.analysis.simulation.facts import Crash
 from capsize.errors import AdapterError
@@ -19,7 +19,7 @@ from capsize.simulator.checks.message_flood import CHECK_INTERVAL_US, Traffic
 from capsize.simulator.checks.violations import Violated, Violation, parse_violation
 from capsize.simulator.drivers.core import MAX_NODES, About, Answer, Event
 from capsize.simulator.drivers.tracing import in_true_time
-from capsize.simulator.members import MEMBERS_CHANGED, parse_configuration
+from capsize.simulator.members import MEMBERS_CHANGED, Configuration, parse_configuration
 from capsize.simulator.network import Network
 from capsize.simulator.node import RARE_WRITE, SimulatedNode, write_kind
 from capsize.simulator.recorder import Recorder
@@ -31,6 +31,8 @@ REBOOT_US = 500_000
 """How long a node is down after its core stopped itself."""
 DISK_ERROR_US = 20_000
 """How long a disk tries before it reports an error."""
+STOPPED_RATE = 1e-9
+"""The speed of a clock that stands still. With 0, no time could be computed for its next tick."""
 FAILPOINT_BEFORE = {"write": "before_append", "send": "before_send", "reply": "before_reply"}
 
 Events = Generator[Event, Answer, None]
@@ -54,6 +56,10 @@ class Hooks:
     rare: Callable[[SimulatedNode, Sequence[Any]], None] = lambda node, step: None
     requested: Callable[[SimulatedNode, str, str], None] | None = None
     """A request with this id and type reaches a node."""
+    voted: Callable[[SimulatedNode, int, int], None] = lambda node, voter, candidate: None
+    logged: Callable[[SimulatedNode, Sequence[Any]], None] = lambda node, step: None
+    committed: Callable[[SimulatedNode, Sequence[Configuration]], None] = lambda leader, configurations: None
+    """A node that still leads its term has a higher commit index. It had these configurations meanwhile."""
     restored: Callable[[SimulatedNode], None] = lambda node: None
     role_changed: Callable[[SimulatedNode, str | None], None] = lambda node, old_role: None
     """A node has a new role or term."""
@@ -89,7 +95,8 @@ class World:
         self.recorder = Recorder(about, detailed=record)
         self.crashes: list[Crash] = []
         self.violation: Violation | None = None
-        """What a core reported; `until` has raised Violated then."""
+        """A rule that a core broke; `until` has raised Violated then."""
+        self.clocks_stopped = False
         self.hooks = Hooks()
         self.route: Callable[[int, int, Any, str], None] = self._send_to_address if settings.addresses else self.send
         """Takes each message that a core sends. Scripts replace it, to drop messages or hold them back."""
@@ -116,6 +123,14 @@ class World:
             action()
 
         self.after(int(delay_s * 1_000_000), call)
+
+    def set_clocks(self, *, stopped: bool) -> None:
+        """Stop the clocks of all nodes, so that no timer fires, or let them run again. Messages and disks go on."""
+        self.clocks_stopped = stopped
+        for node in self.nodes.values():
+            node.run_at(STOPPED_RATE if stopped else 1.0, self.now)
+            if node.ticking and not stopped:
+                self.queue_tick(node)
 
     def until(self, end_us: int, done: Callable[[], bool] | None = None) -> Steps:
         """Run until this time, or until `done` returns True. Raises what happens meanwhile, such as Flood."""
@@ -326,6 +341,8 @@ class World:
                     return None
                 if node.for_client:
                     node.client_syncs.add(token)
+            elif effect == "logged":
+                self.hooks.logged(node, step)
             elif effect == "order":
                 node.disk.order(step[1])
             elif effect == "reach":
@@ -345,15 +362,20 @@ class World:
                     return None
             elif effect == "vote":
                 self.recorder.record_vote(node, self.now, step)
+                self.hooks.voted(node, step[2], step[3])
             elif effect == "violation":
-                self.violation = parse_violation(step, node.name, self.now)
-                self.recorder.record_violation(node, self.now, self.violation.name)
-                raise Violated
+                self.violate(node, parse_violation(step, node.name, self.now))
             else:
                 raise AdapterError(
                     f"the core's answer has the unknown step {step!r:.200}; see docs/reference/driver-protocol.md"
                 )
         return self._finish(node)
+
+    def violate(self, node: SimulatedNode, violation: Violation) -> NoReturn:
+        """End the run, because a node broke a rule. Raises Violated."""
+        self.violation = violation
+        self.recorder.record_violation(node, self.now, violation.name)
+        raise Violated
 
     def _dies_after_write(self, node: SimulatedNode, batch: Mapping[str, Any]) -> bool:
         failpoint = self.hooks.failpoint
@@ -361,6 +383,7 @@ class World:
 
     def _dies_with_members(self, node: SimulatedNode, step: Sequence[Any]) -> bool:
         old, node.configuration = node.configuration, parse_configuration(step)
+        node.configurations.append(node.configuration)
         return old not in (None, node.configuration) and self.hooks.failpoint(node, MEMBERS_CHANGED, "")
 
     def _finish(self, node: SimulatedNode) -> Event | None:
@@ -368,10 +391,13 @@ class World:
         reported = node.answer.get("state")
         if reported is not None:
             node.reported = reported
-            node.commit = reported.get("commit")
+            old_commit, node.commit = node.commit, reported.get("commit")
             node.last_applied = reported.get("applied", node.last_applied)
             if reported.get("role") != node.role or reported.get("term", node.state.term) != node.state.term:
                 self._change_role(node, reported)
+            elif node.role == "leader" and old_commit and node.commit and node.commit > old_commit:
+                self.hooks.committed(node, node.configurations)
+                del node.configurations[:-1]
         elif node.applied:
             node.commit = None  # it may have changed
         if node.applied and len(node.applied) >= self.recorder.apply_batch:
@@ -384,6 +410,7 @@ class World:
     def _change_role(self, node: SimulatedNode, reported: Mapping[str, Any]) -> None:
         old_role, network = node.role, self.network
         self.recorder.record_role(node, self.now, reported)
+        del node.configurations[:-1]
         if node.role != old_role and network.echoes:
             for frm, data, delay in network.echo(node.number, self.now):
                 self.post(frm, node.number, data, delay)

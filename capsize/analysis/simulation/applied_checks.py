@@ -48,6 +48,7 @@ REASONS: Mapping[str, str] = {
     Obstacle.NO_TIMEOUT: "the driver must state `election_timeout_ms` in `hello`",
     Obstacle.NO_PROMISE: "the driver makes no such promise; if the library does, add it to `promises` in `hello`",
     Obstacle.ALL_DROPPABLE: "`drops` in `hello` excused every request",
+    Obstacle.NO_FACTS: "no node did what it checks; the driver must report the steps `members`, `vote` and `logged`",
 }
 
 

@@ -42,11 +42,27 @@ class Check(StrEnum):
     TRANSFER = "transfer"
     IDLE_CATCH_UP = "idle-followers"
     DESPITE_FAULTS = "answers-despite-faults"
+    NO_TIMERS = "no-timers"
+    TRANSFER_TO_ANY = "transfer-to-any"
+    VOTERS_CAMPAIGN = "voters-campaign"
+    VOTES_FOR_VOTERS = "votes-for-voters"
+    DURABLE_COMMITS = "durable-commits"
 
 
 BOUNDED = (Check.REQUESTS_END, Check.TIMELY_ELECTION, Check.CHANGES_END)
 """The checks of every core that states its election timeout."""
-PROMISES = (Check.STABLE_LEADER, Check.STEP_DOWN, Check.TRANSFER, Check.IDLE_CATCH_UP, Check.DESPITE_FAULTS)
+STANDING = (Check.VOTERS_CAMPAIGN, Check.VOTES_FOR_VOTERS, Check.DURABLE_COMMITS)
+"""The promises that hold at every moment."""
+PROMISES = (
+    Check.STABLE_LEADER,
+    Check.STEP_DOWN,
+    Check.TRANSFER,
+    Check.IDLE_CATCH_UP,
+    Check.DESPITE_FAULTS,
+    Check.NO_TIMERS,
+    Check.TRANSFER_TO_ANY,
+    *STANDING,
+)
 """The checks that such a core can ask for, by the same names."""
 
 
@@ -66,6 +82,7 @@ class Obstacle(StrEnum):
     NO_TIMEOUT = "no-election-timeout"
     NO_PROMISE = "no-promise"
     ALL_DROPPABLE = "all-droppable"
+    NO_FACTS = "no-facts"
 
 
 class Expected(StrEnum):
@@ -79,6 +96,7 @@ class Expected(StrEnum):
     STABLE_LEADER = "stable-leader"
     STEP_DOWN = "step-down"
     TRANSFER = "transfer"
+    TRANSFER_TO_ANY = "transfer-to-any"
     IDLE_CATCH_UP = "idle-followers"
 
 

@@ -41,12 +41,19 @@ class Deadlines:
         return DeadlineMissed(Missed(expected, names, since_us, self._world.now, timeouts, self.drill, **facts))
 
     def expect(
-        self, expected: Expected, nodes: Sequence[SimulatedNode], since_us: int, done: Callable[[], bool]
+        self,
+        expected: Expected,
+        nodes: Sequence[SimulatedNode],
+        since_us: int,
+        done: Callable[[], bool],
+        *,
+        bound: str | None = None,
     ) -> Steps:
-        """Run until `done`, within the bound that has the name of `expected`. Raises DeadlineMissed."""
-        yield from self.wait(since_us + self.guarantees.bound_us(expected), done)
+        """Run until `done`, within a bound: by default the one with the name of `expected`. Raises DeadlineMissed."""
+        bound = bound or expected
+        yield from self.wait(since_us + self.guarantees.bound_us(bound), done)
         if not done():
-            raise self.missed(expected, nodes, since_us, self.guarantees.bounds[expected])
+            raise self.missed(expected, nodes, since_us, self.guarantees.bounds[bound])
 
     def wait(self, end_us: int, done: Callable[[], bool] | None = None) -> Steps:
         """Run until `done`, or until a time that may have passed."""

@@ -21,6 +21,9 @@ from capsize.simulator.world import Steps, World
 
 MAX_SETTLE_ROUNDS = 5
 WRITE_INTERVAL_US = 10_000
+STREAM_REQUESTS = 16
+"""Four in each round trip, so that some are open at every step of a change."""
+MAX_STREAMS = 8
 
 
 class Drills:
@@ -119,9 +122,20 @@ class Drills:
 
     def _pause_briefly(self) -> Steps:
         """Wait for up to two round trips, so that the next event falls into the middle of the last one."""
+        yield from self._world.until(self._world.now + int(2 * self._round_trip_us * self._rng.random() ** 2))
+
+    @property
+    def _round_trip_us(self) -> float:
         settings = self._world.settings
-        round_trip_us = 2000 * (settings.network_ms[1] + settings.disk_ms[1])
-        yield from self._world.until(self._world.now + int(2 * round_trip_us * self._rng.random() ** 2))
+        return 2000 * (settings.network_ms[1] + settings.disk_ms[1])
+
+    def _stream(self, nodes: Sequence[SimulatedNode], f: str) -> Steps:
+        """Send requests of one type for a few round trips, half of them to the leader."""
+        world = self._world
+        for _ in range(STREAM_REQUESTS):
+            node = self._rng.choice((world.leader(), None)) or self._rng.choice(nodes)
+            self._clients.ask(node, f, f"{self._key}.{self._rng.randrange(STREAM_REQUESTS)}")
+            yield from world.until(world.now + int(self._round_trip_us / 4))
 
     # -- the drills --------------------------------------------------------------------------------------------------
     def lose_leader(self, leader: SimulatedNode, how: str) -> Steps:
@@ -163,7 +177,7 @@ class Drills:
 
     def lose_follower(self, leader: SimulatedNode, how: str) -> Steps:
         """The others must go on answering, and the follower must catch up when it returns."""
-        world, deadlines, term, since_us = self._world, self._deadlines, leader.state.term, self._world.now
+        world, term, since_us = self._world, leader.state.term, self._world.now
         if not (dispensable := self._dispensable(leader)):
             self._checks.setdefault(Check.STABLE_LEADER, Obstacle.TOO_FEW)
             return
@@ -173,6 +187,10 @@ class Drills:
         yield from self._get_ahead(leader)
         yield from world.until(world.now + int(self._rng.uniform(0.5, 3) * self._timeout_us))
         self._liveness.heal([lost])
+        yield from self._expect_stable(leader, term, lost, since_us)
+
+    def _expect_stable(self, leader: SimulatedNode, term: int, lost: SimulatedNode, since_us: int) -> Steps:
+        world, deadlines = self._world, self._deadlines
 
         def deposed() -> bool:
             return leader.role != "leader" or leader.state.term != term
@@ -181,6 +199,60 @@ class Drills:
             yield from deadlines.wait(world.now + 2 * self._timeout_us, deposed)
             if deposed():
                 raise deadlines.missed(Expected.STABLE_LEADER, [leader, lost], since_us, None)
+
+    def lose_both(self, leader: SimulatedNode) -> Steps:
+        """A follower falls behind, and returns just when the leader is lost."""
+        if dispensable := self._dispensable(leader):
+            lost = self._rng.choice(dispensable)
+            self._liveness.inject(self._rng.choice((DOWN, CUT_OFF)), [lost])
+            yield from self._get_ahead(leader)
+            self._liveness.heal([lost])
+            yield from self._world.until(self._world.now)  # it boots
+        yield from self.lose_leader(leader, DOWN)
+
+    def restart_all(self, leader: SimulatedNode) -> Steps:
+        """All members restart at once, and must elect a leader in time."""
+        world, members, voters = self._world, self._operator.wanted_nodes, self._voters
+        if self._rng.random() < 0.5:
+            yield from self._get_ahead(leader)
+        self._liveness.inject(DOWN, members)
+        self._liveness.heal(members)
+        self._checks[Check.TIMELY_ELECTION] = None
+        yield from self._deadlines.expect(Expected.LEADER, voters, world.now, lambda: world.leader() in voters)
+        yield from self._ask(members)
+
+    def stop_clocks(self, leader: SimulatedNode, *, changes: bool = False) -> Steps:
+        """No timer fires, and no message is lost or overtaken. Requests must end all the same."""
+        world, operator = self._world, self._operator
+        if not self._tests(Check.NO_TIMERS):
+            return
+        world.network.keep_order()
+        yield from world.until(world.now + self._timeout_us)  # timers repair what was overtaken before
+        world.set_clocks(stopped=True)
+        for f in self._rng.sample(("read", "write"), 2):
+            yield from self._ask(operator.wanted_nodes, f)
+        if changes:
+            operator.rearrange(self._rng)
+            yield from self._deadlines.expect_replies()
+        world.set_clocks(stopped=False)
+        world.network.allow_overtaking(world.settings.network_ms)
+
+    def transfer_to_any(self, leader: SimulatedNode) -> Steps:
+        """Let the leader choose its successor."""
+        world, operator, term = self._world, self._operator, leader.state.term
+        others = [node for node in self._voters if node is not leader]
+        if not others:
+            self._checks.setdefault(Check.TRANSFER_TO_ANY, Obstacle.TOO_FEW)
+        if not others or not self._tests(Check.TRANSFER_TO_ANY):
+            return
+        operator.request("transfer", None)
+        id = operator.last_id
+
+        def ended() -> bool:
+            return id in operator.refused or any(n.role == "leader" and n.state.term == term + 1 for n in others)
+
+        yield from self._deadlines.expect(Expected.TRANSFER_TO_ANY, [leader], world.now, ended, bound="transfer")
+        yield from self._ask(operator.wanted_nodes)
 
     def transfer(self, leader: SimulatedNode) -> Steps:
         """Ask for a transfer to any member, also to a learner or to the leader itself."""
@@ -234,6 +306,30 @@ class Drills:
         yield from self._deadlines.expect_confirmation()
         yield from self._deadlines.expect_replies(after="catch-up", nodes=operator.wanted_nodes)
 
+    def change_under_load(self, leader: SimulatedNode) -> Steps:
+        """Ask for some of the members, down to one, with requests open at every step."""
+        operator, deadlines, f = self._operator, self._deadlines, self._rng.choice(("read", "read", "write"))
+        operator.rearrange(self._rng)
+        for _ in range(MAX_STREAMS):
+            yield from self._stream(operator.wanted_nodes, f)
+            yield from deadlines.expect_replies(after="catch-up", nodes=operator.wanted_nodes)
+            yield from deadlines.wait(deadlines.requests.calm_us, lambda: operator.settled)
+            if operator.settled:
+                return
+            operator.send_members()
+
+    def remove_lost(self, leader: SimulatedNode) -> Steps:
+        """Remove a member that is out of service. It returns without knowing that."""
+        world, term, since_us = self._world, leader.state.term, self._world.now
+        if dispensable := self._dispensable(leader):
+            lost = self._rng.choice(dispensable)
+            self._liveness.inject(self._rng.choice((DOWN, CUT_OFF)), [lost])
+            self._operator.leave_out(lost)
+            yield from self._deadlines.expect_confirmation()
+            yield from world.until(world.now + int(self._rng.uniform(0, 2) * self._timeout_us))
+            self._liveness.heal([lost])
+            yield from self._expect_stable(leader, term, lost, since_us)
+
     def move(self, leader: SimulatedNode) -> Steps:
         """Restart a member with a new address."""
         if self._world.settings.addresses and (dispensable := self._dispensable(leader)):
@@ -248,6 +344,8 @@ class Drill:
     action: Callable[[Drills, SimulatedNode], Steps]
     faults: tuple[str, ...]
     """A generated run has it only if it may have all these faults."""
+    promise: Check | None = None
+    """And only if its core makes this promise."""
 
 
 DRILLS: Mapping[str, Drill] = {
@@ -261,5 +359,14 @@ DRILLS: Mapping[str, Drill] = {
     "change": Drill(Drills.change_members, ("remove-member",)),
     "kill-in-change": Drill(partial(Drills.change_members, how=DOWN), ("remove-member", "kill")),
     "isolate-in-change": Drill(partial(Drills.change_members, how=CUT_OFF), ("remove-member", "partition")),
+    "busy-change": Drill(Drills.change_under_load, ("remove-member",)),
+    "remove-lost": Drill(Drills.remove_lost, ("remove-member", "kill", "partition")),
+    "stale-election": Drill(Drills.lose_both, ("kill", "partition")),
+    "restart-all": Drill(Drills.restart_all, ("kill",)),
+    "transfer-to-any": Drill(Drills.transfer_to_any, ("transfer-leader",), Check.TRANSFER_TO_ANY),
+    "stopped-clocks": Drill(Drills.stop_clocks, ("time-rate",), Check.NO_TIMERS),
+    "stopped-clocks-change": Drill(
+        partial(Drills.stop_clocks, changes=True), ("time-rate", "remove-member"), Check.NO_TIMERS
+    ),
     "move": Drill(Drills.move, ("remove-member", "kill")),
 }

@@ -62,6 +62,8 @@ class OpenRequests:
             self._begin(Circumstance.TRANSFER, TRANSFER_TIMEOUTS)
         elif f == "members":
             self._begin(Circumstance.MEMBERS, 1)
+            if len(self._operator.members) == 1:
+                self._mark(Circumstance.ONE_VOTER)
             for other in self._world.nodes.values():
                 if not self._operator.is_member(other.number):
                     self._mark(Circumstance.REMOVED, other)
@@ -78,6 +80,8 @@ class OpenRequests:
             Circumstance.LEARNER: node.role == "learner" or node.number not in operator.members & operator.confirmed,
             Circumstance.MEMBERS: operator.attempts > 1 if f == "members" else not operator.settled,
             Circumstance.REMOVED: not operator.is_member(node.number),
+            Circumstance.ONE_VOTER: len(operator.members) == 1 and not operator.settled,
+            Circumstance.STOPPED_CLOCKS: self._world.clocks_stopped,
         }
         lasting = {name for name, end_us in self._until_us.items() if now < end_us}
         return lasting.union(name for name, is_so in holds.items() if is_so)

@@ -35,6 +35,8 @@ class Circumstance(StrEnum):
     MEMBERS = "members"
     SNAPSHOT = "snapshot"
     REMOVED = "removed"
+    ONE_VOTER = "one-voter"
+    STOPPED_CLOCKS = "stopped-clocks"
     ALWAYS = "always"
 
 

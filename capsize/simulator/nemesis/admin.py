@@ -207,6 +207,20 @@ class Operator:
         self.members, self.learners = set(numbers[:voters]), set(numbers[voters:])
         self.send_members()
 
+    def rearrange(self, rng: random.Random) -> None:
+        """Request a random configuration of some of the present members, down to a single one."""
+        present = [node.number for node in self.wanted_nodes]
+        numbers = rng.sample(present, rng.choice((len(present), rng.randint(1, len(present)))))
+        voters = rng.randint(1, len(numbers)) if self._world.settings.learners else len(numbers)
+        self.members, self.learners = set(numbers[:voters]), set(numbers[voters:])
+        self.send_members()
+
+    def leave_out(self, node: SimulatedNode) -> None:
+        """Request the present configuration without this node."""
+        self.members.discard(node.number)
+        self.learners.discard(node.number)
+        self.send_members()
+
     def remove(self, node: SimulatedNode, fault: int) -> bool:
         """Request the removal of a node. Return False if it is not a member, or if too few would be left."""
         size = self._world.settings.nodes

@@ -54,10 +54,14 @@ func (d *disk) extend(index uint64) {
 
 func logKey(index uint64) string { return "log " + strconv.FormatUint(index, 10) }
 
-func (d *disk) write(batch map[string][]byte) error {
+// write stores a batch, which has these entries of the log.
+func (d *disk) write(batch map[string][]byte, entries ...*raft.Log) error {
 	d.writer.Lock()
 	defer d.writer.Unlock()
 	maps.Copy(d.undo, batch)
+	if last := len(entries) - 1; last >= 0 {
+		d.out.Logged(entries[last].Index, entries[last].Term)
+	}
 	d.out.Write(d.undo)
 	if err := d.out.Sync(); err != nil {
 		if !d.survives {
@@ -138,7 +142,7 @@ func (d *disk) StoreLogs(entries []*raft.Log) error {
 	for _, entry := range entries {
 		batch[logKey(entry.Index)] = pack(entry)
 	}
-	if err := d.write(batch); err != nil {
+	if err := d.write(batch, entries...); err != nil {
 		return err
 	}
 	for _, entry := range entries {

@@ -28,13 +28,16 @@ func init() {
 		},
 		"settings": declared,
 		"rare":     rareAnswers,
-		// No "drops": every call returns a future, which must end.
+		// Every call returns a future, which must end. The driver's own timers pace changes of members.
+		"drops":               json.RawMessage(`[{"requests": ["members"], "when": ["stopped-clocks"], "settings": {"learners": true}}]`),
 		"election_timeout_ms": json.RawMessage(`{"setting": "heartbeat_ms", "times": 2}`),
 		// A leader waits up to 10.24 s before it sends entries to a follower again that did not answer.
 		"bounds": json.RawMessage(`{"request": 30, "catch-up": 60, "members": 60}`),
+		// A pipeline sends one batch of entries, and the rest after CommitTimeout.
 		"promises": json.RawMessage(`{
 			"stable-leader": {"pre_vote": true}, "step-down": true, "transfer": true, "answers-despite-faults": true,
-			"idle-followers": true
+			"idle-followers": true, "transfer-to-any": true, "votes-for-voters": true, "durable-commits": true,
+			"no-timers": {"pipeline": false}
 		}`),
 	}, boot)
 }
@@ -59,6 +62,7 @@ type server struct {
 	config    *raft.Config
 	servers   []raft.Server // as last reported
 	passed    uint64        // the last term in which a barrier was passed here
+	led       uint64        // the last term in which it led
 	changing  bool          // the members
 	restoring bool
 	stopping  bool
@@ -124,13 +128,19 @@ func (s *server) Request(f, key, value string) (outcome, result string) {
 
 func reason(err error) string { return strconv.Quote(err.Error()) }
 
-// transfer hands the leadership over, and waits for the outcome.
+// transfer hands the leadership over, to a server or with "null" to any, and waits for the outcome.
 func (s *server) transfer(to raft.ServerID) (outcome, result string) {
 	at := raft.ServerAddress(to)
 	if server, found := find(s.servers, to); found {
 		at = server.Address
 	}
-	switch err := s.raft.LeadershipTransferToServer(to, at).Error(); {
+	var future raft.Future
+	if to == "null" {
+		future = s.raft.LeadershipTransfer()
+	} else {
+		future = s.raft.LeadershipTransferToServer(to, at)
+	}
+	switch err := future.Error(); {
 	case err == nil:
 		return "ok", "null"
 	case to == s.config.LocalID, refused(err):
@@ -200,8 +210,14 @@ func (s *server) State() string {
 	}
 	s.reportMembers()
 	role := [...]string{"follower", "candidate", "leader", "follower"}[s.raft.State()]
-	if own, found := find(s.servers, s.config.LocalID); found && own.Suffrage != raft.Voter && role == "follower" {
+	own, found := find(s.servers, s.config.LocalID)
+	if found && own.Suffrage != raft.Voter && role == "follower" {
 		role = "learner"
+	}
+	// A candidate asks the others before it stores its own vote. So that vote is certain only once it leads.
+	if term := s.raft.CurrentTerm(); role == "leader" && term > s.led && found && own.Suffrage == raft.Voter {
+		s.led = term
+		s.out.Vote(term, s.node, s.node)
 	}
 	_, leader := s.raft.LeaderWithID()
 	return s.state.report(role, s.raft.CurrentTerm(), max(s.raft.CommitIndex(), s.state.Index), nodeOf(leader))

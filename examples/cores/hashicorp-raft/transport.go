@@ -52,6 +52,7 @@ type call struct {
 
 type transport struct {
 	out          *live.Out
+	node         uint64
 	name         raft.ServerAddress
 	life, number uint64
 	calls        chan raft.RPC
@@ -67,7 +68,7 @@ type transport struct {
 
 func newTransport(b live.Boot, out *live.Out, s settings) *transport {
 	return &transport{
-		out: out, name: address(b.Name, b.Addresses), life: uint64(b.Seed), calls: make(chan raft.RPC), patience: s.duration("call_ms"),
+		out: out, node: b.Name, name: address(b.Name, b.Addresses), life: uint64(b.Seed), calls: make(chan raft.RPC), patience: s.duration("call_ms"),
 		pipelines: s["pipeline"] == true, inFlight: s.number("calls_in_flight"), fastPath: s["fast_heartbeats"] != false,
 		waiting: map[uint64]*call{}, answered: map[[3]uint64]bool{}, next: map[[3]uint64]func(){},
 	}
@@ -83,8 +84,12 @@ func (t *transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, ask *r
 	return t.finish(t.begin(to, head{kind: kindOf(ask)}, ask, got, nil))
 }
 
-func (t *transport) RequestVote(_ raft.ServerID, to raft.ServerAddress, ask *raft.RequestVoteRequest, got *raft.RequestVoteResponse) error {
-	return t.finish(t.begin(to, head{kind: requestVote}, ask, got, nil))
+func (t *transport) RequestVote(voter raft.ServerID, to raft.ServerAddress, ask *raft.RequestVoteRequest, got *raft.RequestVoteResponse) error {
+	err := t.finish(t.begin(to, head{kind: requestVote}, ask, got, nil))
+	if err == nil && got.Granted {
+		t.out.Vote(ask.Term, nodeOf(voter), t.node)
+	}
+	return err
 }
 
 func (t *transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, ask *raft.RequestPreVoteRequest, got *raft.RequestPreVoteResponse) error {
@@ -200,4 +205,7 @@ func (t *transport) serve(from uint64, h head, data []byte) {
 		h.problem = []byte(response.Error.Error())
 	}
 	t.out.Send(from, pack(append(h.fields(), response.Response)...), kinds[h.kind]+"Response")
+	if vote, is := response.Response.(*raft.RequestVoteResponse); is && vote.Granted {
+		t.out.Vote(ask.(*raft.RequestVoteRequest).Term, t.node, from)
+	}
 }

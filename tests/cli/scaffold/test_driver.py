@@ -39,6 +39,7 @@ def test_a_shared_protocol_file_stays_short() -> None:
     lengths = {path.name: len(path.read_text().splitlines()) for path in shared}
     assert len(lengths) == len(CORES)
     assert lengths.pop("protocol.h") <= 170, "C has no JSON and no exceptions of its own"
+    assert lengths.pop("protocol.go") <= 210, "Go's own JSON would take more time than the library"
     assert max(lengths.values()) <= 160
 
 

@@ -2,7 +2,11 @@ package main
 
 // What clients wait for: writes, reads, changes of the members, and a new leader.
 
-import "slices"
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
 
 const (
 	retryTicks  = 20  // a read without an answer is sent again
@@ -25,7 +29,7 @@ type read struct {
 
 func (n *node) startRead(id, key string) {
 	n.reads = append(n.reads, &read{id: id, key: key})
-	n.raw.ReadIndex([]byte(id))
+	n.raw.ReadIndex(n.readContext(id))
 }
 
 func (n *node) finished(id, result string) {
@@ -35,7 +39,17 @@ func (n *node) finished(id, result string) {
 	}
 }
 
-func (n *node) confirm(id string, index uint64) {
+// readContext names a read and the node that asks for it.
+func (n *node) readContext(id string) []byte {
+	return []byte(strconv.FormatUint(n.name, 10) + " " + id)
+}
+
+// confirm takes the library's answer to a read.
+func (n *node) confirm(context string, index uint64) {
+	asker, id, _ := strings.Cut(context, " ")
+	if asker != strconv.FormatUint(n.name, 10) {
+		n.out.Violation("own-reads", "It got the answer to a read that n"+asker+" had asked for.", "")
+	}
 	for _, read := range n.reads {
 		if read.id == id {
 			read.confirmed, read.index = true, index
@@ -47,7 +61,7 @@ func (n *node) confirm(id string, index uint64) {
 func (n *node) retry() {
 	for _, read := range n.reads {
 		if read.age++; n.settings["retry_reads"] == true && !read.confirmed && read.age%retryTicks == 0 {
-			n.raw.ReadIndex([]byte(read.id))
+			n.raw.ReadIndex(n.readContext(read.id))
 		}
 	}
 }

@@ -3,8 +3,8 @@ package main
 // What a node keeps on its disk: a snapshot, the entries behind it, and Raft's term, vote and commit index.
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -60,10 +60,12 @@ func (n *node) save(entries []*pb.Entry, hard *pb.HardState, snapshot *pb.Snapsh
 		n.drop(batch, entries[len(entries)-1].GetIndex()+1, must(n.LastIndex()))
 		check(n.Append(entries))
 		for _, entry := range entries {
-			batch[fmt.Sprint(entry.GetIndex())] = marshal(entry)
+			n.noteProposal(entry)
+			batch[strconv.FormatUint(entry.GetIndex(), 10)] = marshal(entry)
 		}
 	}
 	if !raft.IsEmptyHardState(hard) {
+		n.checkHardState(hard)
 		check(n.SetHardState(hard))
 		batch["hard"] = marshal(hard)
 	}
@@ -114,7 +116,7 @@ func (n *node) compact(keep uint64) {
 	if n.applied >= first+keep {
 		check(n.Compact(n.applied - keep))
 	}
-	n.write(batch, nil)
+	n.write(batch, nil, nil)
 }
 
 // unsynced has messages that must wait until a write is durable.
@@ -123,15 +125,19 @@ type unsynced struct {
 	messages []*pb.Message
 }
 
-// write writes a batch. With async_writes, the node goes on, and the messages leave when they are due.
-func (n *node) write(batch map[string][]byte, messages []*pb.Message) {
+// write writes a batch that has these entries. With async_writes, the node goes on, and the messages leave when they are due.
+func (n *node) write(batch map[string][]byte, entries []*pb.Entry, messages []*pb.Message) {
+	if last := len(entries) - 1; last >= 0 {
+		n.out.Logged(entries[last].GetIndex(), entries[last].GetTerm())
+	}
 	if len(batch) > 0 {
 		n.out.Write(batch)
 	}
 	if len(messages) > 0 {
 		n.tokens++
-		n.unsynced = append(n.unsynced, unsynced{fmt.Sprint(n.tokens), messages})
-		n.out.Sync(fmt.Sprint(n.tokens))
+		token := strconv.FormatUint(n.tokens, 10)
+		n.unsynced = append(n.unsynced, unsynced{token, messages})
+		n.out.Sync(token)
 	}
 }
 
@@ -152,7 +158,7 @@ func (n *node) restore(snapshot *pb.Snapshot) {
 
 func (n *node) drop(batch map[string][]byte, first, last uint64) {
 	for index := first; index <= last; index++ {
-		batch[fmt.Sprint(index)] = nil
+		batch[strconv.FormatUint(index, 10)] = nil
 	}
 }
 

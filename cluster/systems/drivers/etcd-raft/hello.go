@@ -62,10 +62,13 @@ var hello = object{
 	"drops":               drops(),
 	"bounds":              object{"campaign": 2, "step-down": 2},
 	"promises": object{
-		"stable-leader":  object{"pre_vote": true, "check_quorum": true},
-		"step-down":      object{"check_quorum": true},
-		"transfer":       true,
-		"idle-followers": true,
+		"stable-leader":   object{"pre_vote": true, "check_quorum": true},
+		"no-timers":       true,
+		"voters-campaign": true,
+		"durable-commits": true,
+		"step-down":       object{"check_quorum": true},
+		"transfer":        true,
+		"idle-followers":  true,
 	},
 	"survives_partial_partitions": object{"pre_vote": true, "check_quorum": true},
 }
@@ -83,11 +86,12 @@ func drops() []object {
 	}
 	reads, writes := []string{"read"}, []string{"write", "cas", "incr"}
 	return []object{
-		drop(reads, object{}, "election"),
+		drop(reads, object{}, "election", "one-voter"),
 		drop(writes, object{}, "election", "transfer", "members"),
 		drop(writes, object{"max_uncommitted": 1}, "follower"),
 		drop(writes, object{"max_uncommitted": 100}, "follower"),
 		drop([]string{"members"}, object{}, "election", "new-leader", "members"),
+		drop([]string{"members"}, object{"changes": "explicit"}, "stopped-clocks"), // the driver's timer ends the change
 		// The entry that confirms a lease is a proposal.
 		drop(reads, object{"lease_reads": "confirmed"}, "transfer", "members"),
 		drop(reads, object{"lease_reads": "confirmed", "max_uncommitted": 1}, "follower"),

@@ -4,41 +4,43 @@ package main
 
 import (
 	"crypto/rand"
-	"fmt"
 	mathrand "math/rand"
 	"slices"
+	"strconv"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-var roles = map[raft.StateType]string{
+var roles = [...]string{
 	raft.StateLeader: "leader", raft.StateFollower: "follower", raft.StateCandidate: "candidate",
 	raft.StatePreCandidate: "pre-candidate",
 }
 
 type node struct {
-	out        *Out
-	name       uint64
-	settings   map[string]any
-	config     raft.Config
-	random     *mathrand.Rand
-	rare       map[string]float64 // the rare answers that are on
-	ticked     int64
-	raw        *raft.RawNode
-	unsynced   []unsynced // with async_writes
-	tokens     uint64
-	conf       *pb.ConfState
-	wanted     map[string]members // by request
-	changeTerm uint64             // with own_validation: the term of its change that is not applied yet
-	leases     map[string]*lease  // by request
-	state      machine
-	applied    uint64
-	stored     *pb.Snapshot // the one on the disk
-	reported   facts
-	campaigned uint64 // the last term in which it voted for itself
+	out           *Out
+	name          uint64
+	settings      map[string]any
+	config        raft.Config
+	random        *mathrand.Rand
+	snapshotEvery uint64
+	rare          map[string]float64 // the rare answers that are on
+	ticked        int64
+	raw           *raft.RawNode
+	unsynced      []unsynced // with async_writes
+	tokens        uint64
+	conf          *pb.ConfState
+	wanted        map[string]members // by request
+	changeTerm    uint64             // with own_validation: the term of its change that is not applied yet
+	leases        map[string]*lease  // by request
+	state         machine
+	applied       uint64
+	stored        *pb.Snapshot // the one on the disk
+	reported      facts
+	campaigned    uint64 // the last term in which it voted for itself
+	changeLimits
 
-	appender, applier, poller, snapshotSender worker
+	appender, applier, poller, snapshotSender, delegate worker
 	clients
 	*raft.MemoryStorage // what is on the disk
 }
@@ -53,7 +55,7 @@ func boot(b Boot, now int64, out *Out) Core {
 	n := &node{out: out, name: b.Name, settings: b.Settings, ticked: now / tickUs}
 	n.open, n.wanted, n.leases = map[string]bool{}, map[string]members{}, map[string]*lease{}
 	n.appender.lag, n.applier.lag, n.snapshotSender.lag = "append-lags", "apply-lags", "snapshot-late"
-	n.poller.lag = "ready-lags"
+	n.poller.lag, n.delegate.lag = "ready-lags", "snapshot-replaced"
 	n.random = mathrand.New(mathrand.NewSource(b.Seed))
 	rand.Reader = n.random // the library draws its election timeouts from crypto/rand
 	founds := len(b.Disk) == 0 && len(b.Members) > 0
@@ -61,7 +63,7 @@ func boot(b Boot, now int64, out *Out) Core {
 		b.Disk = n.writeFirstSnapshot(b.Members)
 	}
 	n.load(b.Disk)
-	n.config = n.configure()
+	n.config, n.snapshotEvery = n.configure(), n.number("snapshot_every", 0)
 	n.raw = must(raft.NewRawNode(&n.config))
 	if founds && b.Settings["bootstrap"] == true {
 		var peers []raft.Peer
@@ -80,6 +82,7 @@ func (n *node) Tick(now int64) {
 		n.raw.Tick()
 		n.retry()
 		n.callRarely()
+		n.noteElection()
 		if n.ticked%electionTicks == 0 {
 			n.continueChange()
 		}
@@ -94,7 +97,7 @@ func (n *node) Finish() {
 	} else if !n.poller.busy() {
 		n.submit(&n.poller, n.poll)
 	}
-	if every := n.number("snapshot_every", 0); every > 0 && n.applied > n.stored.GetMetadata().GetIndex()+every {
+	if n.snapshotEvery > 0 && n.applied > n.stored.GetMetadata().GetIndex()+n.snapshotEvery {
 		n.compact(n.number("keep_entries", 0))
 	}
 	n.out.Wake = (n.ticked + 1) * tickUs
@@ -123,7 +126,7 @@ func (n *node) awaitsAdvance() bool {
 
 // process handles a Ready with blocking writes.
 func (n *node) process(ready raft.Ready) {
-	n.write(n.save(ready.Entries, ready.HardState, ready.Snapshot), nil)
+	n.write(n.save(ready.Entries, ready.HardState, ready.Snapshot), ready.Entries, nil)
 	if ready.MustSync || !raft.IsEmptySnap(ready.Snapshot) {
 		n.out.Sync()
 	}
@@ -149,7 +152,7 @@ func (n *node) dispatch(messages []*pb.Message) {
 		case raft.LocalAppendThread:
 			n.submit(&n.appender, func() {
 				hard := &pb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
-				n.write(n.save(m.Entries, hard, m.Snapshot), m.Responses)
+				n.write(n.save(m.Entries, hard, m.Snapshot), m.Entries, m.Responses)
 			})
 		case raft.LocalApplyThread:
 			n.submit(&n.applier, func() {
@@ -166,6 +169,7 @@ func (n *node) apply(entries []*pb.Entry) {
 	n.checkSize(entries, n.config.MaxCommittedSizePerReady, "MaxCommittedSizePerReady")
 	for _, entry := range entries {
 		n.checkOrder(entry)
+		n.checkChangeLimits(entry)
 		n.out.Applied(entry.GetIndex(), entry.GetTerm(), entry.Data)
 		switch {
 		case entry.GetType() == pb.EntryConfChange:
@@ -187,8 +191,12 @@ func (n *node) reportState() {
 	}
 	if now != n.reported {
 		n.reported = now
-		n.out.State = fmt.Sprintf(`{"role":"%s","term":%d,"commit":%d,"applied":%d,"leader":%d}`,
-			now.role, now.term, now.commit, now.applied, now.leader)
+		text := append(append(make([]byte, 0, 96), `{"role":"`...), now.role...)
+		text = strconv.AppendUint(append(text, `","term":`...), now.term, 10)
+		text = strconv.AppendUint(append(text, `,"commit":`...), now.commit, 10)
+		text = strconv.AppendUint(append(text, `,"applied":`...), now.applied, 10)
+		text = strconv.AppendUint(append(text, `,"leader":`...), now.leader, 10)
+		n.out.State = string(append(text, '}'))
 	}
 }
 

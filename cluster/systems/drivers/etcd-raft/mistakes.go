@@ -55,8 +55,10 @@ func (n *mistaken) Finish() {
 	switch n.mistake {
 	case "send-early": // before what they say is durable
 		sends := func(step string) bool { return strings.HasPrefix(step, `["send"`) }
-		others := slices.DeleteFunc(slices.Clone(n.out.do), sends)
-		n.out.do = append(slices.DeleteFunc(n.out.do, func(step string) bool { return !sends(step) }), others...)
+		steps := splitArray("[" + string(n.out.do) + "]")
+		others := slices.DeleteFunc(slices.Clone(steps), sends)
+		steps = append(slices.DeleteFunc(steps, func(step string) bool { return !sends(step) }), others...)
+		n.out.do = []byte(strings.Join(steps, ","))
 	case "doubled-proposals":
 		clear(n.state.Done)
 	case "apply-twice":

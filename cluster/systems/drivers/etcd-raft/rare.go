@@ -22,6 +22,8 @@ var rareAnswers = []string{
 	"forget-leader",        // it believes that the leader is dead
 	"odd-transfer",         // it asks any node for a transfer to any member
 	"odd-change",           // it proposes a change of members that has no effect
+	"snapshot-replaced",    // the transport sends an older or a newer snapshot than the library chose
+	"wrong-call",           // the application makes a call that the library must refuse
 }
 
 const (
@@ -71,7 +73,7 @@ func (n *node) submit(w *worker, job func()) {
 }
 
 func (n *node) resumeWorkers() {
-	for _, w := range []*worker{&n.appender, &n.applier, &n.poller, &n.snapshotSender} {
+	for _, w := range [...]*worker{&n.appender, &n.applier, &n.poller, &n.snapshotSender, &n.delegate} {
 		if w.busy() && (n.ticked >= w.until || n.rare[w.lag] == 0) {
 			w.flush()
 		}
@@ -97,6 +99,9 @@ func (n *node) callRarely() {
 	if n.rarely("odd-change") {
 		changes := n.oddChanges()
 		_ = n.proposeChange(changes[n.random.Intn(len(changes))])
+	}
+	if n.rarely("wrong-call") {
+		n.checkRefusals()
 	}
 }
 

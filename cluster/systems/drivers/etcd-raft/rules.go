@@ -38,6 +38,65 @@ func (n *node) checkOrder(entry *pb.Entry) {
 	}
 }
 
+// checkHardState checks that the term and the commit index never fall, and that a vote lasts for its term.
+func (n *node) checkHardState(hard *pb.HardState) {
+	old, _, _ := n.InitialState()
+	revoked := hard.GetTerm() == old.GetTerm() && old.GetVote() != raft.None && hard.GetVote() != old.GetVote()
+	if revoked || hard.GetTerm() < old.GetTerm() || hard.GetCommit() < old.GetCommit() {
+		sentence := fmt.Sprintf("It was to store %s after %s.", raft.DescribeHardState(hard), raft.DescribeHardState(old))
+		n.out.Violation("hard-state", sentence, "")
+	}
+}
+
+// changeLimits has what keeps two configurations apart by one change at most. A change takes effect when it is applied,
+// so a node must apply each before it stands for election, and a leader before it proposes the next.
+type changeLimits struct {
+	electionCommit uint64    // the commit index at its last election
+	proposed       *pb.Entry // its last change as the leader
+}
+
+func (n *node) noteElection() {
+	if status := n.raw.BasicStatus(); status.RaftState == raft.StateCandidate || status.RaftState == raft.StatePreCandidate {
+		n.electionCommit = status.GetCommit()
+	}
+}
+
+func (n *node) noteProposal(entry *pb.Entry) {
+	if entry.GetType() != pb.EntryNormal && n.leads() && entry.GetTerm() == n.raw.BasicStatus().GetTerm() {
+		n.proposed = entry
+	} else if entry.GetIndex() <= n.proposed.GetIndex() { // another leader replaces it
+		n.proposed = nil
+	}
+}
+
+func (n *node) checkChangeLimits(entry *pb.Entry) {
+	index := entry.GetIndex()
+	switch {
+	case entry.GetType() == pb.EntryNormal:
+	case index <= n.electionCommit:
+		sentence := fmt.Sprintf("It began an election before it applied the committed change of members at %d.", index)
+		n.out.Violation("one-change-at-a-time", sentence, "")
+	case index < n.proposed.GetIndex():
+		sentence := fmt.Sprintf("It appended a change of members at %d before it applied that at %d.", n.proposed.GetIndex(), index)
+		n.out.Violation("one-change-at-a-time", sentence, "")
+	}
+}
+
+// checkRefusals makes calls that must fail and change nothing.
+func (n *node) checkRefusals() {
+	accepted := func(call string, err error) {
+		if err == nil {
+			n.out.Violation("wrong-call", "It accepted "+call+".", "")
+		}
+	}
+	accepted("a local message from the network", n.raw.Step(&pb.Message{Type: pb.MsgHup.Enum(), From: new(uint64(unknownNode))}))
+	accepted("a response from a stranger", n.raw.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(unknownNode))}))
+	accepted("Bootstrap without peers", n.raw.Bootstrap(nil))
+	if must(n.LastIndex()) > 0 {
+		accepted("Bootstrap on a log with entries", n.raw.Bootstrap([]raft.Peer{{ID: n.name}}))
+	}
+}
+
 // checkRefusal checks that the library had a reason to refuse a proposal.
 func (n *node) checkRefusal() {
 	status := n.raw.BasicStatus()

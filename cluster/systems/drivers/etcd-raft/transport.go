@@ -5,6 +5,8 @@ package main
 import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+	"google.golang.org/protobuf/proto"
 )
 
 func (n *node) Message(_ uint64, data []byte) {
@@ -21,7 +23,14 @@ func (n *node) Message(_ uint64, data []byte) {
 
 func (n *node) step(m *pb.Message) {
 	n.reportVote(m)
+	if m.GetType() == pb.MsgAppResp {
+		n.stepAcknowledgement(m)
+		return
+	}
 	_ = n.raw.Step(m) // a message that it refuses counts as lost
+	if m.GetType() == pb.MsgTimeoutNow {
+		n.noteElection()
+	}
 }
 
 func (n *node) send(m *pb.Message) {
@@ -30,15 +39,27 @@ func (n *node) send(m *pb.Message) {
 		n.submit(&n.snapshotSender, func() { n.sendSnapshot(m) })
 	} else if !n.transmit(m, "unreachable") {
 		n.raw.ReportUnreachable(m.GetTo())
+		n.checkLeft(m.GetTo(), tracker.StateReplicate, "ReportUnreachable")
 	}
 }
 
 func (n *node) sendSnapshot(m *pb.Message) {
-	status := raft.SnapshotFinish
+	status, reporter := raft.SnapshotFinish, &n.snapshotSender
+	// A snapshot must not be of a later term than its message.
+	if n.stored != nil && n.raw.BasicStatus().GetTerm() == m.GetTerm() && n.rarely(n.delegate.lag) {
+		m, reporter = proto.CloneOf(m), &n.delegate
+		m.Snapshot = n.stored
+		if n.random.Intn(2) == 0 {
+			m.Snapshot = n.takeSnapshot()
+		}
+	}
 	if !n.transmit(m, "snapshot-failed") {
 		status = raft.SnapshotFailure
 	}
-	n.submit(&n.snapshotSender, func() { n.raw.ReportSnapshot(m.GetTo(), status) })
+	n.submit(reporter, func() {
+		n.raw.ReportSnapshot(m.GetTo(), status)
+		n.checkLeft(m.GetTo(), tracker.StateSnapshot, "ReportSnapshot")
+	})
 }
 
 // transmit returns false if it gives the rare answer `failure`. Half of those messages arrive nevertheless.

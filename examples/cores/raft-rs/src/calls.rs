@@ -6,7 +6,7 @@ use raft::eraftpb::ConfChangeType::{AddLearnerNode, RemoveNode};
 use raft::eraftpb::ConfChangeV2;
 
 const CALL_EVERY_TICKS: u64 = 5;
-const UNKNOWN_NODE: u64 = 99;
+pub const UNKNOWN_NODE: u64 = 99;
 
 impl Node {
     pub fn call_rarely(&mut self) {
@@ -39,6 +39,12 @@ impl Node {
             self.raw.raft.set_max_committed_size_per_ready(rare.below(200));
             self.raw.skip_bcast_commit(rare.below(2) == 0);
             self.raw.set_priority(rare.below(3) as i64 - 1);
+        }
+        if rare.gives("wrong-call") {
+            self.check_refusals();
+        }
+        if rare.gives("inspect") {
+            self.inspect();
         }
         // The groups change again once they have all committed entries.
         if self.raw.raft.group_commit() && self.raw.raft.check_group_commit_consistent() == Some(true) {

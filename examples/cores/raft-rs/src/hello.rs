@@ -31,6 +31,9 @@ pub fn hello() -> Value {
             "step-down": {"check_quorum": true},
             "transfer": true,
             "idle-followers": true,
+            "no-timers": true,
+            "voters-campaign": true,
+            "durable-commits": true,
         },
         "survives_partial_partitions": {"pre_vote": true, "check_quorum": true},
     })
@@ -76,6 +79,12 @@ fn drops() -> Value {
         {"requests": writes, "when": ["follower"], "settings": {"max_uncommitted": 1}},
         {"requests": writes, "when": ["follower"], "settings": {"max_uncommitted": 200}},
         {"requests": ["members"], "when": ["election", "new-leader", "members"]},
+        // A leader sends the entry that leaves a joint configuration only after a heartbeat.
+        {"requests": ["members"], "when": ["stopped-clocks"], "settings": {"changes": "auto"}},
+        {"requests": ["members"], "when": ["stopped-clocks"], "settings": {"changes": "implicit"}},
+        {"requests": ["members"], "when": ["stopped-clocks"], "settings": {"changes": "explicit"}},
+        {"requests": writes, "when": ["stopped-clocks"], "settings": {"skip_bcast_commit": true}},
+        {"requests": reads, "when": ["stopped-clocks"], "settings": {"skip_bcast_commit": true}},
         // The entry that confirms a lease is a proposal.
         {"requests": reads, "when": ["transfer", "members"], "settings": {"lease_reads": "confirmed"}},
         {"requests": reads, "when": ["follower"], "settings": {"lease_reads": "confirmed", "max_uncommitted": 1}},

@@ -3,8 +3,10 @@
 mod calls;
 mod clients;
 mod hello;
+mod inspection;
 mod map;
 mod members;
+mod progress;
 mod protocol;
 mod rare;
 mod ready;
@@ -39,6 +41,8 @@ struct Node {
     wanted: BTreeMap<String, members::Members>, // by request
     changing: Vec<String>,                      // requests, until the old members have no more say
     asked: BTreeSet<Vec<u8>>,                   // the reads that other nodes sent
+    change_limits: rules::ChangeLimits,
+    broken: Vec<(&'static str, String)>, // the rules that the library broke in this event, and how
     polls: Queue<()>,
     inbox: Vec<Message>,
     unreachable: Vec<u64>,
@@ -69,6 +73,8 @@ fn boot(b: &Boot, now: u64, out: &mut Out) -> Node {
         wanted: BTreeMap::new(),
         changing: vec![],
         asked: BTreeSet::new(),
+        change_limits: Default::default(),
+        broken: vec![],
         polls: Queue::new("ready-lags"),
         inbox: vec![],
         unreachable: vec![],
@@ -90,8 +96,10 @@ impl Core for Node {
             if !self.installs_snapshot() {
                 self.raw.tick();
             }
-            for id in self.clients.late().into_iter().filter(|_| self.settings["retry_reads"] == true) {
-                self.raw.read_index(id.into());
+            for id in self.clients.late() {
+                if self.settings["retry_reads"] == true {
+                    self.read_index(&id);
+                }
             }
             self.polls.tick();
             self.durable.tick();
@@ -99,6 +107,7 @@ impl Core for Node {
             self.snapshots.tick();
             self.fetches.tick();
             self.call_rarely();
+            self.note_election();
             if self.ticked % ELECTION_TICKS == 0 {
                 self.continue_change();
             }
@@ -143,6 +152,8 @@ impl Core for Node {
             self.raw.mut_store().compact(number("keep_entries"), out);
         }
         self.rare.given.take().into_iter().for_each(|name| out.rare(name));
+        self.check_nothing_ready();
+        self.broken.drain(..).for_each(|(rule, sentence)| out.violation(rule, &sentence, "", &[]));
         out.wake = (self.ticked + 1) * TICK_US;
         out.state = self.state();
     }

@@ -4,7 +4,7 @@ use crate::hello::ELECTION_TICKS;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-pub const ANSWERS: [&str; 16] = [
+pub const ANSWERS: [&str; 18] = [
     "unreachable",          // the transport reports an error; the message may still arrive
     "snapshot-failed",      // the same for a snapshot
     "snapshot-late",        // a snapshot is slow, or the report that it was sent
@@ -21,6 +21,8 @@ pub const ANSWERS: [&str; 16] = [
     "odd-change",           // it proposes a change of members that has no effect
     "retune",               // it changes limits and settings of the running node
     "group-commit",         // it demands that entries reach two groups of nodes
+    "wrong-call",           // it makes a call that the library must refuse
+    "inspect",              // it reads the library's state, as monitoring does
 ];
 const MAX_LAG_TICKS: u64 = 4 * ELECTION_TICKS;
 

@@ -31,20 +31,25 @@ impl Node {
     }
 
     fn handle(&mut self, mut ready: Ready, out: &mut Out) {
+        self.check_ready(&ready);
         for state in ready.take_read_states() {
-            self.clients.confirm(&state.request_ctx, state.index);
+            self.confirm_read(&state);
         }
         // A leader's messages need not wait for its own disk, but for the bug of a single voter in README.md.
         let sync_first = self.settings["sync_new_term"] == true && ready.ss().is_some() && self.leads();
         if !sync_first {
             self.send(ready.take_messages(), out);
         }
-        let batch = self.raw.mut_store().save(ready.snapshot(), ready.entries(), ready.hs());
+        let entries = ready.take_entries();
+        let batch = self.raw.mut_store().save(ready.snapshot(), &entries, ready.hs());
         let snapshot_index = ready.snapshot().get_metadata().index;
         if snapshot_index > 0 {
             out.restored(snapshot_index, ready.snapshot().get_metadata().term);
             self.report_members(out);
             self.clients.answer_restored(&self.raw.store().map, out);
+        }
+        if let Some(last) = entries.last() {
+            out.logged(last.index, last.term);
         }
         if !batch.is_empty() {
             out.write(&batch);
@@ -78,6 +83,7 @@ impl Node {
         // `advance` also says that everything which was handed out is applied.
         let mut light =
             if self.committed.jobs.is_empty() { self.raw.advance(ready) } else { self.raw.advance_append(ready) };
+        self.check_light_ready(&light);
         self.send(light.take_messages(), out);
         self.commit(light.take_committed_entries());
     }
@@ -115,6 +121,7 @@ impl Node {
         let entries = self.committed.take_due(&self.rare);
         for entry in &entries {
             self.check_order(entry, out);
+            self.check_change_limits(entry);
             out.applied(entry.index, entry.term, &entry.data);
             if entry.entry_type != EntryType::EntryNormal {
                 self.apply_change(entry, out);

@@ -3,6 +3,7 @@
 use crate::Node;
 use crate::map::Command;
 use crate::protocol::Out;
+use raft::ReadState;
 use raft::eraftpb::Entry;
 
 /// A read that the library may have answered from its lease.
@@ -23,7 +24,7 @@ impl Node {
                     self.leases.insert(id.into(), Lease { term: self.raw.raft.term, value: String::new() });
                 }
                 self.clients.read(id, &command.key);
-                self.raw.read_index(id.into());
+                self.read_index(id);
             }
             "transfer" => {
                 self.raw.transfer_leader(command.value.parse().unwrap());
@@ -39,6 +40,19 @@ impl Node {
             },
             _ => self.propose(&command, out),
         }
+    }
+
+    /// The context of a read names the node that asks for it.
+    pub fn read_index(&mut self, id: &str) {
+        self.raw.read_index(format!("{} {id}", self.config.id).into());
+    }
+
+    pub fn confirm_read(&mut self, state: &ReadState) {
+        let (asker, id) = str::from_utf8(&state.request_ctx).unwrap().split_once(' ').unwrap();
+        if asker != self.config.id.to_string() {
+            self.report("own-reads", format!("It got the answer to a read that n{asker} had asked for."));
+        }
+        self.clients.confirm(id.as_bytes(), state.index);
     }
 
     fn propose(&mut self, command: &Command, out: &mut Out) {

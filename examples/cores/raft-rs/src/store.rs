@@ -20,7 +20,7 @@ pub struct Store {
     pub conf: ConfState,
     pub rare: Rc<Rare>,
     pub fetching: RefCell<Vec<GetEntriesContext>>, // calls that got `LogTemporarilyUnavailable`
-    hard: HardState,
+    pub hard: HardState,
     stored: Snapshot,    // the one on the disk
     hidden: Cell<u64>,   // the rare answer "compacted" hides the entries up to this index
     begin: (u64, u64),   // index and term of the last entry that only the snapshot has

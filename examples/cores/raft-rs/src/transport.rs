@@ -3,8 +3,8 @@
 use crate::Node;
 use crate::protocol::Out;
 use protobuf::Message as _;
-use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType};
+use raft::{ProgressState, SnapshotStatus};
 
 /// The two steps of sending a snapshot. Each can be late.
 pub enum SnapshotJob {
@@ -25,7 +25,16 @@ impl Node {
         if m.msg_type == MessageType::MsgRequestVoteResponse {
             report_vote(&m, out);
         }
+        if m.msg_type == MessageType::MsgAppendResponse {
+            return self.step_acknowledgement(m);
+        }
+        let is_snapshot = m.msg_type == MessageType::MsgSnapshot;
         let _ = self.raw.step(m); // a message that it refuses counts as lost
+        self.note_election();
+        if is_snapshot && let Some(snapshot) = self.raw.snap() {
+            let conf = snapshot.get_metadata().get_conf_state();
+            out.members(&conf.voters, &conf.learners, &conf.voters_outgoing);
+        }
     }
 
     /// Returns whether a message would set off a known bug of the library: see README.md.
@@ -59,13 +68,17 @@ impl Node {
 
     /// Tells the library what happened to its messages. It forbids that while a `Ready` is open.
     pub fn report_due(&mut self, out: &mut Out) {
-        for to in self.unreachable.drain(..) {
+        for to in std::mem::take(&mut self.unreachable) {
             self.raw.report_unreachable(to);
+            self.check_left(to, ProgressState::Replicate, "report_unreachable");
         }
         for job in self.snapshots.take_due(&self.rare) {
             match job {
                 SnapshotJob::Send(m) => self.send_snapshot(&m, out),
-                SnapshotJob::Report(to, status) => self.raw.report_snapshot(to, status),
+                SnapshotJob::Report(to, status) => {
+                    self.raw.report_snapshot(to, status);
+                    self.check_left(to, ProgressState::Snapshot, "report_snapshot");
+                }
             }
         }
     }

@@ -52,6 +52,10 @@ impl Out {
         let batch: BTreeMap<_, _> = batch.iter().map(|(k, d)| (k, d.as_ref().map(|d| BASE64.encode(d)))).collect();
         self.add(format_args!(r#""write",{}"#, json!(batch)));
     }
+    /// Reports the last entry of the log that the next write has.
+    pub fn logged(&mut self, index: u64, term: u64) {
+        self.add(format_args!(r#""logged",{index},{term}"#));
+    }
     /// Waits until everything written before is durable; `sync_later` does not wait, and `Core::synced` follows.
     pub fn sync(&mut self) {
         self.add(format_args!(r#""sync""#));

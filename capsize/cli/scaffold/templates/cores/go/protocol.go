@@ -10,7 +10,9 @@ import (
 	"hash/crc32"
 	"os"
 	"regexp"
+	"runtime"
 	"runtime/debug"
+	"strconv"
 	"strings"
 )
 
@@ -41,44 +43,42 @@ type Boot struct {
 type Out struct {
 	Wake  int64  // when the node wants its next tick, in µs
 	State string // facts for the checkers: {"role": "leader", "term": 3, "commit": 17, "applied": 17}
-	do    []string
+	do    []byte // the steps, with commas between them
 	core  Core
 }
 
 // Write writes a batch; nil deletes a key. It is atomic, but durable only after the next sync.
-func (o *Out) Write(batch map[string][]byte) { o.add(`"write"`, encode(batch)) }
+func (o *Out) Write(batch map[string][]byte) { o.add("write", encode(batch)) }
+
+// Logged reports the last entry of the log that the next Write has.
+func (o *Out) Logged(index, term uint64) { o.add("logged", index, term) }
 
 // Sync makes all writes durable. The node waits, or gives a token (a number) and goes on until Core.Synced.
-func (o *Out) Sync(token ...string) { o.add(append([]string{`"sync"`}, token...)...) }
+func (o *Out) Sync(token ...string) { o.add("sync", strings.Join(token, ",")) }
 
 // Send sends a message. The kind is its type, for faults and for the reader.
-func (o *Out) Send(to uint64, data []byte, kind string) {
-	o.add(`"send"`, fmt.Sprint(to), `"`+base64.StdEncoding.EncodeToString(data)+`"`, `"`+kind+`"`)
-}
+func (o *Out) Send(to uint64, data []byte, kind string) { o.add("send", to, data, `"`+kind+`"`) }
 
 // Reply answers a client: "ok" with a result in JSON, "fail" (it certainly did not happen) or "info" (unknown).
-func (o *Out) Reply(id, outcome, result string) { o.add(`"reply"`, id, `"`+outcome+`"`, result) }
+func (o *Out) Reply(id, outcome, result string) { o.add("reply", id, `"`+outcome+`"`, result) }
 
 // Applied reports an entry that was carried out, and Restored a snapshot that replaced everything.
 func (o *Out) Applied(index, term uint64, data []byte) {
-	o.add(`"applied"`, fmt.Sprint(index), fmt.Sprint(term), fmt.Sprint(crc32.ChecksumIEEE(data)))
+	o.add("applied", index, term, uint64(crc32.ChecksumIEEE(data)))
 }
-func (o *Out) Restored(index, term uint64) { o.add(`"restored"`, fmt.Sprint(index), fmt.Sprint(term)) }
-func (o *Out) add(parts ...string)         { o.do = append(o.do, "["+strings.Join(parts, ",")+"]") }
+func (o *Out) Restored(index, term uint64) { o.add("restored", index, term) }
 
 // Vote reports a vote that this node has just sent, or got as a candidate.
-func (o *Out) Vote(term, voter, candidate uint64) {
-	o.add(`"vote"`, fmt.Sprint(term), fmt.Sprint(voter), fmt.Sprint(candidate))
-}
+func (o *Out) Vote(term, voter, candidate uint64) { o.add("vote", term, voter, candidate) }
 
 // Members reports the configuration, after boot and at each change. `outgoing` has the old voters of a joint one.
 func (o *Out) Members(voters, learners, outgoing []uint64) {
 	list := func(nodes []uint64) string { return encode(append([]uint64{}, nodes...)) }
-	o.add(`"members"`, list(voters), list(learners), list(outgoing))
+	o.add("members", list(voters), list(learners), list(outgoing))
 }
 
 // Rare reports that the library got this rare answer.
-func (o *Out) Rare(name string) { o.add(`"rare"`, `"`+name+`"`) }
+func (o *Out) Rare(name string) { o.add("rare", `"`+name+`"`) }
 
 // Cause names a message that was sent in this run: the latest from one node to another with this Data or of this Kind.
 type Cause struct {
@@ -90,55 +90,108 @@ type Cause struct {
 
 // Violation reports a broken rule, such as "one-vote", with what was seen and what to do. The run ends at this step.
 func (o *Out) Violation(name, sentence, advice string, causes ...Cause) {
-	o.add(`"violation"`, encode(name), encode(sentence), encode(advice), encode(append([]Cause{}, causes...)))
+	o.add("violation", encode(name), encode(sentence), encode(advice), encode(append([]Cause{}, causes...)))
+}
+
+// add appends a step. Its items are numbers, bytes, and strings that are JSON or empty.
+func (o *Out) add(name string, items ...any) {
+	if len(o.do) > 0 {
+		o.do = append(o.do, ',')
+	}
+	step := append(append(append(o.do, `["`...), name...), '"')
+	for _, item := range items {
+		switch item := item.(type) {
+		case uint64:
+			step = strconv.AppendUint(append(step, ','), item, 10)
+		case []byte:
+			step = append(base64.StdEncoding.AppendEncode(append(step, `,"`...), item), '"')
+		case string:
+			if item != "" {
+				step = append(append(step, ','), item...)
+			}
+		}
+	}
+	o.do = append(step, ']')
 }
 
 // Serve answers lines of events until stdin ends. `hello` says what the core can do.
 func Serve(hello map[string]any, boot func(Boot, int64, *Out) Core) {
-	in, nodes := bufio.NewReaderSize(os.Stdin, 1<<20), map[string]*Out{}
-	for line, err := in.ReadBytes('\n'); err == nil; line, err = in.ReadBytes('\n') {
-		answers := []string{}
-		for _, event := range decode[[][]json.RawMessage](line) {
-			answers = append(answers, step(nodes, event, hello, boot))
+	runtime.GOMAXPROCS(1) // further threads would only spin
+	debug.SetGCPercent(400)
+	in, nodes, answers := bufio.NewReaderSize(os.Stdin, 1<<20), map[string]*Out{}, []byte{'['}
+	for line, err := in.ReadString('\n'); err == nil; line, err = in.ReadString('\n') {
+		answers = answers[:1]
+		for _, event := range splitArray(line) {
+			answers = append(step(answers, nodes, splitArray(event), hello, boot), ',')
 		}
-		fmt.Printf("[%s]\n", strings.Join(answers, ","))
+		os.Stdout.Write(append(answers[:max(1, len(answers)-1)], "]\n"...))
 	}
 }
 
-func step(nodes map[string]*Out, event []json.RawMessage, hello any, boot func(Boot, int64, *Out) Core) (line string) {
+// step appends the answer to one event.
+func step(to []byte, nodes map[string]*Out, event []string, hello any, boot func(Boot, int64, *Out) Core) (line []byte) {
 	defer func() {
 		if why := recover(); why != nil {
 			stack := regexp.MustCompile(`\S+\.go:\d+`).FindAllString(string(debug.Stack()), -1)
-			line = encode(map[string]any{"died": fmt.Sprint(why, "\n", strings.Join(stack, "\n"))})
+			line = append(to, encode(map[string]any{"died": fmt.Sprint(why, "\n", strings.Join(stack, "\n"))})...)
 		}
 	}()
-	node, now, kind := string(event[0]), decode[int64](event[1]), decode[string](event[2])
+	number := func(i int) int64 { value, _ := strconv.ParseInt(event[i], 10, 64); return value }
+	text := func(i int) string { return event[i][1 : len(event[i])-1] } // for those without escapes
+	node, now, kind := event[0], number(1), text(2)
 	if kind == "hello" {
-		return encode(hello)
+		return append(to, encode(hello)...)
 	} else if kind == "boot" {
 		nodes[node] = &Out{}
-		nodes[node].core = boot(decode[Boot](event[3]), now, nodes[node])
+		nodes[node].core = boot(decode[Boot]([]byte(event[3])), now, nodes[node])
 	}
 	out := nodes[node]
 	out.core.Tick(now)
 	switch kind {
 	case "message":
 		for i := 3; i < len(event); i += 2 {
-			out.core.Message(decode[uint64](event[i]), decode[[]byte](event[i+1]))
+			data, _ := base64.StdEncoding.DecodeString(text(i + 1))
+			out.core.Message(uint64(number(i)), data)
 		}
 	case "request":
-		out.core.Request(string(event[3]), decode[string](event[4]), string(event[5]), string(event[6]))
+		out.core.Request(event[3], text(4), event[5], event[6])
 	case "synced", "failed":
-		out.core.Synced(string(event[3]), kind == "synced")
+		out.core.Synced(event[3], kind == "synced")
 	case "rare":
-		out.core.(RareCore).Rare(decode[map[string]float64](event[3]))
+		out.core.(RareCore).Rare(decode[map[string]float64]([]byte(event[3])))
 	case "end":
 		delete(nodes, node)
 	}
 	out.core.Finish()
-	line = fmt.Sprintf(`{"do":[%s],"wake":%d,"state":%s}`, strings.Join(out.do, ","), out.Wake, out.State)
-	out.do = nil
-	return line
+	line = strconv.AppendInt(append(append(append(to, `{"do":[`...), out.do...), `],"wake":`...), out.Wake, 10)
+	out.do = out.do[:0]
+	return append(append(append(line, `,"state":`...), out.State...), '}')
+}
+
+// splitArray returns the items of a JSON array. The package json would take longer for that than most libraries for a step.
+func splitArray(array string) []string {
+	items, depth, start := make([]string, 0, 8), 0, strings.IndexByte(array, '[')+1
+	for i := start; depth >= 0; i++ {
+		switch array[i] {
+		case '"':
+			for i++; array[i] != '"'; i++ {
+				if array[i] == '\\' {
+					i++
+				}
+			}
+		case '[', '{':
+			depth++
+		case ']', '}':
+			depth--
+		}
+		if depth < 0 || depth == 0 && array[i] == ',' {
+			if item := strings.TrimSpace(array[start:i]); item != "" {
+				items = append(items, item)
+			}
+			start = i + 1
+		}
+	}
+	return items
 }
 
 func encode(value any) string {
