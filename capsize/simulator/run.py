@@ -193,7 +193,7 @@ class Run:
         self.nemesis.heal_everything()
         world.traffic.reset()
         if self._open_requests is not None:
-            self._open_requests.faulty = False
+            self._open_requests.on_healed()
         try:
             yield from self._run_healed()
         except DeadlineMissed as late:

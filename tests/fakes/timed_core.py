@@ -49,11 +49,18 @@ class Node(reference._Node):
         self.mistake = settings.pop("mistake", "")
         super().__init__({**boot, "settings": settings}, boot["seed"])
         self.directory, self.rare, self.change, self.applied = directory, {}, None, 0
+        self.now = self.ticked = self.silent_until = 0
+        self.held: list[Any] = []
 
     def answer(self, now: int, kind: str, arguments: Sequence[Any]) -> dict[str, Any]:
+        self.now = now
         if kind == "rare":
+            self.silent_until = now + 600_000
             self.rare = arguments[0]
             return {}
+        if kind == "request" and arguments[1] == "transfer" and arguments[3] is None:
+            others = [name for name in self.core.configuration.voters if name != self.core.name]
+            arguments = (*arguments[:3], numbers(others)[0])
         if kind == "request" and (steps := self.intercept(*arguments)) is not None:
             return {"do": steps, "wake": now}
         answer, core = dict(super().answer(now, kind, arguments)), self._core
@@ -63,6 +70,11 @@ class Node(reference._Node):
         for step in answer["do"]:
             if step[0] == "send":
                 step[1] = self.directory.get(str(step[1]), step[1])
+        if self.mistake == "replies-at-ticks":
+            self.held += [step for step in answer["do"] if step[0] == "reply"]
+            answer["do"] = [step for step in answer["do"] if step[0] != "reply"]
+            if kind == "tick" or now > self.ticked + 50_000:
+                answer["do"], self.held, self.ticked = answer["do"] + self.held, [], now
         if kind == "boot" or self.mistake != "keeps-members":
             answer["do"].append(["members", *map(numbers, core.configuration), []])
         if self.mistake != "lazy-followers" or kind == "request" or core.is_leader():
@@ -78,6 +90,10 @@ class Node(reference._Node):
         if f == "read" and self.mistake == "early-reads" and core.is_leader() and not core.own_term_committed():
             return []
         if f == "read" and self.mistake == "learner-reads" and core.name in core.configuration.learners:
+            return []
+        if f == "write" and self.mistake == "silent-after-busy" and self.now < self.silent_until:
+            return []
+        if f == "read" and self.mistake == "reads-in-changes" and self.change is not None:
             return []
         if f == "transfer" and self.mistake == "no-transfer":
             return [["reply", id, "ok"]]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from typing import Any
 
 import pytest
@@ -16,6 +17,7 @@ from capsize.nemesis.trigger import Failpoint
 from capsize.simulator.drivers.core import REQUESTS, About, about_from
 from capsize.simulator.drivers.reference import ReferenceRaft
 from capsize.simulator.generator import generate_run, words_for
+from capsize.simulator.opt_ins import large_size
 from capsize.simulator.run import Run
 from capsize.simulator.settings import Load, Settings
 
@@ -56,6 +58,19 @@ def test_some_runs_get_all_the_settings_of_a_promise() -> None:
     settings = {name: {"values": [False, True], "varies": "node"} for name in needs}
     runs = generated(Timed(settings=settings, promises={"step-down": needs}).about)
     assert 0 < sum(options["options"] == needs and "varied" not in options for options, _ in runs) < len(runs)
+
+
+def test_a_run_has_no_drill_for_a_promise_that_its_core_does_not_make() -> None:
+    for promises in ({}, {"no-timers": True}):
+        drills = {name for options, _ in generated(Timed(promises=promises).about) for name, _ in options["drills"]}
+        assert ("stopped-clocks" in drills) == bool(promises)
+
+
+def test_few_runs_of_a_core_with_guarantees_have_more_than_seven_nodes() -> None:
+    sizes = [large_size(random.Random(seed), Timed().about) for seed in range(500)]
+    assert set(sizes) == {None, 8, 9}
+    assert sizes.count(None) > 475
+    assert not any(large_size(random.Random(seed), About("plain")) for seed in range(500))
 
 
 def test_an_unknown_drill_is_refused() -> None:

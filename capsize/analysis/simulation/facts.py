@@ -43,7 +43,7 @@ class Check(StrEnum):
     IDLE_CATCH_UP = "idle-followers"
     DESPITE_FAULTS = "answers-despite-faults"
     NO_TIMERS = "no-timers"
-    TRANSFER_TO_ANY = "transfer-to-any"
+    TRANSFER_ANYWHERE = "transfer-anywhere"
     VOTERS_CAMPAIGN = "voters-campaign"
     VOTES_FOR_VOTERS = "votes-for-voters"
     DURABLE_COMMITS = "durable-commits"
@@ -60,7 +60,7 @@ PROMISES = (
     Check.IDLE_CATCH_UP,
     Check.DESPITE_FAULTS,
     Check.NO_TIMERS,
-    Check.TRANSFER_TO_ANY,
+    Check.TRANSFER_ANYWHERE,
     *STANDING,
 )
 """The checks that such a core can ask for, by the same names."""
@@ -96,7 +96,7 @@ class Expected(StrEnum):
     STABLE_LEADER = "stable-leader"
     STEP_DOWN = "step-down"
     TRANSFER = "transfer"
-    TRANSFER_TO_ANY = "transfer-to-any"
+    TRANSFER_ANYWHERE = "transfer-anywhere"
     IDLE_CATCH_UP = "idle-followers"
 
 

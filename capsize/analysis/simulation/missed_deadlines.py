@@ -21,7 +21,7 @@ _ANOMALIES: Mapping[str, tuple[str, str]] = {
     Expected.AGREEMENT: (UNFINISHED, "{nodes} kept other members for {length} after a leader had confirmed {wanted}"),
     Expected.STEP_DOWN: (BROKEN, "{nodes} still led {length} after it was cut off from all other nodes"),
     Expected.TRANSFER: (BROKEN, "{nodes} did not lead {length} after a transfer to it, which was not refused"),
-    Expected.TRANSFER_TO_ANY: (BROKEN, "No other voter led the next term {length} after {nodes} accepted a transfer"),
+    Expected.TRANSFER_ANYWHERE: (BROKEN, "No other voter led the next term {length} after {nodes} accepted a transfer"),
     Expected.STABLE_LEADER: (BROKEN, "{first} lost its leadership, although only {last} had been out of service"),
     Expected.IDLE_CATCH_UP: (BROKEN, "{nodes} did not catch up for {length} in a healed cluster without requests"),
 }

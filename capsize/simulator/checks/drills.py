@@ -237,13 +237,13 @@ class Drills:
         world.set_clocks(stopped=False)
         world.network.allow_overtaking(world.settings.network_ms)
 
-    def transfer_to_any(self, leader: SimulatedNode) -> Steps:
+    def transfer_anywhere(self, leader: SimulatedNode) -> Steps:
         """Let the leader choose its successor."""
         world, operator, term = self._world, self._operator, leader.state.term
         others = [node for node in self._voters if node is not leader]
         if not others:
-            self._checks.setdefault(Check.TRANSFER_TO_ANY, Obstacle.TOO_FEW)
-        if not others or not self._tests(Check.TRANSFER_TO_ANY):
+            self._checks.setdefault(Check.TRANSFER_ANYWHERE, Obstacle.TOO_FEW)
+        if not others or not self._tests(Check.TRANSFER_ANYWHERE):
             return
         operator.request("transfer", None)
         id = operator.last_id
@@ -251,7 +251,7 @@ class Drills:
         def ended() -> bool:
             return id in operator.refused or any(n.role == "leader" and n.state.term == term + 1 for n in others)
 
-        yield from self._deadlines.expect(Expected.TRANSFER_TO_ANY, [leader], world.now, ended, bound="transfer")
+        yield from self._deadlines.expect(Expected.TRANSFER_ANYWHERE, [leader], world.now, ended, bound="transfer")
         yield from self._ask(operator.wanted_nodes)
 
     def transfer(self, leader: SimulatedNode) -> Steps:
@@ -363,7 +363,7 @@ DRILLS: Mapping[str, Drill] = {
     "remove-lost": Drill(Drills.remove_lost, ("remove-member", "kill", "partition")),
     "stale-election": Drill(Drills.lose_both, ("kill", "partition")),
     "restart-all": Drill(Drills.restart_all, ("kill",)),
-    "transfer-to-any": Drill(Drills.transfer_to_any, ("transfer-leader",), Check.TRANSFER_TO_ANY),
+    "transfer-anywhere": Drill(Drills.transfer_anywhere, ("transfer-leader",), Check.TRANSFER_ANYWHERE),
     "stopped-clocks": Drill(Drills.stop_clocks, ("time-rate",), Check.NO_TIMERS),
     "stopped-clocks-change": Drill(
         partial(Drills.stop_clocks, changes=True), ("time-rate", "remove-member"), Check.NO_TIMERS

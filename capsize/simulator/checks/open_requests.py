@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from capsize.nemesis.faults.rare import Rare
 from capsize.simulator.drivers.guarantees import Circumstance, Guarantees
 from capsize.simulator.nemesis.admin import Operator
 from capsize.simulator.node import SimulatedNode
@@ -54,6 +55,12 @@ class OpenRequests:
     def calm_us(self) -> int:
         """When the last election, transfer and change of members stop excusing requests."""
         return max(self._until_us.values(), default=0)
+
+    def on_healed(self) -> None:
+        """Note that all faults have ended. A rare answer may have begun something that lasts, such as a transfer."""
+        self.faulty = False
+        if any(isinstance(step.fault, Rare) for step in self._world.settings.schedule.steps):
+            self._until_us[FAULT] = self._world.now + TRANSFER_TIMEOUTS * self._timeout_us
 
     def on_request(self, node: SimulatedNode, id: str, f: str) -> None:
         """Follow a request that reaches a running node."""

@@ -36,7 +36,7 @@ func init() {
 		// A pipeline sends one batch of entries, and the rest after CommitTimeout.
 		"promises": json.RawMessage(`{
 			"stable-leader": {"pre_vote": true}, "step-down": true, "transfer": true, "answers-despite-faults": true,
-			"idle-followers": true, "transfer-to-any": true, "votes-for-voters": true, "durable-commits": true,
+			"idle-followers": true, "transfer-anywhere": true, "votes-for-voters": true, "durable-commits": true,
 			"no-timers": {"pipeline": false}
 		}`),
 	}, boot)

@@ -20,7 +20,9 @@ from capsize.simulator.checks.drills import DRILLS
 from capsize.simulator.generator import words_for
 
 BUSY = Step(0.5, 0.5, "rare", 0, Rare("all", "busy"))
-UNCONDITIONAL = {"stable-leader": True, "step-down": True, "transfer": True, "idle-followers": True}
+UNCONDITIONAL = dict.fromkeys(
+    ("stable-leader", "step-down", "transfer", "idle-followers", "transfer-anywhere", "no-timers"), True
+)
 
 
 def thrice(drill: str) -> list[list[Any]]:
@@ -40,6 +42,11 @@ def thrice(drill: str) -> list[list[Any]]:
         ("isolate-leader", {"check_quorum": False}, "step-down", "promise-broken-step-down"),
         ("transfer", {"mistake": "no-transfer"}, "transfer", "promise-broken-transfer"),
         ("kill-follower", {"mistake": "lazy-followers"}, "idle-followers", "promise-broken-idle-followers"),
+        ("busy-change", {"mistake": "reads-in-changes"}, "requests-end", "request-unanswered-read"),
+        ("remove-lost", {"mistake": "keeps-members"}, "changes-end", "change-unfinished"),
+        ("stale-election", {"election_timeout_ms": [3000, 4000]}, "timely-election", "election-late"),
+        ("restart-all", {"mistake": "early-reads"}, "timely-election", "request-unanswered-read"),
+        ("transfer-anywhere", {"mistake": "no-transfer"}, "transfer-anywhere", "promise-broken-transfer-anywhere"),
         ("move", {"mistake": "old-address"}, "catch-up", "promise-broken-idle-followers"),
     ],
 )
@@ -71,6 +78,34 @@ def test_a_sound_core_passes_all_drills_in_a_row(nodes: int) -> None:
 def test_a_drop_excuses_only_what_it_names(drop: dict[str, Any], excused: bool) -> None:
     _, findings = simulate(Timed(drops=[drop]), {"mistake": "early-reads"}, drills=thrice("kill-leader"))
     assert findings == (() if excused else ("request-unanswered-read",))
+
+
+@pytest.mark.parametrize("drill", ["stopped-clocks", "stopped-clocks-change"])
+def test_a_core_that_waits_for_a_timer_fails_only_if_it_promised_not_to(drill: str) -> None:
+    late, promises = {"mistake": "replies-at-ticks"}, {"no-timers": True}
+    run, findings = simulate(Timed(promises=promises), {}, drills=[[drill, 1]])
+    assert (findings, run.liveness.checks["no-timers"], run.world.clocks_stopped) == ((), None, False)
+    run, findings = simulate(Timed(promises=promises), late, drills=[[drill, 1]])
+    assert findings == (f"request-unanswered-{run.missed.f}",)
+    assert "stopped-clocks" in run.missed.circumstances
+    assert simulate(Timed(promises={}), late, drills=[[drill, 1]])[1] == ()
+    drops = [{"requests": ["read", "write", "members"], "when": ["stopped-clocks"]}]
+    assert simulate(Timed(promises=promises, drops=drops), late, drills=[[drill, 1]])[1] == ()
+
+
+@pytest.mark.slow
+def test_one_voter_excuses_only_the_changes_that_leave_one() -> None:
+    core = Timed(promises={}, drops=[{"requests": ["read"], "when": ["one-voter"]}])
+    runs = [simulate(core, {"mistake": "reads-in-changes"}, drills=[["busy-change", seed]]) for seed in range(8)]
+    alone = [findings for run, findings in runs if len(run.nemesis.operator.members) == 1]
+    assert set(alone) == {()}
+    assert any(findings for _, findings in runs)
+
+
+def test_a_rare_answer_excuses_requests_just_after_its_end() -> None:
+    until_the_end = Step(0.5, 0.5, "rare", 0, Rare("all", "unused"))
+    assert simulate(Timed(promises={}), {"mistake": "silent-after-busy"}, until_the_end)[1] == ()
+    assert simulate(Timed(), {"mistake": "silent-after-busy"}, until_the_end)[1] == ("request-unanswered-write",)
 
 
 def test_a_request_that_a_fault_touched_must_end_only_by_promise() -> None:

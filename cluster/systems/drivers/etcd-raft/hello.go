@@ -79,7 +79,7 @@ func limit(usual, least, most int) object {
 	return object{"default": usual, "min": least, "max": most, "varies": "boot"}
 }
 
-// drops lists where the library drops a request on purpose. README.md has the reasons.
+// drops lists where the library drops a request. README.md has the reasons.
 func drops() []object {
 	drop := func(requests []string, settings object, when ...string) object {
 		return object{"requests": requests, "settings": settings, "when": when}
