@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from capsize.cluster.client import Client, GuardedClient
-from capsize.history.operation import Invocation, Reply, Value
+from capsize.history.operation import Invocation, Reply, Unordered, Value, freeze
 from capsize.workloads.register import Registers
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ class Enlarging(Client):
     def invoke(self, op: Invocation) -> Reply:
         value = tuple(map(enlarged, op.value)) if isinstance(op.value, tuple) else enlarged(op.value)
         reply = self.client.invoke(Invocation(op.f, op.key, value))
-        return Reply(original(reply.result), reply.meta)
+        return Reply(original(freeze(reply.result)), reply.meta)
 
 
 def enlarged(value: Value) -> Value:
@@ -74,7 +74,11 @@ def original(value: Value) -> Value:
 
     >>> original(enlarged(64)), original(enlarged(64)[1:]), original(True)
     (64, 'damaged, 49,999 characters: 4 64 64 64 6', True)
+    >>> original(freeze({"previous": enlarged(7)}))
+    (('previous', 7),)
     """
+    if isinstance(value, Unordered):  # the answer of a write may name the value that it found
+        return Unordered((name, original(found)) if name == "previous" else (name, found) for name, found in value)
     if not isinstance(value, str):
         return value
     first = value.partition(" ")[0]
