@@ -129,6 +129,8 @@ def main() -> int:
     asked = parser.parse_args()
     if strangers := [server for server in asked.servers if server not in servers]:
         parser.error(f"servers.toml does not list {', '.join(strangers)}")
+    if missing := [server for server in asked.servers if not (SURVEY / server / "system.toml").exists()]:
+        parser.error(f"examples/survey has no system.toml for {', '.join(missing)}")
     with tempfile.TemporaryDirectory(prefix="capsize-survey-") as folder:
         for server in asked.servers:
             measure(server, asked.figures / f"{server}.json", asked.store or Path(folder), asked.runs)

@@ -64,6 +64,8 @@ class Session:
                 self.execute(f"REPLACE INTO kv VALUES ({literal(key)}, {literal(value)})")
             case "delete":
                 self.execute(f"DELETE FROM kv WHERE {row}")
+            case "cas" if value[0] is None:
+                return self.execute(f"INSERT OR IGNORE INTO kv VALUES ({literal(key)}, {literal(value[1])})") == 1
             case "cas":
                 old, new = map(literal, value)
                 return self.execute(f"UPDATE kv SET v = {new} WHERE {row} AND v = {old}") == 1

@@ -6,7 +6,7 @@ import sys
 from typing import Any
 
 NOT_LEADER = ("TRY ", "leader not known")
-CAS = "if (sdb.call('get', KEYS[0]) !== ARGV[0]) return 0; sdb.call('set', KEYS[0], ARGV[1]); return 1"
+CAS = "if ((sdb.call('get', KEYS[0]) || 'null') !== ARGV[0]) return 0; sdb.call('set', KEYS[0], ARGV[1]); return 1"
 
 
 class ServerError(Exception):
