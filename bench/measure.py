@@ -11,6 +11,7 @@
     python bench/measure.py harness        capsize's own CPU time for an operation; --against PYTHON: beside another one
     python bench/measure.py versions --against PYTHON    checks and simulations, beside those of another capsize
     python bench/measure.py events --against PYTHON      only its last rows: CPU time for an event of etcd's raft
+    python bench/measure.py duration --against PYTHON    seconds of a default run, in turns with another capsize
     python bench/measure.py causes         CPU time to explain default runs, valid and with a mutant; or --runs FOLDER …
     python bench/measure.py report         the page of 100,000 operations: writing, opening, zooming
 
@@ -556,6 +557,27 @@ def harness(folder: Path, other_python: str | None, *, rounds: int = 3) -> int:
     return 0
 
 
+def duration(folder: Path, other_python: str, *, seeds: int = 6) -> int:
+    """Time whole default runs of the reference Raft, in turns with another capsize; return 1 unless all are valid."""
+    sides = {"this": CAPSIZE, "other": (str(Path(other_python).absolute()), "-m", "capsize")}
+    seconds: dict[str, list[float]] = {name: [] for name in sides}
+    head("seed", *sides)
+    for seed in range(1, seeds + 1):
+        for name in sorted(sides, reverse=seed % 2 == 1):
+            words = ["run", "--backend", "local", "--seed", str(seed), "--store", str(folder / name), "--quiet"]
+            began = time.monotonic()
+            done = subprocess.run([*sides[name], *words], cwd=folder, capture_output=True, text=True, check=False)
+            seconds[name].append(time.monotonic() - began)
+            if done.returncode:
+                print(f"{name}: {done.stdout}{done.stderr}", file=sys.stderr)
+                return 1
+        row(str(seed), *(f"{each[-1]:.1f} s" for each in seconds.values()))
+    this, other = map(statistics.mean, seconds.values())
+    row("mean", f"{this:.1f} s", f"{other:.1f} s")
+    row("this over other", f"{this / other:.2f}", "")
+    return 0
+
+
 # -- report --------------------------------------------------------------------------------------------------------
 ZOOM = """() => {
   const { zoom, setWindow, paint, view } = window.capsize;
@@ -607,19 +629,21 @@ PARTS: dict[str, Callable[[Path], int]] = {
 def main() -> int:
     """Measure one part; return 1 if it showed a wrong verdict."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("part", choices=["check", "core", "harness", "versions", "events", "causes", *PARTS])
+    parser.add_argument(
+        "part", choices=["check", "core", "harness", "versions", "events", "duration", "causes", *PARTS]
+    )
     parser.add_argument("--all", action="store_true", help="check: all 104 histories of the suite")
     parser.add_argument(
         "--core", default="raft", help="core: the program around a Raft library (docs/how-to/simulate-a-library.md)"
     )
     parser.add_argument(
-        "--against", metavar="PYTHON", help="harness, versions, events: the interpreter of another capsize"
+        "--against", metavar="PYTHON", help="harness, versions, events, duration: the Python of another capsize"
     )
     parser.add_argument(
         "--runs", metavar="FOLDER", type=Path, nargs="+", help="causes: stored runs, instead of new ones"
     )
     asked = parser.parse_args()
-    if asked.part in ("versions", "events") and not asked.against:
+    if asked.part in ("versions", "events", "duration") and not asked.against:
         parser.error(f"{asked.part} needs --against PYTHON")
     if asked.part == "core":
         return core(asked.core)
@@ -632,6 +656,8 @@ def main() -> int:
             return causes(asked.runs or default_runs(Path(folder)))
         if asked.part == "versions":
             return versions(Path(folder), asked.against)
+        if asked.part == "duration":
+            return duration(Path(folder), asked.against)
         if asked.part == "events":
             return events(Path(folder), asked.against)
         return PARTS[asked.part](Path(folder))

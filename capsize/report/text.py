@@ -459,15 +459,20 @@ def longest_stall(verdict: Verdict) -> str:
 
 
 def skip_reasons(verdict: Verdict) -> list[str]:
-    """Return why faults were skipped, for kinds that landed at least once. The axes name the other kinds."""
+    """Return why faults were skipped. The axes name a kind that never landed, unless the run could do without it."""
     health = health_of(verdict)
     notes: list[str] = []
+    never_landed: dict[str, list[str]] = {}
     for kind, reasons in health.child("skipped_because").items():
         by = health.child("faults").child(kind)
         if by.get("landed") and reasons:
             more = f" (and {count(len(reasons) - 1, 'other reason')}, in the report)" if len(reasons) > 1 else ""
             notes.append(f"{kind}: {by.get('skipped', 0)} skipped: {reasons[0]}{more}")
-    return notes[:REASONS_SHOWN]
+        elif reasons and verdict.valid is True:
+            never_landed.setdefault(reasons[0], []).append(kind)
+    return [*(f"{', '.join(kinds)}: skipped: {reason}" for reason, kinds in never_landed.items()), *notes][
+        :REASONS_SHOWN
+    ]
 
 
 def missed_faults(verdict: Verdict) -> list[str]:

@@ -29,6 +29,8 @@ TURN_US = 1_000
 SILENT_US = 1_500_000
 """A node whose trace ends this long before the run's end was down from then on."""
 
+SHOWN = frozenset({"role", "term", "commit"})
+"""The fields of a node's state that its timeline shows. Most events change none of them."""
 MARKS = {
     "recover": "started",
     "boot": "started",
@@ -115,7 +117,7 @@ def _read_trace(
         changes = event.get("st")
         if isinstance(changes, dict):
             state.update(changes)
-        elif opened is not None and word not in MARKS:  # most events change nothing that is shown
+        if opened is not None and word not in MARKS and (not isinstance(changes, dict) or SHOWN.isdisjoint(changes)):
             continue
         role, term = ROLES.get(str(state.get("role")), "unknown"), _number(state.get("term"))
         if opened is None:
