@@ -1,0 +1,15 @@
+"""The docs show the survey's recorded runs."""
+
+from __future__ import annotations
+
+import importlib
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def test_the_table_of_the_docs_is_that_of_the_figures(monkeypatch, capsys):
+    monkeypatch.syspath_prepend(ROOT / "bench")
+    monkeypatch.setattr("sys.argv", ["survey.py"])
+    assert importlib.import_module("survey").main() == 0
+    assert f"\n\n{capsys.readouterr().out}\n" in (ROOT / "docs" / "results.md").read_text()
