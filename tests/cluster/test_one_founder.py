@@ -34,6 +34,7 @@ class Handler(socketserver.StreamRequestHandler):
             answer = {"id": request["id"], "type": "ok", "result": state if request["f"] == "status" else None}
             self.wfile.write(json.dumps(answer).encode() + b"\\n")
 
+socketserver.ThreadingTCPServer.allow_reuse_address = True
 socketserver.ThreadingTCPServer(address(config["listen"]), Handler).serve_forever()
 """
 DESCRIPTION = """
@@ -78,6 +79,7 @@ def test_the_others_join_the_founder_before_the_cluster_is_ready(tmp_path: Path,
     cluster = cluster_of(tmp_path, backend)
     cluster.start()
     cluster.wait_ready(60.0)
+    assert all(node.process().alive for node in cluster.nodes), list(map(cluster.last_lines, cluster.nodes))
     statuses = [(status.role, status.term) for status in cluster.statuses(60.0).values()]
     assert statuses == [("leader", 1), ("follower", 1), ("follower", 1)]
     assert '"members": "n1 n2 n3"' in Path(cluster.nodes[1].install_dir, "node.json").read_text()

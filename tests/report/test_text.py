@@ -87,15 +87,17 @@ def test_a_long_silence_under_faults_that_overlap_names_the_mix_that_has_one_at_
     )
 
 
-def test_why_faults_were_skipped_is_a_note_where_others_of_their_kind_landed() -> None:
+def test_why_faults_were_skipped_is_a_note_unless_the_verdict_gives_it_as_a_reason() -> None:
     faults = {
         "kill-leader": {"intended": 4, "landed": 4, "skipped": 2, "failed": 0},
         "partition": {"intended": 0, "landed": 0, "skipped": 1, "failed": 0},
     }
     why = {"kill-leader": ["no node is 'leader' now", "no quorum to spare"], "partition": ["no node is 'leader' now"]}
     output = text(verdict(True, faults=faults, skipped_because=why)).splitlines()
-    assert re.match(rf"  note +kill-leader: 2 skipped: {why['kill-leader'][0]}\D*1 other reason.*report", output[1])
-    assert not any("partition" in line for line in output[1:]), "that it never landed is a reason of its own"
+    assert re.match(rf"  note +kill-leader: 2 skipped: {why['kill-leader'][0]}\D*1 other reason.*report", output[2])
+    assert re.match(rf"  note +partition: skipped: {why['partition'][0]}", output[1])
+    unknown = text(verdict("unknown", faults=faults, skipped_because=why))
+    assert "partition" not in unknown, "that it never landed is a reason of its own"
 
 
 def test_an_anomaly_is_told_with_its_key_and_its_reasons_once() -> None:
