@@ -75,12 +75,12 @@ def _parse_changes(line: bytes, words: Collection[str]) -> list[dict[str, Any]]:
     inside = None if item is None or "st" in item else item.get("evs")
     if item is None or not isinstance(inside, list) or not isinstance(item.get("mono"), int):
         return parse_events(line)
-    del item["evs"]
+    events: list[Any] = item.pop("evs")
     try:
         first = item.get("lc", 0)
         changes = [
             {**item, "lc": first + position, **event}
-            for position, event in enumerate(cast(list[Any], inside))
+            for position, event in enumerate(events)
             if "st" in event or "mono" in event or event["ev"] in words
         ]
     except (KeyError, TypeError):
