@@ -470,9 +470,8 @@ def skip_reasons(verdict: Verdict) -> list[str]:
             notes.append(f"{kind}: {by.get('skipped', 0)} skipped: {reasons[0]}{more}")
         elif reasons and verdict.valid is True:
             never_landed.setdefault(reasons[0], []).append(kind)
-    return [*(f"{', '.join(kinds)}: skipped: {reason}" for reason, kinds in never_landed.items()), *notes][
-        :REASONS_SHOWN
-    ]
+    left_out = [f"{', '.join(kinds)}: skipped: {reason}" for reason, kinds in never_landed.items()]
+    return [*left_out, *notes][:REASONS_SHOWN]
 
 
 def missed_faults(verdict: Verdict) -> list[str]:

@@ -10,7 +10,7 @@ import json
 import mmap
 import os
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from pathlib import Path
 from typing import Any, BinaryIO, cast
@@ -58,34 +58,15 @@ def read_events(paths: Iterable[Path], *words: str) -> Iterator[dict[str, Any]]:
 def read_changes(paths: Iterable[Path], *words: str) -> Iterator[dict[str, Any]]:
     """Yield the events of one node's trace files, and an empty one for each unreadable line.
 
-    Of events that are none of `words` and change no state, only the time of their line is read. Most events are like
-    this, and parsing them would take most of the time.
+    Of a line whose events are none of `words` and change no state, only the time is read. Most lines are like this,
+    and parsing them would take most of the time.
     """
     marks = re.compile(f'"(?:{"|".join(map(re.escape, ("st", *words)))})"'.encode())
     for line in _lines(paths):
         if marks.search(line) or (at := _time(line)) is None or line[-2:] != b"}\n":
-            yield from _parse_changes(line, words) or [{}] if line.strip() else ()
+            yield from parse_events(line) or [{}] if line.strip() else ()
         else:
             yield {"mono": at}
-
-
-def _parse_changes(line: bytes, words: Collection[str]) -> list[dict[str, Any]]:
-    """Like `parse_events`, but without the events that only repeat the time of their line."""
-    item = parse_object(line)
-    inside = None if item is None or "st" in item else item.get("evs")
-    if item is None or not isinstance(inside, list) or not isinstance(item.get("mono"), int):
-        return parse_events(line)
-    events: list[Any] = item.pop("evs")
-    try:
-        first = item.get("lc", 0)
-        changes = [
-            {**item, "lc": first + position, **event}
-            for position, event in enumerate(events)
-            if "st" in event or "mono" in event or event["ev"] in words
-        ]
-    except (KeyError, TypeError):
-        return parse_events(line)
-    return [event for event in changes if isinstance(event["mono"], int)] or [{"mono": item["mono"]}]
 
 
 def _lines(paths: Iterable[Path]) -> Iterator[bytes]:
