@@ -24,6 +24,7 @@ from capsize.errors import StoreError
 from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
+from capsize.history.formats.blocks import parse_json
 from capsize.history.store import HISTORY, RAFT_LOG, RUN
 from capsize.trace.clocks.log_time import logged_at_ns
 from capsize.trace.clocks.offsets import ClockOffset, on_one_clock, one_way_delays
@@ -220,7 +221,7 @@ class Evidence:
 
 def _json_lines(path: Path) -> Iterator[dict[str, Any]]:
     """Yield the lines of a JSON log, without one that is incomplete."""
-    yield from (json.loads(line) for line in path.read_text().splitlines(keepends=True) if line.endswith("}\n"))
+    yield from (parse_json(line) for line in path.read_bytes().splitlines(keepends=True) if line.endswith(b"}\n"))
 
 
 def _holds_anything(path: Path) -> bool:

@@ -78,6 +78,13 @@ class Deadlines:
             excused = roster.excused()
             return tuple(node for node in connected if node not in excused)
 
+    def may_be_majority(self, nodes: Collection[str]) -> bool:
+        """Return whether these nodes may have a majority of the votes now."""
+        with self._lock:
+            self._read()
+            now_ns = self._clock.now_ns()
+            return self._majorities.roster.may_be_majority(nodes, now_ns, now_ns)
+
     def has_begun(self, phase: str) -> bool:
         """Return whether the run has recorded this phase."""
         with self._lock:

@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Callable, Collection
 from concurrent.futures import Future, wait
 from functools import partial
+from itertools import cycle, islice
 from typing import Any
 
 from capsize.checker.liveness.after_heal import CATCH_UP, KEY_WRITES
@@ -61,8 +62,9 @@ class LastRequests:
         return {node for node in self._probes.deadlines.crashed() if not is_running(self._probes.cluster.node(node))}
 
     def is_hopeless(self) -> bool:
-        """Return whether so few nodes are left that the cluster cannot serve again."""
-        return 2 * len(self.dead()) >= len(self._probes.nodes)
+        """Return whether so few voters are left that the cluster cannot serve again."""
+        dead = self.dead()
+        return bool(dead) and not self._probes.deadlines.may_be_majority(set(self._probes.nodes) - dead)
 
     def send(self) -> bool:
         """Run the experiments; return False if a member is still behind."""
@@ -151,8 +153,9 @@ class LastRequests:
         serving = [node for node in serving if not probes.writes.is_failing(node)] or serving
         end_ns = began_ns + ns(self._node_s)
         refused: list[Invocation] = []
+        through = islice(cycle(serving), len(probes.nodes))  # often only one node has served yet
         self._wait(
-            [in_background(f"keys-{node}", partial(self._sweep, node, left, refused, end_ns)) for node in serving]
+            [in_background(f"keys-{node}", partial(self._sweep, node, left, refused, end_ns)) for node in through]
         )
         left.extend(refused)
         while left and not self._interrupted.is_set():

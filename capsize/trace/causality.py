@@ -12,7 +12,9 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
 from math import inf
+from operator import attrgetter
 
 import numpy as np
 
@@ -76,25 +78,23 @@ class TraceContents:
         newest: dict[str, deque[tuple[int, int]]] = {}
         """By node, the furthest (inc, lc) up to each of its latest events."""
         sent = self.sent
-        for event in trace:
-            node = event.node
-            furthest = newest.get(node)
-            if furthest is None:
-                furthest = newest[node] = deque([(-1, -1)], maxlen=LATE)
+        for node, events in groupby(trace, attrgetter("node")):
+            if node not in newest:
+                newest[node] = deque([(-1, -1)], maxlen=LATE)
                 self.traces.setdefault(node, []).append(index)
-                self.kinds.setdefault(node, set())
-            at = event.inc, event.lc
-            if at < furthest[-1]:
-                self.late[node] = max(self.late.get(node, 0), inf if at < furthest[0] else LATE)
-                at = furthest[-1]
-            furthest.append(at)
-            message = event.msg
-            kinds = self.kinds[node]
-            kinds.add((event.ev, message.get("type") if message else event.x.get("what")))
-            if event.state.vote is not None:
-                kinds.add(VOTE_SHOWN)
-            if event.ev == "send" and message.get("id") is not None:
-                sent.append(hash(str(message["id"])))
+            furthest, kinds = newest[node], self.kinds.setdefault(node, set())
+            for event in events:
+                at = event.inc, event.lc
+                if at < furthest[-1]:
+                    self.late[node] = max(self.late.get(node, 0), inf if at < furthest[0] else LATE)
+                    at = furthest[-1]
+                furthest.append(at)
+                message = event.msg
+                kinds.add((event.ev, message.get("type") if message else event.x.get("what")))
+                if event.state.vote is not None:
+                    kinds.add(VOTE_SHOWN)
+                if event.ev == "send" and message.get("id") is not None:
+                    sent.append(hash(str(message["id"])))
 
 
 def causal_order(traces: Sequence[Iterable[TraceEvent]], contents: TraceContents | None = None) -> Iterator[TraceEvent]:
@@ -108,43 +108,33 @@ def causal_order(traces: Sequence[Iterable[TraceEvent]], contents: TraceContents
     assert not any(isinstance(trace, Iterator) for trace in traces), "traces are read more than once"
     streams = {node: _in_order(traces, node, contents) for node in sorted(contents.traces)}
     unsent = Unsent(contents.sent)
-    heads: dict[str, TraceEvent] = {}
-    ready: list[tuple[int, str]] = []
-    waiting: dict[str, list[str]] = {}
+    ready: list[tuple[int, str, TraceEvent]] = []
+    waiting: dict[str, list[TraceEvent]] = {}
 
-    def offer(node: str) -> None:
-        event = heads[node]
-        awaited = event.msg.get("id") if event.ev == "recv" else None
-        if awaited is not None and awaited in unsent:
-            waiting.setdefault(str(awaited), []).append(node)
+    def offer(event: TraceEvent | None) -> None:
+        if event is None:
+            return
+        if event.ev == "recv" and (awaited := event.msg.get("id")) is not None and awaited in unsent:
+            waiting.setdefault(str(awaited), []).append(event)
         else:
-            heapq.heappush(ready, (event.wall or event.mono, node))
+            heapq.heappush(ready, (event.wall or event.mono, event.node, event))
 
-    def go_on(node: str) -> None:
-        event = next(streams[node], None)
-        if event is not None:
-            heads[node] = event
-            offer(node)
+    def release(message: str) -> None:
+        unsent.discard(message)
+        for event in waiting.pop(message, ()):
+            offer(event)
 
-    for node in streams:
-        go_on(node)
+    for stream in streams.values():
+        offer(next(stream, None))
     while ready or waiting:
         if not ready:  # repeated ids, or traces of several runs mixed: continue anyway
-            missing, nodes = next(iter(waiting.items()))
-            unsent.discard(missing)
-            del waiting[missing]
-            for node in nodes:
-                offer(node)
+            release(next(iter(waiting)))
             continue
-        _, node = heapq.heappop(ready)
-        event = heads[node]
+        _, node, event = heapq.heappop(ready)
         yield event
-        go_on(node)
+        offer(next(streams[node], None))
         if event.ev == "send":
-            sent = event.msg.get("id")
-            unsent.discard(sent)
-            for other in waiting.pop(str(sent), ()):
-                offer(other)
+            release(str(event.msg.get("id")))
 
 
 def _in_order(traces: Sequence[Iterable[TraceEvent]], node: str, contents: TraceContents) -> Iterator[TraceEvent]:

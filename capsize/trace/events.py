@@ -187,7 +187,8 @@ class StateCarrier:
 
     def complete(self, line: Mapping[str, Any]) -> TraceEvent:
         """Return the event of `line`. Raises KeyError, TypeError or ValueError if it is not an event."""
-        return self._complete(line, line["node"], line.get("inc", 0), line.get("lc", 0), line)
+        node, mono, wall = line["node"], line.get("mono", 0), line.get("wall", 0)
+        return self._complete(line, node, line.get("inc", 0), line.get("lc", 0), mono, wall)
 
     def complete_all(self, line: Mapping[str, Any]) -> list[TraceEvent]:
         """Return all events of `line`. Raises as `complete`."""
@@ -195,15 +196,15 @@ class StateCarrier:
         if inside is None or not line.keys() <= COMMON:
             return [self.complete(event) for event in events_of(line)]
         node, inc, first = line["node"], line.get("inc", 0), line.get("lc", 0)
+        mono, wall = line.get("mono", 0), line.get("wall", 0)
         return [
-            self._complete(event, node, inc, first + position, line)
+            self._complete(event, node, inc, lc, mono, wall)
             if COMMON.isdisjoint(event)
-            else self.complete({**line, "lc": first + position, **event})
-            for position, event in enumerate(inside)
+            else self.complete({**line, "lc": lc, **event})
+            for lc, event in enumerate(inside, first)
         ]
 
-    def _complete(self, event: Mapping[str, Any], node: str, inc: int, lc: int, line: Mapping[str, Any]) -> TraceEvent:
-        """Return an event, with the times of its `line`."""
+    def _complete(self, event: Mapping[str, Any], node: str, inc: int, lc: int, mono: int, wall: int) -> TraceEvent:
         if inc > self.inc:
             self.inc, self.lc, self.state = inc, -1, NodeState()
         if inc == self.inc and (lc > self.lc or not lc):
@@ -221,8 +222,8 @@ class StateCarrier:
             event.get("e") or (),
             event.get("h"),
             event.get("x") or NOTHING,
-            line.get("mono", 0),
-            line.get("wall", 0),
+            mono,
+            wall,
         )
 
 
@@ -240,7 +241,7 @@ def one_by_one(event: TraceEvent) -> Sequence[TraceEvent]:
             event.inc,
             event.lc,
             event.ev,
-            event.state._replace(applied=item["i"]),
+            merged(event.state, {"applied": item["i"]}),
             event.msg,
             (item,),
             digest,
@@ -284,9 +285,9 @@ def merged(state: NodeState, changed: Mapping[str, Any]) -> NodeState:
     (7, 3)
     """
     values: list[Any] = list(state)
-    for key in changed.keys() & _FIELD_INDEX.keys():
-        value: Any = changed[key]
-        values[_FIELD_INDEX[key]] = tuple(value) if isinstance(value, list) else value
+    for key, value in changed.items():
+        if key in _FIELD_INDEX:
+            values[_FIELD_INDEX[key]] = tuple(value) if isinstance(value, list) else value
     return tuple.__new__(NodeState, values)  # three times as fast as `_replace`
 
 

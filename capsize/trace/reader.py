@@ -58,15 +58,30 @@ def read_events(paths: Iterable[Path], *words: str) -> Iterator[dict[str, Any]]:
 def read_changes(paths: Iterable[Path], *words: str) -> Iterator[dict[str, Any]]:
     """Yield the events of one node's trace files, and an empty one for each unreadable line.
 
-    Of a line whose events are none of `words` and change no state, only the time is read. Most lines are like this,
-    and parsing them would take most of the time.
+    Events that are none of `words` and change no state may be left out; of a line with only such events, the time is
+    read. Most events are like this, and parsing them would take most of the time.
     """
     marks = re.compile(f'"(?:{"|".join(map(re.escape, ("st", *words)))})"'.encode())
     for line in _lines(paths):
-        if marks.search(line) or (at := _time(line)) is None or line[-2:] != b"}\n":
-            yield from parse_events(line) or [{}] if line.strip() else ()
+        if b'"st"' in line or marks.search(line) or (at := _time(line)) is None or line[-2:] != b"}\n":
+            yield from _parse_changes(line, words) or parse_events(line) or [{}] if line.strip() else ()
         else:
             yield {"mono": at}
+
+
+def _parse_changes(line: bytes, words: Sequence[str]) -> list[dict[str, Any]]:
+    """Return those events of `parse_events` that are one of `words` or change the state."""
+    item = parse_object(line) or {}
+    inside, first = item.pop("evs", [{}]), item.get("lc", 0)
+    try:
+        events = [
+            {**item, "lc": first + position, **event}
+            for position, event in enumerate(inside)
+            if not event or "st" in event or event.get("ev") in words
+        ]
+    except (TypeError, AttributeError):
+        return []
+    return [event for event in events if isinstance(event.get("mono"), int)]
 
 
 def _lines(paths: Iterable[Path]) -> Iterator[bytes]:
