@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,14 @@ from capsize.run.provenance import commit
 
 SEEDS = (1, 2, 3)
 RUN_TIMEOUT_S = 1200
+
+
+class NoVerdict(SystemExit):
+    """A run ended with an error; `reason` is the first clause of capsize's message."""
+
+    def __init__(self, argv: list[str], done: subprocess.CompletedProcess[str]) -> None:
+        super().__init__(f"{' '.join(argv)}: exit {done.returncode}: {done.stderr}")
+        self.reason = done.stderr.rpartition("capsize: ")[2].partition(";")[0].strip()
 
 
 def campaign_of(base: RunConfig) -> list[RunConfig]:
@@ -41,11 +50,16 @@ def make_run(config: RunConfig, name: str, store: Path) -> dict[str, Any]:
     done = subprocess.run(argv, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)
     answer = json.loads(done.stdout or "{}")
     if "valid" not in answer:
-        raise SystemExit(f"{' '.join(argv)}: exit {done.returncode}: {done.stderr}")
+        raise NoVerdict(argv, done)
+    return record_of(config, answer["valid"], {anomaly["name"] for anomaly in answer["anomalies"]})
+
+
+def record_of(config: RunConfig, valid: bool | str | None, anomalies: Iterable[str] = ()) -> dict[str, Any]:
+    """Return what a benchmark records of a run."""
     return {
         "faults": config.faults[0],
         "seed": config.seed,
-        "valid": answer["valid"],
-        "anomalies": sorted({anomaly["name"] for anomaly in answer["anomalies"]}),
+        "valid": valid,
+        "anomalies": sorted(anomalies),
         "commit": commit(),
     }

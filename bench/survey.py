@@ -5,7 +5,8 @@
     python bench/survey.py                              # only print the table
 
 Each run is added to FIGURES/SERVER.json, so the same command continues after an interruption. The campaign begins with
-the first default run. Runs of several processes wait for each other.
+the first default run. Runs of several processes wait for each other. If a cluster that has started before is not
+ready in time, that is recorded, too; any other error ends the command.
 
 Three keys of these files are filled in afterwards. `minutes` is the time from the first look at the server to its
 first verdict. An invalid run has `bugs`, the names of the findings that explain it, or else `false_alarm`, the reason.
@@ -25,7 +26,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from default_runs import SEEDS, campaign_of, make_run
+from default_runs import SEEDS, NoVerdict, campaign_of, make_run, record_of
 
 from capsize.config import RunConfig
 
@@ -33,7 +34,7 @@ ROOT = Path(__file__).resolve().parent.parent
 SURVEY = ROOT / "examples" / "survey"
 FIGURES = ROOT / "bench" / "figures" / "survey"
 LOCK = Path(tempfile.gettempdir()) / "capsize-survey.lock"
-VERDICTS = {True: "valid", False: "invalid", "unknown": "unknown"}
+VERDICTS = {True: "valid", False: "invalid", "unknown": "unknown", None: "did not start"}
 
 
 def default_runs(server: str) -> list[RunConfig]:
@@ -65,7 +66,12 @@ def measure(server: str, path: Path, store: Path, limit: int | None) -> None:
         with LOCK.open("a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             began = time.monotonic()
-            run = make_run(config, server, store)
+            try:
+                run = make_run(config, server, store)
+            except NoVerdict as failure:
+                if "was not ready" not in failure.reason or not read(path)["runs"]:
+                    raise
+                run = {**record_of(config, None), "error": failure.reason}
             run["seconds"] = round(time.monotonic() - began)
         figures = read(path)
         figures["runs"].append(run)
