@@ -87,6 +87,8 @@ class Node(reference._Node):
         core = self.core
         if f == "write" and "busy" in self.rare:
             return [["rare", "busy"], *([] if self.mistake == "silent-when-busy" else [["reply", id, "info"]])]
+        if f == "write" and self.mistake == "no-forwarding" and not core.is_leader():
+            return [["reply", id, "fail", None, {"not_leader": True}]]
         if f == "read" and self.mistake == "early-reads" and core.is_leader() and not core.own_term_committed():
             return []
         if f == "read" and self.mistake == "learner-reads" and core.name in core.configuration.learners:

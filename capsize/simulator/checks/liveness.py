@@ -244,12 +244,19 @@ class Liveness:
 
     # -- writes ------------------------------------------------------------------------------------------------------
     def _await_any_write(self, nodes: Sequence[SimulatedNode]) -> Generator[Wait, None, bool]:
-        since_ns = self._world.now * 1000
+        """Return whether one of these nodes takes a write, or a learner that leads: not all libraries depose one."""
+        since_ns, asked = self._world.now * 1000, list(nodes)
+
+        def with_leading_learner() -> list[SimulatedNode]:
+            leader = self._world.leader()
+            if leader is not None and leader not in asked and leader.number in self._nemesis.operator.learners:
+                asked.append(leader)
+            return asked
 
         def served() -> bool:
-            return any(self._has_written(node, since_ns) for node in nodes)
+            return any(self._has_written(node, since_ns) for node in asked)
 
-        yield from self._write_until(served, lambda: nodes)
+        yield from self._write_until(served, with_leading_learner)
         return served()
 
     def _check_each_takes_a_write(self, nodes: Sequence[SimulatedNode], template: Stall) -> Steps:

@@ -16,7 +16,7 @@ from capsize.campaign.trial import Trial
 from capsize.nemesis.faults.rare import Rare
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.simulator.checks.checkers import evidence_of
-from capsize.simulator.checks.drills import DRILLS
+from capsize.simulator.checks.drills import DRILLS, Drill, Drills
 from capsize.simulator.generator import words_for
 
 BUSY = Step(0.5, 0.5, "rare", 0, Rare("all", "busy"))
@@ -57,6 +57,21 @@ def test_a_drill_tells_a_broken_core_from_a_sound_one(
     assert findings == ()
     assert run.liveness.checks[check] is None
     assert simulate(Timed(promises=UNCONDITIONAL), bug, drills=thrice(drill))[1] == (finding,)
+
+
+def test_a_leader_that_became_a_learner_may_serve_for_the_voters(monkeypatch: pytest.MonkeyPatch) -> None:
+    def demote(drills: Drills, leader: Any) -> Iterator[Any]:
+        operator = drills._operator
+        operator.members.remove(leader.number)
+        operator.learners.add(leader.number)
+        yield from drills._liveness.check_service(drills._voters, operator.wanted_nodes)
+        operator.members.add(operator.learners.pop())
+        demoted.append(leader.role)
+
+    demoted: list[str] = []
+    monkeypatch.setitem(DRILLS, "change", Drill(demote, ()))
+    _, findings = simulate(Timed(), {"mistake": "no-forwarding"}, drills=[["change", 1]])
+    assert (findings, demoted) == ((), ["leader"])
 
 
 @pytest.mark.parametrize("nodes", [1, 2, 4])
