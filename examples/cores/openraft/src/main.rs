@@ -51,7 +51,8 @@ impl Application for Server {
 
     async fn start(start: Start) -> Self {
         let machine = Machine::load(&start);
-        let (network, log) = (Network::new(start.host.clone()), Log::load(&start));
+        let network = Network::new(start.host.clone()).look_up_addresses(start.settings["look_up_addresses"] == true);
+        let log = Log::load(&start);
         let raft = Raft::new(start.id, settings::config(&start.settings), network, log, machine.clone()).await.unwrap();
         if !start.members.is_empty() {
             let first = Members { voters: start.members, learners: None, addresses: start.addresses };

@@ -29,10 +29,11 @@ pub fn declared() -> Value {
         // openraft gives up a call after 3/4 of a heartbeat: that must cover the slowest network and disk.
         "heartbeat_ms": [120],
         "election_ms": [150],
-        // Each of these lets a bug of the library show: see README.md.
+        // Another value for one of these lets a bug of the library show: see README.md.
         "notification_queue": [-1],
         "leader_restore": [false],
         "transfer_to_any": [false],
+        "look_up_addresses": [true],
     })
 }
 

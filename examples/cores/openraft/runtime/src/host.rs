@@ -58,6 +58,7 @@ pub(crate) struct Message {
 pub struct Host {
     pub(crate) out: RefCell<Out>,
     pub(crate) probabilities: RefCell<BTreeMap<String, f64>>, // of the rare answers that are on
+    pub(crate) addresses: RefCell<BTreeMap<u64, u64>>,        // in the node's present configuration
     random: RefCell<SmallRng>,
     count: Cell<u64>, // numbers calls and syncs
     open: RefCell<BTreeMap<u64, <Channel as Oneshot>::Sender<Body>>>,
@@ -69,6 +70,7 @@ impl Host {
         Self {
             out: RefCell::default(),
             probabilities: RefCell::default(),
+            addresses: RefCell::default(),
             random: SmallRng::seed_from_u64(seed).into(),
             count: Cell::new((seed % (1 << 32)) << 20),
             open: RefCell::default(),

@@ -21,20 +21,40 @@ pub(crate) const CALLS: [&str; 5] = ["Append", "PreVote", "Snapshot", "TransferL
 
 /// The network for `Raft::new`. `S` is the `SnapshotData` of the state machine; a snapshot travels as one message.
 /// If your `Node` has a number in a field `address`, messages go there.
-pub struct Network<S>(Rc<Host>, PhantomData<S>);
-pub struct Peer<S>(Rc<Host>, u64, PhantomData<S>);
+pub struct Network<S> {
+    host: Rc<Host>,
+    looks_up: bool,
+    snapshot: PhantomData<S>,
+}
+
+pub struct Peer<S> {
+    host: Rc<Host>,
+    address: u64,
+    looked_up: Option<u64>, // the node whose present address replaces `address`
+    snapshot: PhantomData<S>,
+}
 
 impl<S> Network<S> {
+    /// A connection keeps the address that openraft made it for.
     pub fn new(host: Rc<Host>) -> Self {
-        Self(host, PhantomData)
+        Self { host, looks_up: false, snapshot: PhantomData }
     }
+
+    /// Lets each call take its address from the node's present configuration instead.
+    pub fn look_up_addresses(self, looks_up: bool) -> Self {
+        Self { looks_up, ..self }
+    }
+}
+
+pub(crate) fn address_of(node: &impl Serialize) -> Option<u64> {
+    serde_json::json!(node)["address"].as_u64()
 }
 
 impl<C: RaftTypeConfig<NodeId = u64>, S: Serialize + 'static> RaftNetworkFactory<C> for Network<S> {
     type Network = Peer<S>;
     async fn new_client(&mut self, target: u64, node: &C::Node) -> Peer<S> {
-        let address = serde_json::json!(node)["address"].as_u64();
-        Peer(self.0.clone(), address.unwrap_or(target), PhantomData)
+        let (address, looked_up) = (address_of(node).unwrap_or(target), self.looks_up.then_some(target));
+        Peer { host: self.host.clone(), address, looked_up, snapshot: PhantomData }
     }
 }
 
@@ -45,10 +65,11 @@ impl<S> Peer<S> {
         request: &impl Serialize,
         option: RPCOption,
     ) -> Result<A, RPCError<C>> {
-        if self.0.rare("unreachable") {
+        if self.host.rare("unreachable") {
             return Err(Unreachable::from_string("connection refused").into());
         }
-        let answer = self.0.call(self.1, kind, request, option.soft_ttl()).await;
+        let present = self.looked_up.and_then(|node| self.host.addresses.borrow().get(&node).copied());
+        let answer = self.host.call(present.unwrap_or(self.address), kind, request, option.soft_ttl()).await;
         let answer = answer.ok_or_else(|| NetworkError::from_string("no answer"))?;
         Ok(decode(answer.get().as_bytes()))
     }
@@ -62,7 +83,7 @@ impl<C: RaftTypeConfig, S: Serialize + 'static> RaftNetworkV2<C> for Peer<S> {
         mut request: AppendEntriesRequest<C>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<C>, RPCError<C>> {
-        if request.entries.len() < 2 || !self.0.rare("partial-append") {
+        if request.entries.len() < 2 || !self.host.rare("partial-append") {
             return self.call("Append", &request, option).await;
         }
         request.entries.truncate(request.entries.len() / 2);
@@ -85,8 +106,8 @@ impl<C: RaftTypeConfig, S: Serialize + 'static> RaftNetworkV2<C> for Peer<S> {
         _: impl Future<Output = ReplicationClosed> + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        self.0.lag("snapshot-slow").await;
-        if self.0.rare("snapshot-failed") {
+        self.host.lag("snapshot-slow").await;
+        if self.host.rare("snapshot-failed") {
             Runtime::sleep(option.soft_ttl()).await;
             return Err(NetworkError::from_string("connection reset").into());
         }

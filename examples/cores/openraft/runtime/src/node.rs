@@ -1,7 +1,7 @@
 //! An application as a core of the simulator. An event starts a task or wakes one; then all tasks run until they wait.
 
 use crate::host::{Host, Message, Term, decode};
-use crate::network::{CALLS, carry_out};
+use crate::network::{CALLS, address_of, carry_out};
 use crate::protocol::{self, Boot, Core, Out};
 use crate::runtime::{Runtime, World};
 use openraft::alias::LogIdOf;
@@ -86,7 +86,8 @@ struct Node<A> {
     world: Rc<World>,
     host: Rc<Host>,
     application: Rc<OnceCell<Rc<A>>>,
-    members: [Vec<u64>; 3], // as last reported: voters, learners, outgoing voters
+    members: [Vec<u64>; 3],    // as last reported: voters, learners, outgoing voters
+    entry: Option<(u64, u64)>, // term and index of the configuration that `Host::addresses` is from
 }
 
 impl<A> Drop for Node<A> {
@@ -107,7 +108,7 @@ impl<A: Application> Node<A> {
             disk: boot.disk().map(|(key, data)| (key.into(), data)).collect(),
             host: host.clone(),
         };
-        let node = Self { world, host, application: Rc::default(), members: Default::default() };
+        let node = Self { world, host, application: Rc::default(), members: Default::default(), entry: None };
         let place = node.application.clone();
         Runtime::spawn(async move {
             let application = A::start(start).await;
@@ -120,6 +121,12 @@ impl<A: Application> Node<A> {
     fn report_members(&mut self, out: &mut Out) {
         let Some(application) = self.application.get() else { return };
         let stored = application.raft().metrics().borrow_watched().membership_config.clone();
+        let entry = stored.log_id().as_ref().map(|id| (id.leader_id.number(), id.index));
+        if std::mem::replace(&mut self.entry, entry) != entry {
+            self.host
+                .addresses
+                .replace(stored.nodes().filter_map(|(id, node)| Some((*id, address_of(node)?))).collect());
+        }
         let Some((voters, outgoing)) = stored.get_joint_config().split_last() else { return };
         let members: [Vec<u64>; 3] = [
             voters.iter().copied().collect(),
