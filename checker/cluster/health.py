@@ -20,7 +20,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import crashed_nodes
 from capsize.checker.cluster.probe_text import fact, in_a_sentence
 from capsize.checker.cluster.readmission import refusals
-from capsize.checker.failure_reasons import why_failed
+from capsize.checker.failure_reasons import NOT_LEADER, reason_of, why_failed
 from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.liveness.limits import LAST_TRY_S, Limits
 from capsize.checker.liveness.limits import LINE as LIMITS
@@ -295,9 +295,16 @@ def outcomes(history: History) -> dict[str, dict[str, int]]:
 
 
 def _usual_error(history: History, f: str) -> str:
-    """Return ": " and the most frequent error of that operation type; "" without errors."""
-    errors = Counter(op.error for op in history.with_f(f) if op.error)
-    return f": {' '.join(errors.most_common(1)[0][0].split())}" if errors else ""
+    """Return ": " and the most frequent error of that operation type; "" without errors.
+
+    Followers often outnumber the leader with their refusals. The most frequent other error is then added.
+    """
+    counts = Counter(" ".join(op.error.split()) for op in history.with_f(f) if op.error)
+    errors = [error for error, _ in counts.most_common()]
+    if not errors:
+        return ""
+    other = next((error for error in errors if reason_of(error) != NOT_LEADER), errors[0])
+    return f": {other}" if other == errors[0] else f": {errors[0]}; otherwise: {other}"
 
 
 def longest_gap_s(history: History) -> float | None:

@@ -147,6 +147,11 @@ def test_operations_must_succeed_and_reads_must_see_writes() -> None:
     nothing = [event | {"error": "503 no\nleader\n"} if event["type"] == "fail" else event for event in nothing]
     output = coverage(nothing, LANDED, [phase("recover", 5), phase("final", 6)], DONE)
     assert "none of 30 write operations succeeded: 503 no leader" in output
+    failed = [event for event in nothing if event["type"] == "fail"]
+    for number, event in enumerate(failed):
+        event["error"] = "not the leader" if number % 5 else "no such key"
+    output = coverage(nothing, LANDED, [phase("recover", 5), phase("final", 6)], DONE)
+    assert "none of 30 write operations succeeded: not the leader; otherwise: no such key" in output
     blind = [phase("load", 0), *op(1, "write", 1, "ok", value=5), *op(1, "read", 2, "ok")]
     final = [phase("recover", 5), phase("final", 6), *op(1, "read", 6, "ok", final=True),
              *op(2, "read", 6, "ok", node="n2", final=True)]  # fmt: skip

@@ -13,6 +13,7 @@ import pytest
 from by_hand import ByHand
 from fake_cluster import FakeNode, World, nodes_of
 
+from capsize.checker.cluster.probe_text import in_a_sentence
 from capsize.cluster.agent.results import ProcessState
 from capsize.errors import BackendError, Declined, UsageError
 from capsize.history.clock import MonotonicClock
@@ -137,7 +138,9 @@ def test_a_clock_of_a_process_that_has_not_loaded_the_library_has_not_landed(mon
     monkeypatch.setattr("capsize.nemesis.faults.clock.PROBE_WAIT_S", 0.1)
     world = World(3)
     world.bugs.add("static")
-    assert line(played((0.0, 0.1, JumpClock("leader")), world=world), "probe")["landed"] is False
+    probe = line(played((0.0, 0.1, JumpClock("leader")), world=world), "probe")
+    assert probe["landed"] is False
+    assert "refuses = {clock" in in_a_sentence(probe["detail"])
 
 
 def test_everything_at_once_is_given_back_when_the_nemesis_stops() -> None:
