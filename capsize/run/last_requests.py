@@ -21,7 +21,7 @@ from capsize.checker.liveness.requests import MIN_PROBES
 from capsize.checker.liveness.service import SERVED, STALLED, UNDECIDED
 from capsize.checker.liveness.tally import Tally
 from capsize.cluster.client import in_background
-from capsize.cluster.cluster import leading
+from capsize.cluster.cluster import READY_KEY, leading
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
 from capsize.run.deadlines import MARGIN_NS, Deadline
@@ -48,6 +48,8 @@ class LastRequests:
         self._served = threading.Event()
         """Set when a last write has succeeded."""
         self._served_ns = 0
+        self._other_key_ns = 0
+        """When another key last took a write while one key refused."""
 
     def cluster_left_s(self) -> float:
         """Return how much longer the cluster may take to serve."""
@@ -164,6 +166,7 @@ class LastRequests:
             if is_late or not self._insist_on_key(op, since_ns):
                 outcome = UNDECIDED if is_late else STALLED
                 value |= {"outcome": outcome, "key": op.key, "since_ns": since_ns, "left": len(left)}
+                value["other_ns"] = self._other_key_ns
                 break
             left.popleft()
         probes.record(KEY_WRITES, value)
@@ -181,7 +184,7 @@ class LastRequests:
                         return
 
     def _insist_on_key(self, op: Invocation, since_ns: int) -> bool:
-        """Return whether a node takes this write within the limit."""
+        """Return whether a node takes this write within the limit. Meanwhile another key is written, as a control."""
         served = threading.Event()
 
         def write(node: str) -> None:
@@ -190,12 +193,19 @@ class LastRequests:
                 call_ns, tries = self._now_ns(), tries + 1
                 if self._probes.probe_key(node, op):
                     served.set()
+                else:
+                    self._write_other_key(node)
                 is_late = tries >= MIN_PROBES and call_ns >= self._end_ns((), since_ns, self._node_s)
                 if served.wait(RETRY_S) or is_late:
                     return
 
         self._wait([in_background(f"key-{node}", partial(write, node)) for node in self._probes.nodes], served.is_set)
         return served.is_set()
+
+    def _write_other_key(self, node: str) -> None:
+        with contextlib.suppress(Exception), self._probes.client(node) as client:  # a client may raise anything
+            client.invoke(Invocation("write", READY_KEY, 1))
+            self._other_key_ns = self._now_ns()
 
     # -- members -----------------------------------------------------------------------------------------------------
     def _wait_for_members(self, excused: Collection[str]) -> bool:

@@ -41,7 +41,8 @@ def headline(stall: Stall) -> str:
     if stall.name == LEFT_BEHIND:
         return f"{nodes} did not reach the leader's index {stall.goal} in {length} {when}"
     if stall.name == MAJORITY_STALLED:
-        return f"No write succeeded for {length} {when}, although {nodes} ran and reached each other"
+        worked = "ran and reached each other" if len(stall.nodes) > 1 else "ran, the only voter"
+        return f"No write succeeded for {length} {when}, although {nodes} {worked}"
     if stall.name == READS_STALLED:
         return f"{nodes} answered no read for {length} {when}, although writes succeeded"
     if stall.name == KEY_STALLED:

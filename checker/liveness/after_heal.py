@@ -108,7 +108,13 @@ class LastChecks:
                 nodes = tuple(sorted({probe.node for probe in probes} - self._excused - down)) or service.nodes
                 stall = replace(stall, nodes=nodes, errors=frequent_errors((), (probe.error for probe in probes)))
                 deadline_ns = since_ns + ns(self._limits.after_heal_s(of_cluster=False))
-                yield service.decide(stall, deadline_ns, tried_until_ns(probes, nodes))
+                other_ns = value.whole("other_ns")  # earlier runs wrote no other key meanwhile
+                if other_ns is None or other_ns >= (since_ns + deadline_ns) // 2:
+                    yield service.decide(stall, deadline_ns, tried_until_ns(probes, nodes))
+                else:  # the whole cluster has stopped, and its limit is longer
+                    stall = replace(stall, name=DID_NOT_RECOVER, key=None, start_ns=max(since_ns, other_ns))
+                    deadline_ns = stall.start_ns + ns(self._limits.after_heal_s(of_cluster=True))
+                    yield service.decide(stall, deadline_ns, tried_until_ns(probes, nodes))
             elif left := value.whole("left"):
                 doubt = f"no time was left to try it, or {left - 1} other keys; raise --recovery-timeout"
                 yield CheckedStall(stall, "open", doubt)

@@ -133,6 +133,20 @@ def test_a_key_that_stays_unwritable_is_a_stall(execute):
     assert [(each.name, each.details["stall"]["key"]) for each in finished.verdict.anomalies] == [("key-stalled", 1)]
 
 
+def test_a_cluster_that_stops_after_its_last_write_is_no_stall_of_a_key(execute):
+    def refusal(world, node, op):
+        is_over = any(key == "capsize-ready" for key in served)
+        if was_killed(world) and op.f != "read":
+            served.append(op.key)
+        return is_over and op.f != "read" and DefiniteError("stuck")
+
+    served = []
+    finished, timeline = execute(refusal)
+    assert timeline.lines("key-writes")[0].value["outcome"] == "stalled"
+    assert finished.verdict.valid is not True
+    assert "key-stalled" not in [each.name for each in finished.verdict.anomalies]
+
+
 @pytest.mark.parametrize("answers", [[], [10, 10, None]], ids=["no status", "misses polls"])
 def test_a_follower_that_is_lost_for_good_is_named_although_only_leaders_serve(execute, monkeypatch, answers):
     status, polls = FakeSystem.status, []
