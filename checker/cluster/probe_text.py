@@ -33,9 +33,9 @@ def in_a_sentence(detail: Mapping[str, Any]) -> str:
             f"the nodes talk past the proxy of the local backend (port: {', '.join(ports)}); let each server advertise "
             "{reach.PORT} instead of its own address, or use --backend docker (docs/reference/hooks.md#addresses)"
         )
-    if own := [node for node, seen in detail.items() if isinstance(seen, Mapping) and seen.get("preloaded") is False]:
+    if any(isinstance(seen, Mapping) and seen.get("preloaded") is False for seen in detail.values()):
         return (
-            f"the clock of {', '.join(own)} cannot be set, as with programs in Go and statically linked ones; say so "
+            "the server's clock cannot be set, as with programs in Go and statically linked ones; say so "
             'in the description, with refuses = {clock = "it is written in Go"}'
         )
     bases = detail.get("base_after")

@@ -104,8 +104,8 @@ impl Server {
     }
 
     async fn transfer(&self, to: u64) -> Reply {
-        if !self.transfer_to_any && !self.raft.voter_ids().any(|voter| voter == to) {
-            return Reply::fail(format!("node {to} is not a voter"));
+        if !self.transfer_to_any && (to == *self.raft.node_id() || !self.raft.voter_ids().any(|voter| voter == to)) {
+            return Reply::fail(format!("node {to} is not another voter"));
         }
         self.raft.trigger().transfer_leader(to).await.map_or_else(Reply::fail, |()| Reply::Ok(Value::Null))
     }
