@@ -9,6 +9,8 @@ mod map;
 #[allow(dead_code)]
 mod protocol;
 mod store;
+#[path = "../../raft-rs/src/timeouts.rs"]
+mod timeouts;
 
 use clients::Clients;
 use map::Command;
@@ -56,9 +58,9 @@ impl Core for Node {
     fn tick(&mut self, now: u64) {
         while self.ticked < now / TICK_US {
             self.ticked += 1;
-            // The library draws its election timeouts from a generator that cannot be seeded: replace each draw.
-            let mixed = (self.seed ^ self.raw.raft.term << 32).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-            self.raw.raft.set_randomized_election_timeout((ELECTION_TICKS + (mixed >> 40) % ELECTION_TICKS) as usize);
+            let ticks = ELECTION_TICKS as usize..2 * ELECTION_TICKS as usize;
+            let timeout = timeouts::election_timeout(self.seed, self.raw.raft.term, ticks);
+            self.raw.raft.set_randomized_election_timeout(timeout);
             self.raw.tick();
             for id in self.clients.late().into_iter().filter(|_| self.settings["retry_reads"] == true) {
                 self.raw.read_index(id.into());

@@ -13,6 +13,7 @@ mod ready;
 mod requests;
 mod rules;
 mod store;
+mod timeouts;
 mod transport;
 
 use clients::Clients;
@@ -164,11 +165,9 @@ impl Node {
         self.raw.raft.state == StateRole::Leader
     }
 
-    /// The library draws its election timeouts from a generator that cannot be seeded: replace each draw.
     fn seed_election_timeout(&mut self) {
-        let mixed = (self.seed ^ self.raw.raft.term << 32).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        let (min, max) = (self.config.min_election_tick(), self.config.max_election_tick());
-        self.raw.raft.set_randomized_election_timeout(min + (mixed >> 40) as usize % (max - min));
+        let ticks = self.config.min_election_tick()..self.config.max_election_tick();
+        self.raw.raft.set_randomized_election_timeout(timeouts::election_timeout(self.seed, self.raw.raft.term, ticks));
     }
 
     fn state(&self) -> String {

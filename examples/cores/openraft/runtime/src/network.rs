@@ -2,6 +2,7 @@
 
 use crate::host::{Body, Host, decode};
 use crate::runtime::Runtime;
+use openraft::async_runtime::Select2;
 use openraft::entry::RaftEntry;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
@@ -103,15 +104,22 @@ impl<C: RaftTypeConfig, S: Serialize + 'static> RaftNetworkV2<C> for Peer<S> {
         &mut self,
         vote: C::Vote,
         snapshot: alias::SnapshotOf<C, S>,
-        _: impl Future<Output = ReplicationClosed> + 'static,
+        cancel: impl Future<Output = ReplicationClosed> + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<C>, StreamingError<C>> {
-        self.host.lag("snapshot-slow").await;
-        if self.host.rare("snapshot-failed") {
-            Runtime::sleep(option.soft_ttl()).await;
-            return Err(NetworkError::from_string("connection reset").into());
+        let send = async {
+            self.host.lag("snapshot-slow").await;
+            if self.host.rare("snapshot-failed") {
+                Runtime::sleep(option.soft_ttl()).await;
+                return Err(NetworkError::from_string("connection reset").into());
+            }
+            Ok(self.call("Snapshot", &(vote, snapshot.meta, snapshot.snapshot), option).await?)
+        };
+        // Otherwise a deposed leader goes on trying, with snapshots of later terms, and the receiver panics.
+        match Runtime::select2(cancel, send).await {
+            Select2::First(closed) => Err(closed.into()),
+            Select2::Second(sent) => sent,
         }
-        Ok(self.call("Snapshot", &(vote, snapshot.meta, snapshot.snapshot), option).await?)
     }
     async fn transfer_leader(
         &mut self,
