@@ -12,13 +12,16 @@ PYTEST  := $(BIN)/python -m pytest --numprocesses $(JOBS) --dist loadgroup --dur
 PYRIGHT := PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings
 COMPILE := $(BIN)/python -m compileall -q -x /templates/ capsize checker cluster nemesis raft workloads
 REAL    := realtime or docker
+# The seconds after which a slow test counts as hung.
+LIMIT_S := 300
+BOTH_ROUNDS := --no-print-directory --keep-going -j 2 real-round computing-round
 # The slowest first.
 LINTS   := lint-pyright lint-mypy lint-mypy-macos lint-pyright-macos lint-imports lint-ruff
 
 # Without stored bytecode, each start of capsize compiles it again, and so does each of pytest's workers with all tests.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install campaign test test-slow test-long compat docs pages lint $(LINTS) measure siege image-base clean
+.PHONY: help install campaign test test-slow test-long real-round computing-round compat docs pages lint $(LINTS) measure siege image-base clean
 
 help:            ## show this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 20
@@ -31,15 +34,20 @@ campaign: $(VENV)/.runtime   ## three runs of five real Raft nodes, under kills,
 test: $(VENV)/.dev           ## the tests before each commit; ARGS=tests/checker runs a part
 	$(PYTEST) -m "not slow and not long" $(ARGS)
 
-# In two rounds, so that no real cluster competes with tests that compute. Exit code 5: ARGS left a round without tests.
-test-slow: $(VENV)/.dev      ## the other tests of .ci/run: golden files, oracles, then real clusters
-	@failed=0; for kind in "not ($(REAL))" "($(REAL))"; do \
-	  echo "== slow and $$kind"; \
-	  $(PYTEST) -m "slow and not long and $$kind" $(ARGS) || [ $$? = 5 ] || failed=1; \
-	done; exit $$failed
+test-slow: $(VENV)/.dev      ## the other tests of .ci/run: golden files, oracles, real clusters
+	@$(MAKE) $(BOTH_ROUNDS) MARKS="slow and not long"
 
 test-long: $(VENV)/.dev      ## what does not fit into .ci/run: compilers, known bugs, further variants, the siege
-	$(PYTEST) -m long $(ARGS)
+	@$(MAKE) $(BOTH_ROUNDS) MARKS=long LIMIT_S=3600
+
+# Exit code 5: ARGS left a round without tests.
+real-round:
+	$(PYTEST) --timeout $(LIMIT_S) -m "$(MARKS) and ($(REAL))" $(ARGS) || [ $$? = 5 ]
+
+# At the lowest priority, these tests use the time in which real clusters wait, and delay none. They print when they end.
+computing-round:
+	@output=$$(nice -n 19 $(PYTEST) --timeout $(LIMIT_S) -m "$(MARKS) and not ($(REAL))" $(ARGS) 2>&1); code=$$?; \
+	printf '\n== the tests without real nodes\n%s\n' "$$output"; [ $$code = 0 ] || [ $$code = 5 ]
 
 compat: $(VENV)/.dev         ## what users wrote and stored with earlier releases still works (tests/compat)
 	@# The kits start capsize hundreds of times, and let it store no bytecode.

@@ -189,6 +189,7 @@ def test_watches_of_etcd_are_whole_under_kills_partitions_and_compactions(tmp_pa
 @pytest.mark.slow
 @pytest.mark.parametrize("name", INSTALLABLE)
 @pytest.mark.realtime
+@pytest.mark.xdist_group("known-bugs")  # each runs two clusters
 def test_the_documented_command_finds_it_and_the_sound_side_stays_green(name: str, tmp_path: Path) -> None:
     """A bug that showed in every recorded run must show at once. A race gets as many runs as were recorded for it."""
     assert runpy.run_path(str(SCRIPT))["install"](COMMANDS[name])
