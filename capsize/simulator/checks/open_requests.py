@@ -50,6 +50,8 @@ class OpenRequests:
         """When each circumstance of the whole cluster ends."""
         self._informed_us: dict[int, int] = {}
         """When each node must know its leader, if it does not report one."""
+        self._elected_with: dict[int, int | None] = {}
+        """The commit index of each node when it last became the leader."""
 
     @property
     def calm_us(self) -> int:
@@ -83,6 +85,7 @@ class OpenRequests:
             Circumstance.ALWAYS: True,
             FAULT: self.faulty or operator.moving,
             Circumstance.ELECTION: not self._knows_leader(node),
+            Circumstance.NEW_LEADER: self._leader_has_not_committed(),
             Circumstance.FOLLOWER: node.role != "leader",
             Circumstance.LEARNER: node.role == "learner" or node.number not in operator.members & operator.confirmed,
             Circumstance.MEMBERS: operator.attempts > 1 if f == "members" else not operator.settled,
@@ -105,6 +108,13 @@ class OpenRequests:
             return bool(node.reported["leader"] == leader.number)
         return all(self._world.now >= self._informed_us.get(each.number, 0) for each in (node, leader))
 
+    def _leader_has_not_committed(self) -> bool:
+        """Whether the leader still reports the commit index of its election. Faults can make that last long."""
+        leader = self._world.leader()
+        return (
+            leader is not None and leader.commit is not None and leader.commit == self._elected_with.get(leader.number)
+        )
+
     def on_reply(self, node: SimulatedNode, id: str) -> None:
         """End a request."""
         if self.owed.pop((node.number, id), None) is not None:
@@ -115,6 +125,7 @@ class OpenRequests:
         self._informed_us[node.number] = self._world.now + self._timeout_us
         self._mark(Circumstance.ELECTION, None if "leader" in (node.role, old_role) else node)
         if node.role == "leader":
+            self._elected_with[node.number] = node.commit
             self._begin(Circumstance.NEW_LEADER, 1)
 
     def on_restored(self, node: SimulatedNode) -> None:

@@ -95,6 +95,18 @@ def test_a_drop_excuses_only_what_it_names(drop: dict[str, Any], excused: bool) 
     assert findings == (() if excused else ("request-unanswered-read",))
 
 
+def test_a_leader_is_new_until_it_commits_however_long_that_takes() -> None:
+    run, _ = simulate(Timed(drops=[{"requests": ["read"], "when": ["new-leader"]}]), {})
+    requests, leader = run.liveness.deadlines.requests, run.world.leader()
+    leader.commit = 5
+    requests.on_role_changed(leader, "candidate")
+    run.world.now = requests.calm_us + 1
+    requests.on_request(leader, "before", "read")
+    leader.commit = 6
+    requests.on_request(leader, "after", "read")
+    assert [request.id for request in requests.owed.values() if request.f == "read"] == ["after"]
+
+
 @pytest.mark.parametrize("drill", ["stopped-clocks", "stopped-clocks-change"])
 def test_a_core_that_waits_for_a_timer_fails_only_if_it_promised_not_to(drill: str) -> None:
     late, promises = {"mistake": "replies-at-ticks"}, {"no-timers": True}
