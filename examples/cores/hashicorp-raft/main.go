@@ -34,8 +34,10 @@ func init() {
 		// A leader waits up to 10.24 s before it sends entries to a follower again that did not answer.
 		"bounds": json.RawMessage(`{"request": 30, "catch-up": 60, "members": 60}`),
 		// A pipeline sends one batch of entries, and the rest after CommitTimeout.
+		// Without fast heartbeats, a busy follower may answer too late for the leader's lease.
 		"promises": json.RawMessage(`{
-			"stable-leader": {"pre_vote": true}, "step-down": true, "transfer": true, "answers-despite-faults": true,
+			"stable-leader": {"pre_vote": true, "fast_heartbeats": true},
+			"step-down": true, "transfer": true, "answers-despite-faults": true,
 			"idle-followers": true, "transfer-anywhere": true, "votes-for-voters": true, "durable-commits": true,
 			"no-timers": {"pipeline": false}
 		}`),
