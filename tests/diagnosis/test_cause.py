@@ -101,6 +101,12 @@ def test_a_valid_history_is_not_checked_again() -> None:
     assert (verdict.valid, verdict.diagnosis, "assumptions" in verdict.figures) == (True, None, False)
 
 
+def test_faults_that_read_the_same_are_named_once() -> None:
+    twin = [event | {"value": event["value"] | {"id": 99}} for event in kill("n2", 3, 6)]
+    once, twice = (dict(first_screen(checked("x=1 x=2! x:2", *kill("n2", 3, 6), *more))) for more in ([], twin))
+    assert twice["cause-facts"] == once["cause-facts"]
+
+
 def test_only_the_faults_of_that_time_are_named() -> None:
     facts = dict(first_screen(checked("x=1 x=2! x:2", *kill("n2", 3, 6), *kill("n3", 8, 9))))["cause-facts"]
     assert "kill of n2" in facts

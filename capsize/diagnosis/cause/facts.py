@@ -72,7 +72,8 @@ def _active(faults: Sequence[ActiveFault], spans: Sequence[tuple[int, int]], wha
     """Return the faults that were active in the spans; of many, those that last over most of them."""
     if not faults:
         return ""
-    during = Counter(fault for span in spans for fault in faults_between(faults, *span))
+    distinct = list(dict.fromkeys(faults))
+    during = Counter(fault for span in spans for fault in faults_between(distinct, *span))
     if not during:
         return "No fault was active then."
     ranked = sorted(during, key=lambda fault: (-during[fault], fault.facts.transfers, fault.start_ns))
