@@ -38,6 +38,7 @@ FINDINGS: list[dict[str, Any]] = json.loads((HERE / "commands.json").read_text()
 COMMANDS = {item["name"]: item for item in FINDINGS if not item.get("withheld")}
 FIGURES = json.loads((HERE / "figures.json").read_text())
 SCRIPT = ROOT / "bench" / "rediscoveries.py"
+BUILD_AND_RUN_S = 1200
 INSTALLABLE = sorted(
     name for name, item in COMMANDS.items() if "program" not in item and ("needs" not in item or "build" in item)
 )
@@ -48,7 +49,7 @@ def execute(item: dict[str, Any], side: str, seed: int, store: Path, *more: str)
     words = [str(word).replace("{here}", str(HERE)) for word in (*item["command"], *item[side], *more)]
     argv = [sys.executable, "-m", "capsize", "run", *words, "--seed", str(seed), "--store", str(store / side), "--json"]
     folder = ROOT / item.get("folder", ".")
-    done = subprocess.run(argv, cwd=folder, capture_output=True, text=True, timeout=240, check=False)
+    done = subprocess.run(argv, cwd=folder, capture_output=True, text=True, timeout=BUILD_AND_RUN_S, check=False)
     if done.returncode == 255 and "cannot fetch" in done.stderr:
         pytest.skip(done.stderr.strip().splitlines()[-1])
     if done.returncode not in (0, 1, 2):
@@ -189,7 +190,6 @@ def test_watches_of_etcd_are_whole_under_kills_partitions_and_compactions(tmp_pa
 @pytest.mark.slow
 @pytest.mark.parametrize("name", INSTALLABLE)
 @pytest.mark.realtime
-@pytest.mark.xdist_group("known-bugs")  # each runs two clusters
 def test_the_documented_command_finds_it_and_the_sound_side_stays_green(name: str, tmp_path: Path) -> None:
     """A bug that showed in every recorded run must show at once. A race gets as many runs as were recorded for it."""
     assert runpy.run_path(str(SCRIPT))["install"](COMMANDS[name])

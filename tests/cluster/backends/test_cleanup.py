@@ -218,9 +218,10 @@ def test_a_daemon_that_left_its_session_and_its_environment_ends_with_the_run(ru
 
 @pytest.mark.long
 @pytest.mark.slow
+@pytest.mark.realtime
 def test_a_doctor_that_is_ended_by_a_signal_takes_its_nodes_away(runs: Path, tmp_path: Path) -> None:
     words = ["doctor", "raft", "--backend", "local", "--nodes", "1", "--only", "answers,kill,restart"]
-    words += ["--store", str(tmp_path / "store")]
+    words += ["--verbose", "--store", str(tmp_path / "store")]
     with subprocess.Popen([sys.executable, "-m", "capsize", *words], stderr=subprocess.PIPE, text=True) as doctor:
         assert doctor.stderr is not None
         first = next(line for line in doctor.stderr if not line.startswith("waiting"))
