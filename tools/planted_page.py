@@ -22,16 +22,16 @@ is to find yours. For that, see [the bugs that it was not tuned on](results.md#b
 - **etcd: the first score was 1 of 15** by default runs. Faults and checkers were then written with the bugs at hand.
   One bug that was not found, `etcd-revision-goes-back`, was replaced by `etcd-snapshot-without-leases`, because it was
   thought unable to show in this release.
-- The campaigns, the rows of NATS, and three rows of etcd that no default run had found were measured with earlier
-  default faults. With those, default runs found 12 of etcd's 15.
+- **The [current totals](results.md#regression-suites) are newer than these rows.** The campaigns, the rows of NATS,
+  and three rows of etcd were measured with other default faults, and with campaigns of at most five runs.
 - **NATS** has no score from before the tuning. Four of the bugs that are found each got a checker or a probe of their
   own, which so far only the NATS adapter uses.
 
 ```
 $ python bench/planted_servers.py --only {example} --campaign
 ```
-This builds the server, then makes up to three default runs (`capsize run --system …`) with the seeds 1, 2 and 3, and up
-to five runs of a default campaign, until one finds the bug. A bug counts as found if the verdict is invalid, with an
+This builds the server, then makes up to three default runs (`capsize run --system …`) with the seeds 1, 2 and 3, and the
+runs of a default campaign, until one finds the bug. A bug counts as found if the verdict is invalid, with an
 anomaly that the unchanged server did not show in the same kind of run: default runs, or the later runs of a campaign.
 The table names the anomalies, and the seconds until then. `library-…` is an anomaly of the server's Raft library in the
 simulator, not of the running servers. Runs that share the machine with others find less. The recipes are in

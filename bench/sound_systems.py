@@ -1,0 +1,83 @@
+"""Measure false alarms and the time of default runs, with systems in which no bug is known.
+
+    python bench/sound_systems.py                 # ten default runs of each system, as local processes
+    python bench/sound_systems.py --table         # only print what was recorded
+
+Each run adds a line to the file of `--figures`, so the same command continues after an interruption. A run's time is
+that of the whole command; the servers are built before.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import statistics
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from default_runs import make_run
+from own_server import NO_BUG, SERVERS, default_runs
+
+from capsize.cluster.loading.find import make
+from capsize.config import RunConfig
+
+FIGURES = Path(__file__).resolve().parent / "figures" / "sound_systems.jsonl"
+SEEDS = range(101, 111)
+SYSTEMS = {
+    "reference": RunConfig(seed=0, backend="local"),
+    "etcd": RunConfig(seed=0, backend="local", system="etcd"),
+    **{server: default_runs(server, NO_BUG)[0] for server in SERVERS},
+}
+
+
+def recorded(path: Path) -> list[dict[str, Any]]:
+    """Return the runs in a file of figures."""
+    return list(map(json.loads, path.read_text().splitlines())) if path.exists() else []
+
+
+def measure(path: Path, store: Path) -> None:
+    """Make the runs that the file lacks, and add them."""
+    done = {(run["system"], run["seed"]) for run in recorded(path)}
+    for name, config in SYSTEMS.items():
+        make(config.system, config.options).prepare()
+        for seed in (seed for seed in SEEDS if (name, seed) not in done):
+            began = time.monotonic()
+            run = make_run(replace(config, seed=seed), name, store)
+            line = json.dumps({"system": name, **run, "seconds": round(time.monotonic() - began, 1)})
+            with path.open("a") as lines:
+                lines.write(line + "\n")
+            print(line, file=sys.stderr)
+
+
+def table(runs: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield the lines of a Markdown table with a row for each system that has runs."""
+    yield from ("| system | valid | unknown | invalid | median | longest |", "|---|---|---|---|---|---|")
+    for name in dict.fromkeys(run["system"] for run in runs):
+        verdicts = [run["valid"] for run in runs if run["system"] == name]
+        seconds = [run["seconds"] for run in runs if run["system"] == name]
+        valid, invalid = verdicts.count(True), verdicts.count(False)
+        counts = f"{valid} | {len(verdicts) - valid - invalid} | {invalid}"
+        yield f"| {name} | {counts} | {statistics.median(seconds):.1f} s | {max(seconds):.1f} s |"
+
+
+def main() -> int:
+    """Make the missing runs, and print the table."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--figures", type=Path, default=FIGURES, metavar="FILE")
+    parser.add_argument("--table", action="store_true")
+    parser.add_argument("--store", type=Path, help="keep the runs in this folder")
+    asked = parser.parse_args()
+    if not asked.table:
+        with tempfile.TemporaryDirectory(prefix="capsize-sound-") as folder:
+            measure(asked.figures, asked.store or Path(folder))
+    print("\n".join(table(recorded(asked.figures))))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

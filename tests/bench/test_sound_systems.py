@@ -1,0 +1,24 @@
+"""`bench/sound_systems.py` continues after an interruption, and counts each verdict."""
+
+from __future__ import annotations
+
+import importlib
+import json
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def test_only_the_missing_runs_are_made_and_all_are_counted(monkeypatch, tmp_path, capsys):
+    monkeypatch.syspath_prepend(ROOT / "bench")
+    bench = importlib.import_module("sound_systems")
+    verdicts = {102: "unknown", 103: False}
+    monkeypatch.setattr(bench, "SYSTEMS", {"reference": bench.SYSTEMS["reference"]})
+    monkeypatch.setattr(bench, "SEEDS", (101, *verdicts))
+    monkeypatch.setattr(bench, "make_run", lambda config, *_: {"seed": config.seed, "valid": verdicts[config.seed]})
+    figures = tmp_path / "figures.jsonl"
+    figures.write_text(json.dumps({"system": "reference", "seed": 101, "valid": True, "seconds": 40.0}) + "\n")
+    monkeypatch.setattr("sys.argv", ["sound_systems.py", "--figures", str(figures)])
+    assert bench.main() == 0
+    assert [run["seed"] for run in bench.recorded(figures)] == [101, 102, 103]
+    assert capsys.readouterr().out.splitlines()[-1].startswith("| reference | 1 | 1 | 1 |")
