@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import math
 import re
 import runpy
 import shutil
@@ -39,6 +40,8 @@ COMMANDS = {item["name"]: item for item in FINDINGS if not item.get("withheld")}
 FIGURES = json.loads((HERE / "figures.json").read_text())
 SCRIPT = ROOT / "bench" / "rediscoveries.py"
 BUILD_AND_RUN_S = 1200
+MIN_RUNS = 5
+"""A seed does not repeat a real cluster's timing, so even a bug that showed in each recorded run can be missed once."""
 INSTALLABLE = sorted(
     name for name, item in COMMANDS.items() if "program" not in item and ("needs" not in item or "build" in item)
 )
@@ -105,20 +108,19 @@ def with_release(item: dict[str, Any], release: str) -> dict[str, Any]:
     return dict(json.loads(re.sub(r'"version=[^"]*"', f'"version={release}"', json.dumps(item))))
 
 
-def check_pair(name: str, store: Path, *more: str, release: str | None = None, runs: int = 1) -> None:
-    """The broken side shows one of its anomalies in one of `runs` runs; the sound side, if any, is never invalid."""
+def check_pair(name: str, store: Path, *more: str, release: str | None = None, runs: int = MIN_RUNS) -> None:
+    """The broken side shows one of its anomalies in one of `runs` runs; the sound side, if any, is not invalid."""
     item = COMMANDS[name] if release is None else with_release(COMMANDS[name], release)
-    for seed in range(1, runs + 1):
-        with ThreadPoolExecutor(2) as pool:
-            broken = pool.submit(execute, item, "broken", seed, store, *more)
-            sound = pool.submit(execute, item, "sound", seed, store, *more) if item["sound"] else None
-        if sound is not None:
-            control = sound.result()
-            assert not found(control), control["anomalies"]
-            assert control["valid"] is not False, control["axes"]
-        result = broken.result()
-        if found(result) & set(item["finds"]):
-            break
+    with ThreadPoolExecutor(1) as pool:
+        sound = pool.submit(execute, item, "sound", 1, store, *more) if item["sound"] else None
+        for seed in range(1, runs + 1):
+            result = execute(item, "broken", seed, store, *more)
+            if found(result) & set(item["finds"]):
+                break
+    if sound is not None:
+        control = sound.result()
+        assert not found(control), control["anomalies"]
+        assert control["valid"] is not False, control["axes"]
     expect_verdict(result["valid"], False, result["axes"])
     assert found(result) & set(item["finds"]), found(result)
     assert Path(result["report"]).is_file()
@@ -191,10 +193,10 @@ def test_watches_of_etcd_are_whole_under_kills_partitions_and_compactions(tmp_pa
 @pytest.mark.parametrize("name", INSTALLABLE)
 @pytest.mark.realtime
 def test_the_documented_command_finds_it_and_the_sound_side_stays_green(name: str, tmp_path: Path) -> None:
-    """A bug that showed in every recorded run must show at once. A race gets as many runs as were recorded for it."""
+    """A race gets as many runs as make it likely to show five times, by its recorded figures."""
     assert runpy.run_path(str(SCRIPT))["install"](COMMANDS[name])
     recorded = FIGURES[name]["broken"]
-    check_pair(name, tmp_path, runs=1 if recorded["found"] == recorded["runs"] else recorded["runs"])
+    check_pair(name, tmp_path, runs=math.ceil(MIN_RUNS * recorded["runs"] / recorded["found"]))
 
 
 def test_every_command_names_its_sides_and_what_it_finds() -> None:

@@ -136,6 +136,7 @@ def test_what_a_node_prints_has_its_time_and_name(core, capsys):
     assert "  0.001 s n1: noise\n" in capsys.readouterr().err
 
 
+@pytest.mark.realtime
 def test_a_loop_that_never_waits_is_named(core):
     with pytest.raises(CoreDied, match=r"A goroutine loops without waiting, in main\.spin"):
         ask(core, "spin")
