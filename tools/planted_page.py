@@ -30,8 +30,8 @@ is to find yours. For that, see [the bugs that it was not tuned on](results.md#b
 ```
 $ python bench/planted_servers.py --only {example} --campaign
 ```
-This builds the server, then makes up to three default runs (`capsize run --system …`) with the seeds 1, 2 and 3, and the
-runs of a default campaign, until one finds the bug. A bug counts as found if the verdict is invalid, with an
+This builds the server, then makes up to three default runs (`capsize run --system …`) with the seeds 1, 2 and 3, and
+the runs of a default campaign, until one finds the bug. A bug counts as found if the verdict is invalid, with an
 anomaly that the unchanged server did not show in the same kind of run: default runs, or the later runs of a campaign.
 The table names the anomalies, and the seconds until then. `library-…` is an anomaly of the server's Raft library in the
 simulator, not of the running servers. Runs that share the machine with others find less. The recipes are in
