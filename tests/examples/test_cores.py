@@ -138,7 +138,7 @@ def test_hashicorps_raft_repeats_its_runs_and_is_valid(hashicorp: str, capsys: p
     ("name", "runs"), [("stale-reads", 10), ("snapshot-folder", 2), ("no-leader-after-removal", 2)]
 )
 @pytest.mark.long
-def test_a_bug_of_hashicorps_raft_is_found_again_and_its_control_is_valid(
+def test_a_bug_of_hashicorps_raft_is_found_again_and_not_in_its_control(
     name: str, runs: int, hashicorp: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     bug = BUGS[f"hashicorp-raft-{name}"]
@@ -146,7 +146,11 @@ def test_a_bug_of_hashicorps_raft_is_found_again_and_its_control_is_valid(
     words = ["simulate", "--core", hashicorp, *bug["command"][2:], "--seed", "10", "--json"]
     assert invoke([*words, *bug["broken"], "--runs", str(runs)]) == 1
     assert reported_bug(capsys.readouterr().out, bug)
-    assert invoke([*words, *bug["sound"], "--runs", "2"]) == 0
+    code = invoke([*words, *bug["sound"], "--runs", "2"])
+    control = capsys.readouterr().out
+    assert not reported_bug(control, bug)
+    # No setting avoids that bug: a restarted follower can get an old snapshot again.
+    assert code == 0 or reported_bug(control, BUGS["hashicorp-raft-late-snapshot"])
 
 
 @pytest.mark.program("go")
