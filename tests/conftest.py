@@ -28,6 +28,7 @@ HERE = Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE / "fakes"), str(HERE / "selftest" / "scenarios")]  # modules that tests of several folders use
 
 os.environ["CAPSIZE_MIRROR"] = "off"  # no test contacts the makers' hosts or an image registry, nor does its subprocess
+os.environ.pop("MAKEFLAGS", None)  # of `make test-slow`: the builds of tests cannot reach its job server
 
 # A worker holds all modules and all tests. With Python's default it searches them for garbage again and again.
 gc.set_threshold(50_000, 20, 20)
@@ -69,7 +70,23 @@ def missing(need: str) -> str:
             pip = [sys.executable, "-m", "pip", "download", "--quiet", "--no-deps", "--retries", "0", "-d", folder]
             asked = subprocess.run([*pip, "six"], capture_output=True, text=True, timeout=60, check=False)
         return "" if asked.returncode == 0 else "no package index can be reached"
+    if need == "rust-llvm-tools":
+        return missing("rustc") or why_no_llvm_tools_for_rust()
     return "" if shutil.which(need) else f"no {need} on this machine"
+
+
+def why_no_llvm_tools_for_rust() -> str:
+    """Each LLVM reads only its own counters, so the tools must be rustup's, or have the major version of rustc's."""
+
+    def output_of(*argv: str) -> str:
+        return subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False).stdout
+
+    if (Path(output_of("rustc", "--print", "target-libdir").strip()).parent / "bin" / "llvm-profdata").is_file():
+        return ""
+    major = output_of("rustc", "-vV").partition("LLVM version: ")[2].partition(".")[0]
+    if shutil.which("llvm-cov") and f"version {major}." in output_of("llvm-cov", "--version"):
+        return ""
+    return f"no llvm-cov of LLVM {major}, which rustc uses"
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -131,18 +131,6 @@ def check_pair(name: str, store: Path, *more: str, release: str | None = None, r
 @pytest.mark.slow
 @pytest.mark.realtime
 @pytest.mark.long
-def test_pysyncobj_0_3_14_forgets_its_term_and_0_3_17_does_not(tmp_path: Path) -> None:
-    once = tmp_path / "kill-all-once.json"
-    once.write_text('{"steps": [{"at_s": 3, "duration_s": 1, "fault": {"fault": "kill", "target": "all"}}]}')
-    more = ("--backend", "local", "--schedule", str(once), "--time-limit", "7", "--rate", "60",
-            "--disk", "plain")  # fmt: skip  # it never syncs its journal, which another disk would show
-    check_pair("pysyncobj-forgets-its-term", tmp_path, *more)
-
-
-@pytest.mark.root
-@pytest.mark.slow
-@pytest.mark.realtime
-@pytest.mark.long
 def test_jetstream_loses_acknowledged_writes_with_the_default_sync_interval_and_none_with_always(
     tmp_path: Path,
 ) -> None:

@@ -64,9 +64,15 @@ BUILDS = {
 @pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("compiler", [pytest.param(name, marks=pytest.mark.program(name)) for name in BUILDS])
+@pytest.mark.parametrize(
+    "compiler",
+    [
+        pytest.param("go", marks=pytest.mark.program("go")),
+        pytest.param("rustc", marks=pytest.mark.program("rust-llvm-tools")),
+        pytest.param("clang", marks=pytest.mark.program("clang", "llvm-cov")),
+    ],
+)
 def test_unreached_functions_and_branches_are_listed_without_panics(compiler: str, tmp_path: Path) -> None:
-    """rustc and clang need the tools of their LLVM version: see docs/how-to/simulate-a-library.md."""
     name, source, build = BUILDS[compiler]
     (tmp_path / name).write_text(source)
     subprocess.run(build, shell=True, cwd=tmp_path, check=True)
