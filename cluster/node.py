@@ -301,6 +301,10 @@ class Node:
         self._wait_for_probe()
         return self.agent.probes.wait(token, wait_s)
 
+    def held_connections(self) -> int:
+        """Return how many connections to this node a cut holds back although they may come over an open link."""
+        return 0
+
     def _probe_address(self, sender: str) -> tuple[str, int]:
         """Return the address to which `sender` sends its probes for this node."""
         return self.address, self.agent.probes.listen()

@@ -171,6 +171,8 @@ class Probes:
             machines = {node.boot: node for node in map(self.cluster.node, names) if node.name not in down}
             shares = [node.agent.limits.burn(BURN_S) for node in machines.values()]
             fsyncs = [node.agent.disk.probe(wait_s=2 * vitals.SLOW_FSYNC_S).elapsed_ms for node in machines.values()]
+            if held := sum(self.cluster.node(name).held_connections() for name in names):
+                value["held_connections"] = held
             if machines:
                 value |= {"cpus": round(min(shares), 3), "fsync_s": round(max(fsyncs) / 1000, 3)}
         except CapsizeError as error:  # without these figures, a stall proves nothing

@@ -64,7 +64,7 @@ class Vitals:
         return 1.0 if self.cpus is None else max(1.0, ENOUGH_CPUS / max(self.cpus, STARVED_CPUS))
 
     def doubt(self, usual_s: float) -> str:
-        """Return why the machine may have caused a stall in this time; "" if it did not.
+        """Return why the machine or capsize may have caused a stall in this time; "" if they did not.
 
         On a machine that is not busy, the stall would have to last `usual_s`.
         """
@@ -74,6 +74,11 @@ class Vitals:
             still_s = JsonObject.of(line.value).number("for_s") or 0.0
             if line.time_ns >= self._start_ns and line.time_ns - still_s * 1e9 <= self._end_ns:
                 return f"capsize itself stood still for {still_s:g} s"
+        if held := max(value.whole("held_connections") or 0 for _, value in self._lines):
+            return (
+                f"the proxy held back connections that ended before it knew their sender ({held}); "
+                "use --backend docker, which cuts packets by their address"
+            )
         advice = "use an idle machine, or a lower --rate"
         is_too_short = self.slowdown > 1 and (self._end_ns - self._start_ns) / 1e9 < usual_s * self.slowdown
         if self.cpus < STARVED_CPUS or is_too_short:

@@ -142,6 +142,9 @@ class LocalNode(Node):
     def clients_shut_out(self) -> bool:
         return not self.hears(CONTROLLER, send_token)
 
+    def held_connections(self) -> int:
+        return self.proxy.count_unnamed(self.name)
+
     def _probe_address(self, sender: str) -> tuple[str, int]:
         return HOST, self.proxy.open_datagrams(sender, self.name, super()._probe_address(sender))
 

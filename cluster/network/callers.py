@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import select
 import socket
 import struct
 import sys
@@ -20,6 +21,8 @@ import psutil
 Address = tuple[str, int]
 
 CONTROLLER = "controller"
+UNNAMED = "unnamed"
+"""The caller of a connection that it closed before its process was found, as after a single message."""
 NODE, RUN = "CAPSIZE_NODE", "CAPSIZE_RUN"
 NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, REQUEST = 4, 20, 1
 ANY = 0xFFFFFFFF
@@ -38,10 +41,10 @@ class Callers:
         self.searching = threading.Lock()
 
     def name(self, end: socket.socket) -> str | None:
-        """Return the node that has the other end of a connection, or CONTROLLER.
+        """Return the node that has the other end of a connection, CONTROLLER or UNNAMED; None for another process."""
+        return self._owner(end) or (UNNAMED if _has_ended(end) else None)
 
-        Return None if that end is closed already, or belongs to an unrelated process.
-        """
+    def _owner(self, end: socket.socket) -> str | None:
         if end.family == socket.AF_UNIX:
             with contextlib.suppress(OSError, psutil.Error):
                 return self._belongs_to(psutil.Process(_peer_pid(end)))
@@ -93,6 +96,14 @@ class Callers:
                 if NODE in environment and environment.get(RUN) == self.run:
                     return environment[NODE]
         return None
+
+
+def _has_ended(end: socket.socket) -> bool:
+    """Return whether the other end is closed, even if its data is still to be read."""
+    closed = select.POLLHUP | getattr(select, "POLLRDHUP", 0)  # only Linux has the second, and needs it
+    poll = select.poll()
+    poll.register(end, select.POLLIN | closed)
+    return any(events & closed for _, events in poll.poll(0))
 
 
 def _peer_pid(end: socket.socket) -> int:

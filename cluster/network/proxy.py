@@ -7,7 +7,8 @@ Each port of a node has one address here, which all other nodes use. The kernel 
 
 A cut flow behaves like a network that drops all packets. It passes no data and closes no connection: data waits in the
 sender's socket, new connections get no answer, and neither side learns that the other has ended. After the heal the
-data arrives, as TCP would send it again.
+data arrives, as TCP would send it again. A connection that is closed before its caller is known may come from any node,
+so it waits while any flow to its receiver is cut.
 
 In a shaped flow, datagrams are delayed, lost, duplicated, corrupted and reordered. Streams are only delayed and slowed
 down, and keep their bytes and order, as with TCP: lost or corrupted data arrives 200 ms later.
@@ -27,7 +28,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capsize.cluster.agent.protocol import execute, from_line, request
-from capsize.cluster.network.callers import CONTROLLER, Callers
+from capsize.cluster.network.callers import CONTROLLER, UNNAMED, Callers
 from capsize.cluster.network.flow import Flow, Side
 from capsize.cluster.network.shortcut import ForwardingSelector
 
@@ -73,7 +74,7 @@ class Listener:
         loop = asyncio.get_running_loop()
         address = caller.getpeername()
         frm = await loop.run_in_executor(None, self.proxy.callers.name, caller)
-        if frm is None:  # unknown caller: forwarding it could bypass a cut
+        if frm is None:  # a process outside this run
             caller.close()
             return
         forward, back = self.proxy.flow(frm, self.to), self.proxy.flow(self.to, frm)
@@ -214,14 +215,26 @@ class Proxy:
         for name in frm:
             self.flow(name, to)
         for flow in list(self.flows.values()):
-            if flow.to == to and flow.frm != CONTROLLER:
+            if flow.to == to and flow.frm not in (CONTROLLER, UNNAMED):
                 flow.sever(flow.frm in (severed or []))
                 flow.set_cut(flow.frm in frm)
+        self._cut_unnamed(to)
 
     @request()
     def cut_controller(self, to: str, cut: bool) -> None:
         """Cut or heal the flow from clients to `to`."""
         self.flow(CONTROLLER, to).set_cut(cut)
+        self._cut_unnamed(to)
+
+    def _cut_unnamed(self, to: str) -> None:
+        named = (flow for flow in self.flows.values() if flow.to == to and flow.frm != UNNAMED)
+        is_any_cut = any(flow.cut for flow in named)
+        self.flow(UNNAMED, to).set_cut(is_any_cut)
+
+    @request()
+    def count_unnamed(self, to: str) -> int:
+        """Return how many connections to `to` wait for a heal because their caller is not known."""
+        return len(self.flow(UNNAMED, to).waiting)
 
     @request()
     def shape(self, to: str, shapes: dict[str, dict[str, Any]], seed: int) -> None:

@@ -106,6 +106,7 @@ def test_a_run_of_an_earlier_release_is_not_judged() -> None:
         (stalled(cpus=0.05), "got only 0.05 of a processor"),
         (stalled(cpus=0.11), "got only 0.11 of a processor"),
         (stalled(fsync_s=1.0), "an fsync took 1.0 s"),
+        (stalled(held_connections=3), "use --backend docker"),
         (stalled(cpus=None), "was not measured"),
         (stalled(down=["n3"]), "n3 was not running"),
         (stalled() + line("stood-still", 16, for_s=6.0), "stood still for 6 s"),

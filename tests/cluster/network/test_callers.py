@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from capsize.cluster.network.callers import CONTROLLER, NODE, RUN, Callers
+from capsize.cluster.network.callers import CONTROLLER, NODE, RUN, UNNAMED, Callers
 
 CALL = "import socket, sys; end = socket.create_connection((sys.argv[1], int(sys.argv[2]))); end.recv(1)"
 
@@ -83,6 +83,7 @@ def test_nobody_is_guessed(server: socket.socket, monkeypatch: pytest.MonkeyPatc
     found = Callers(controller=0)
     assert named(found, server) is None  # a stranger's
     assert named(found, server, **{NODE: "n1", RUN: "another-run"}) is None
-    with socket.create_connection(server.getsockname()):
+    with socket.create_connection(server.getsockname()) as caller:
+        caller.sendall(b"vote")
         end, _ = server.accept()
-    assert found.name(end) is None  # closed meanwhile
+    assert found.name(end) == UNNAMED  # closed meanwhile

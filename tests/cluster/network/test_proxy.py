@@ -17,6 +17,7 @@ from unittest.mock import Mock
 import pytest
 
 from capsize.cluster.agent.connection import AgentConnection
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.network.flow import Flow, Side
 from capsize.cluster.network.proxy import Proxy
 
@@ -193,6 +194,27 @@ def test_a_connection_opened_during_a_cut_waits_for_its_end(proxy: Proxy, server
             callee, _ = server.accept()
             callee.settimeout(60.0)
             assert callee.recv(100) == b"early"
+
+
+def test_a_message_of_an_unnamed_caller_arrives_but_waits_for_the_heal_of_any_cut(server: socket.socket) -> None:
+    def send(proxy: Proxy, message: bytes) -> None:
+        with socket.create_connection(link(proxy, server), timeout=60.0) as caller:
+            caller.sendall(message)
+
+    def received() -> bytes:
+        with server.accept()[0] as callee:
+            return callee.recv(100)
+
+    with running(ALL_FROM_N1.replace('"n1"', "callers.UNNAMED")) as proxy:
+        proxy.cut(to="n3", frm=["n1"])
+        send(proxy, b"first")
+        assert received() == b"first"
+        proxy.cut(to="n2", frm=["n3"])
+        send(proxy, b"second")
+        assert wait_until(lambda: proxy.count_unnamed(to="n2") == 1, 60.0)
+        proxy.cut(to="n2", frm=[])
+        assert received() == b"second"
+        assert proxy.count_unnamed(to="n2") == 0
 
 
 def test_a_cut_replaces_the_set_before_and_leaves_other_receivers_alone(proxy: Proxy, server: socket.socket) -> None:
