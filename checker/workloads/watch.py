@@ -143,7 +143,7 @@ class _Log:
                     f"{_listed(other)}.",
                     f"{_client(source)} learned at {_until(source)} that it is: {_listed(changes)}.",
                 ),
-                self._witness({**other, **changes}, first, source),
+                self._witness([other, changes], first, source),
             )
         elif writer is not None:
             _, first_revision, first = self.write_revisions.setdefault(writer.identity, (writer, revision, source))
@@ -155,7 +155,7 @@ class _Log:
                         f"That is revision {first_revision} for {_client(first)}, but "
                         f"revision {revision} for {_client(source)}.",
                     ),
-                    self._witness(changes, first, source),
+                    self._witness([changes], first, source),
                 )
 
     def lost(self, watch: Operation, revisions: Sequence[int]) -> Iterator[Anomaly]:
@@ -181,7 +181,7 @@ class _Log:
                     f"{_client(first)} {verb} at {_until(first)}. {f'{others} other' if others else 'No other'} "
                     f"watch{'es' if others > 1 else ''} got it.",
                 ),
-                self._witness(changes, first, watch),
+                self._witness([changes], first, watch),
             )
 
     def misread(self, reads: Sequence[Operation]) -> Iterator[Anomaly]:
@@ -202,7 +202,7 @@ class _Log:
             placed = None if writer is None else self.write_revisions.get(writer.identity)
             if placed is not None and placed[1] > at_revision:
                 because = f"That is revision {placed[1]}, as {_client(placed[2])} learned at {_until(placed[2])}."
-                yield Anomaly("diverged-reads", (shown, because), self._witness({key: value}, placed[2], read))
+                yield Anomaly("diverged-reads", (shown, because), self._witness([{key: value}], placed[2], read))
                 continue
             before = changed[key][: bisect_left(changed[key], at_revision + 1)]
             if not before or (placed is None and (writer is not None or key in unplaced)):
@@ -216,12 +216,13 @@ class _Log:
                         f"Revision {before[-1]} had changed that, as {_client(first)} learned at {_until(first)}: "
                         f"{_listed(changes)}.",
                     ),
-                    self._witness({**changes, **({} if value is None else {key: value})}, first, read),
+                    self._witness([changes] if value is None else [changes, {key: value}], first, read),
                 )
 
-    def _witness(self, changes: Changes, *operations: Operation) -> tuple[Operation, ...]:
-        """Return `operations` and the writes of `changes`, each once."""
-        asked = [self.deleters[key][0] if value is None else self.writers[value] for key, value in changes.items()]
+    def _witness(self, revisions: Sequence[Changes], *operations: Operation) -> tuple[Operation, ...]:
+        """Return `operations` and the writes of `revisions`, each once."""
+        changes = (change for revision in revisions for change in revision.items())
+        asked = [self.deleters[key][0] if value is None else self.writers[value] for key, value in changes]
         return tuple({op.identity: op for op in (*asked, *operations)}.values())
 
     def went_back(self) -> Iterator[Anomaly]:
@@ -241,7 +242,7 @@ class _Log:
                         f"{_client(writer)} wrote later, from {seconds(writer.call_ns)} on, "
                         f"but got revision {revision}.",
                     ),
-                    self._witness({}, highest, writer, source),
+                    self._witness([], highest, writer, source),
                 )
 
 

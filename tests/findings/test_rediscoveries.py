@@ -80,7 +80,7 @@ def errors_in_witnesses(folder: Path) -> list[str]:
         moments = {f"{ns / 1e9:.3f} s" for op in history for ns in (op.call_ns, op.return_ns) if ns is not None}
         where = {(f"p{op.process}", op.node) for op in history}
         named = [one for reason in reasons for one in re.findall(r"(p\d+)(?: on (n\d+))", reason)]
-        when = [one for reason in reasons for one in re.findall(r"(?:at|\() ?(\d+\.\d{3} s)", reason)]
+        when = [one for reason in reasons for one in re.findall(r"(?:at|watched until|\() ?(\d+\.\d{3} s)", reason)]
         if not named or not when:
             wrong.append(f"{name} names no client on a node, or no moment: {reasons}")
         wrong += [f"{name}: {who} never was on {node}" for who, node in named if (who, node) not in where]

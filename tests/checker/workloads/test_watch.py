@@ -44,6 +44,13 @@ UNKNOWN = ("write", 1, 60, "info", None, {})
 REFUSED = ("write", 1, 70, "fail", None, {})
 
 
+@pytest.mark.parametrize(("last", "name"), [(read(10, 3), "stale-read"), (write(1, 30, 3), "diverged-reads")])
+def test_a_witness_has_both_writes_of_a_key(last: tuple[Any, ...], name: str) -> None:
+    seen = watch(3, 4, (3, {1: 60}))
+    (anomaly,) = every_change_once(history(ONE, UNKNOWN, seen, last))
+    assert [again.name for again in every_change_once(History.of(anomaly.operations))] == [name]
+
+
 def test_a_compaction_must_not_end_a_watch_that_is_past_it() -> None:
     ended = ("watch", None, None, "ok", ((3, ((1, 20),)),), {"from": 3, "next": 4, "ended": 2})
     (anomaly,) = every_change_once(history(ONE, TWO, ended))
