@@ -44,7 +44,7 @@ UNKNOWN = ("write", 1, 60, "info", None, {})
 REFUSED = ("write", 1, 70, "fail", None, {})
 
 
-@pytest.mark.parametrize(("last", "name"), [(read(10, 3), "stale-read"), (write(1, 30, 3), "diverged-reads")])
+@pytest.mark.parametrize(("last", "name"), [(read(10, 3), "stale-read"), (watch(3, 4, (3, {1: 10})), "diverged-reads")])
 def test_a_witness_has_both_writes_of_a_key(last: tuple[Any, ...], name: str) -> None:
     seen = watch(3, 4, (3, {1: 60}))
     (anomaly,) = every_change_once(history(ONE, UNKNOWN, seen, last))
