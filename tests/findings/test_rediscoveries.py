@@ -6,6 +6,7 @@ time. Most pairs take half a minute or more, and are left to `make test-long`.
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import json
 import math
@@ -68,9 +69,9 @@ def errors_in_witnesses(folder: Path) -> list[str]:
     happened = {(op.process, op.call_ns): op for op in history}
     wrong: list[str] = []
     for anomaly in json.loads((folder / "verdict.json").read_text())["anomalies"]:
-        if not anomaly["operations"]:
-            continue
         name = anomaly["name"]
+        if not anomaly["operations"] or name == "acknowledged-before-durable":  # its proof is on the disks
+            continue
         witness = [happened[one["process"], one["call_ns"]] for one in anomaly["operations"]]
         if len(witness) > 12:
             wrong.append(f"{name} shows {len(witness)} operations")
@@ -124,7 +125,8 @@ def check_pair(name: str, store: Path, *more: str, release: str | None = None, r
     expect_verdict(result["valid"], False, result["axes"])
     assert found(result) & set(item["finds"]), found(result)
     assert Path(result["report"]).is_file()
-    assert errors_in_witnesses(Path(result["report"]).parent) == []
+    with contextlib.chdir(ROOT / item.get("folder", ".")):  # the workload's module may be there
+        assert errors_in_witnesses(Path(result["report"]).parent) == []
 
 
 @pytest.mark.root
