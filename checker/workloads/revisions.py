@@ -10,6 +10,7 @@ forced recovery revisions go back, so each era is checked apart.
 from __future__ import annotations
 
 from capsize.checker.checker import rollbacks_in, safety_verdict
+from capsize.checker.explain.anomalies.phrases import client
 from capsize.history.cluster.rollbacks import era_at
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
@@ -56,9 +57,9 @@ def _revision(op: Operation) -> int:
 
 def _anomaly(known: Operation, op: Operation, others: int) -> Anomaly:
     because = [
-        f"A {known.f} of key {known.key} ended at {seconds(known.return_ns or 0)} "
+        f"A {known.f} of key {known.key} by {client(known)} ended at {seconds(known.return_ns or 0)} "
         f"and showed revision {_revision(known)}. "
-        f"A {op.f} that began at {seconds(op.call_ns)} showed only revision {_revision(op)}.",
+        f"A {op.f} by {client(op)} that began at {seconds(op.call_ns)} showed only revision {_revision(op)}.",
     ]
     if others:
         because.append(f"{others:,} more answer{'s were' if others > 1 else ' was'} too old.")

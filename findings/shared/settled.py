@@ -2,10 +2,11 @@
 
 from collections.abc import Iterator
 
-from capsize.checker.explain.anomalies.phrases import short
+from capsize.checker.explain.anomalies.phrases import client, short
 from capsize.history.columns import History
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Anomaly
+from capsize.text.formatting import seconds
 from capsize.workloads import Workload
 from capsize.workloads.framework.workload import LIVE_KEYS
 
@@ -18,7 +19,7 @@ def shown_in_the_end(history: History) -> Iterator[Anomaly]:
         possible.add(written[-1].value if written else None)
         for read in operations:
             if read.meta.get("final") and read.outcome == "ok" and read.result not in possible:
-                old = f"{read.node} shows {short(read.result)} in the end."
+                old = f"Client {client(read)} read {short(read.result)} in the end, at {seconds(read.call_ns)}."
                 new = f"{short(written[-1].value)} was acknowledged last."
                 yield Anomaly("stale-read", (old, new), (written[-1], read))
 
