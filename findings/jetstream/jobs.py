@@ -44,8 +44,8 @@ class Worker(QueueClient):
         return super().create()
 
     def invoke(self, op: Invocation) -> Reply:
-        if op.f == "write":  # whoever asks whether the cluster serves
-            return Reply(None, self.publish(op.key, op.value))
+        if op.f == "write":  # a probe of capsize; as text, it is not taken for a job
+            return Reply(None, self.publish(op.key, str(op.value)))
         meta = {} if op.f == "read" else self.publish(op.key, op.value)
         if self.system.begun:
             with contextlib.suppress(OSError, JetStreamError, DefiniteError):

@@ -90,8 +90,8 @@ def errors_in_witnesses(folder: Path) -> list[str]:
 
 
 def impossible(witness: Sequence[Operation], name: str, model: str | None, run: dict[str, Any]) -> bool:
-    """Whether these operations by themselves are wrong: by the slow oracle, or, without a model, by the workload."""
-    if model is not None:
+    """Whether these operations by themselves are wrong: by the slow oracle for a built-in model, else by the workload."""
+    if model in MODELS:
         return isinstance(decide_wgl(History.of(witness), MODELS[model](), Budget()), Illegal)
     judges = loading.of_run(run, flag="").judges()
     return name in {
