@@ -24,8 +24,9 @@ from capsize.checker.linearizability.one_by_one import KeyOutcome
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
 from capsize.checker.models.model import Model, plain
 from capsize.history.columns import History
-from capsize.history.operation import Value
+from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe
+from capsize.text.formatting import seconds
 
 if TYPE_CHECKING:
     from capsize.history.cluster.rollbacks import Rollback
@@ -102,11 +103,12 @@ def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
         if isinstance(outcome, Illegal):
             sentence = SENTENCES.get(outcome.kind, outcome.kind)
             because.append(f"{_of(item.key)}{sentence}")
+            operations = tuple(history[_index(history, row)] for row in sorted(outcome.rows))
             anomalies.append(
                 Anomaly(
                     name="not-linearizable",
-                    because=(sentence,),
-                    operations=tuple(history[_index(history, row)] for row in sorted(outcome.rows)),
+                    because=(sentence, *_first_misfit(outcome, operations)),
+                    operations=operations,
                     key=item.key,
                     details={"engine": item.engine, "kind": outcome.kind, **outcome.reason},
                 )
@@ -140,6 +142,15 @@ def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
     if history.backwards:
         stats["clock_ran_back"] = history.backwards
     return Verdict(NAME, {Axis.SAFETY: Finding(validity, tuple(because))}, tuple(anomalies), stats)
+
+
+def _first_misfit(outcome: Illegal, operations: tuple[Operation, ...]) -> tuple[str, ...]:
+    """Return a sentence on the answer at which the search ended. It stays if no smaller witness is found in time."""
+    if outcome.kind != "no-configuration" or len(operations) != 1:
+        return ()
+    (op,) = operations
+    where = f" on {op.node}" if op.node else ""
+    return (f"That is the answer to the {op.f} of p{op.process}{where}, at {seconds(op.return_ns or 0)}.",)
 
 
 def _index(history: History, row: int) -> int:

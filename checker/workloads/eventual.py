@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterator
 
+from capsize.checker.explain.anomalies.phrases import client
 from capsize.checker.linearizability.objects.sums import Sums
 from capsize.checker.models.model import kind_of, plain, typed
 from capsize.errors import HistoryError
@@ -71,13 +72,13 @@ def everything_arrives(history: History) -> Iterator[Anomaly]:
         first = min((known[element] for element in missing), key=lambda op: op.call_ns)
         shown = (first.value,) if first.f != "read" else _elements(first)
         lost = next(element for element in shown if typed(element) in missing)
-        verb = "showed" if first.f == "read" else "acknowledged"
+        verb = "read" if first.f == "read" else "added"
         yield Anomaly(
             "lost-element",
             (
                 f"{node} lacks {len(missing):,} of {len(known):,} elements in the end, the first of "
                 f"them {plain(lost)}.",
-                f"{_replica(first)} {verb} it at {(first.return_ns or 0) / 1e9:.3f} s.",
+                f"Client {client(first)} {verb} it at {(first.return_ns or 0) / 1e9:.3f} s.",
             ),
             (first, read),
         )

@@ -90,7 +90,7 @@ def errors_in_witnesses(folder: Path) -> list[str]:
 
 
 def impossible(witness: Sequence[Operation], name: str, model: str | None, run: dict[str, Any]) -> bool:
-    """Whether these operations by themselves are wrong: by the slow oracle for a built-in model, else by the workload."""
+    """Whether these operations alone are wrong: by the slow oracle for a built-in model, else by the workload."""
     if model in MODELS:
         return isinstance(decide_wgl(History.of(witness), MODELS[model](), Budget()), Illegal)
     judges = loading.of_run(run, flag="").judges()
