@@ -34,5 +34,7 @@ def test_an_example_is_short_and_allows_link_faults_and_changes_of_members(name:
 def test_a_weakened_setting_is_invalid(name: str, program: str, weaker: list[str], tmp_path: Path) -> None:
     if shutil.which(program) is None:
         pytest.skip(f"{program} is not installed")
+    if name == "mongodb":
+        pytest.importorskip("pymongo")
     words = ["--nodes", "3", "--faults", "isolate-leader", "-t", "12", "--seed", "1", "--store", str(tmp_path)]
     expect_exit(invoke(["run", "--system", str(EXAMPLES / name / f"{name}.toml"), *weaker, *words]), 1)
