@@ -148,9 +148,10 @@ def _first_misfit(outcome: Illegal, operations: tuple[Operation, ...]) -> tuple[
     """Return a sentence on the answer at which the search ended. It stays if no smaller witness is found in time."""
     if outcome.kind != "no-configuration" or len(operations) != 1:
         return ()
+    from capsize.checker.explain.anomalies.phrases import client  # only an invalid history needs it
+
     (op,) = operations
-    where = f" on {op.node}" if op.node else ""
-    return (f"That is the answer to the {op.f} of p{op.process}{where}, at {seconds(op.return_ns or 0)}.",)
+    return (f"That is the answer to the {op.f} of {client(op)}, at {seconds(op.return_ns or 0)}.",)
 
 
 def _index(history: History, row: int) -> int:

@@ -15,6 +15,7 @@ from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
+from capsize.text.formatting import seconds
 
 MAX_BITS = 1 << 28
 """The distance of possible sums up to which each is known: 32 MB."""
@@ -78,7 +79,7 @@ def everything_arrives(history: History) -> Iterator[Anomaly]:
             (
                 f"{node} lacks {len(missing):,} of {len(known):,} elements in the end, the first of "
                 f"them {plain(lost)}.",
-                f"Client {client(first)} {verb} it at {(first.return_ns or 0) / 1e9:.3f} s.",
+                f"Client {client(first)} {verb} it at {seconds(first.return_ns or 0)}.",
             ),
             (first, read),
         )
