@@ -58,6 +58,12 @@ def choose_limits(system: System, recovery_s: float, first_start_s: float) -> Li
     )
 
 
+def _log_failure(task: Future[Any]) -> None:
+    """Log the error of a background task. No caller reads its result, so only its missing line would show."""
+    if error := task.exception():
+        log.debug("a probe or a measurement broke", exc_info=error)
+
+
 class Probes:
     """Counts the service of one run, and sends its probes. `reads` are the operations that change nothing."""
 
@@ -110,6 +116,7 @@ class Probes:
         """Run the task in the background, unless the last one of this name is still running."""
         if name not in self._tasks or self._tasks[name].done():
             self._tasks[name] = in_background(f"probe-{name}", task)
+            self._tasks[name].add_done_callback(_log_failure)
 
     # -- requests ----------------------------------------------------------------------------------------------------
     @contextlib.contextmanager

@@ -120,6 +120,9 @@ class FakeNode:
     def blocked_from(self, peer: Any) -> bool:
         return peer.name in self.world.drops[self.name] and "leaky" not in self.world.bugs
 
+    def held_connections(self) -> int:
+        return 0
+
     def shape_from(self, shapes: Sequence[tuple[Any, LinkQuality]], *, seed: int = 0) -> None:
         self._order("shape")
         self.world.shapes[self.name] = {peer.name: shape for peer, shape in shapes}

@@ -1,0 +1,53 @@
+"""The measurements that decide whether a stall counts."""
+
+from __future__ import annotations
+
+import logging
+
+import pytest
+from fake_cluster import FakeNode, FakeSystem, World, cluster_of
+
+from capsize.cluster.agent.polling import wait_until
+from capsize.history.clock import MonotonicClock
+from capsize.history.recorder import Recorder
+from capsize.run.write_probes import Probes, choose_limits
+
+
+@pytest.fixture
+def recorder(tmp_path):
+    recorder = Recorder(tmp_path / "history.jsonl", MonotonicClock())
+    yield recorder
+    recorder.close()
+
+
+@pytest.fixture
+def probes(recorder):
+    world, system = World(3), FakeSystem({})
+    world.alive.update(n1=True, n2=True, n3=False)
+    return Probes(
+        cluster_of(world, system), recorder, MonotonicClock(), choose_limits(system, 30, 1), reads=(), timeout_s=1
+    )
+
+
+def measured(probes, recorder):
+    probes.measure(["n1", "n2"])
+    assert wait_until(lambda: recorder.nemesis_lines[-1]["f"] == "vitals", 30.0)
+    return recorder.nemesis_lines[-1]["value"]
+
+
+def test_a_measurement_has_the_load_of_the_machine_and_the_nodes_that_are_down(probes, recorder):
+    vitals = measured(probes, recorder)
+    assert set(vitals) == {"statuses", "down", "cpus", "fsync_s"}
+    assert vitals["down"] == ["n3"]
+
+
+def test_held_connections_count_only_for_the_nodes_that_matter(probes, recorder, monkeypatch):
+    monkeypatch.setattr(FakeNode, "held_connections", lambda node: {"n1": 1, "n2": 2, "n3": 4}[node.name])
+    assert measured(probes, recorder)["held_connections"] == 3
+
+
+def test_the_log_has_the_error_of_a_measurement_that_broke(probes, monkeypatch, caplog):
+    caplog.set_level(logging.DEBUG, "capsize.run.write_probes")
+    monkeypatch.setattr(FakeNode, "burn", lambda node, for_s: 1 / 0)
+    probes.measure(["n1"])
+    assert wait_until(lambda: "ZeroDivisionError" in caplog.text, 30.0)
