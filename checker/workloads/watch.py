@@ -12,6 +12,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from capsize.checker.explain.anomalies.phrases import client
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
@@ -69,7 +70,7 @@ class _Log:
             yield Anomaly(
                 "watch-ended",
                 (
-                    f"Client {_client(watch)} had all changes before revision {start}, and watched "
+                    f"Client {client(watch)} had all changes before revision {start}, and watched "
                     f"until {_until(watch)}.",
                     f"But {watch.node} ended the watch, because changes before revision {ended} are compacted.",
                 ),
@@ -79,7 +80,7 @@ class _Log:
         for revision, changes in _changes(watch):
             if revision in before:
                 reason = f"got revision {revision} twice, the second time as {_listed(changes)}."
-                yield Anomaly("duplicate-event", (f"Client {_client(watch)} {reason}",), (watch,))
+                yield Anomaly("duplicate-event", (f"Client {client(watch)} {reason}",), (watch,))
                 continue
             if revision <= newest:
                 reason = (
@@ -87,7 +88,7 @@ class _Log:
                     if newest >= start
                     else (f"watched from revision {start}, but got revision {revision}")
                 )
-                yield Anomaly("out-of-order", (f"Client {_client(watch)} {reason} at {_until(watch)}.",), (watch,))
+                yield Anomaly("out-of-order", (f"Client {client(watch)} {reason} at {_until(watch)}.",), (watch,))
             before.add(revision)
             newest = max(newest, revision)
             self.watchers[revision] += 1
@@ -98,7 +99,7 @@ class _Log:
     def _revision(self, revision: int, changes: Changes, watch: Operation) -> Iterator[Anomaly]:
         writer: Operation | None = None
         for key, value in changes.items():
-            shown = f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_listed({key: value})}."
+            shown = f"Client {client(watch)} got revision {revision} at {_until(watch)}: {_listed({key: value})}."
             if anomaly := self._never_written(key, value, shown, watch):
                 yield anomaly
                 return
@@ -107,8 +108,8 @@ class _Log:
             yield Anomaly(
                 "fractured-read",
                 (
-                    f"Client {_client(watch)} got revision {revision} at {_until(watch)}: {_listed(changes)}.",
-                    f"The whole write of {_client(writer)}, called at {seconds(writer.call_ns)}, was: "
+                    f"Client {client(watch)} got revision {revision} at {_until(watch)}: {_listed(changes)}.",
+                    f"The whole write of {client(writer)}, called at {seconds(writer.call_ns)}, was: "
                     f"{_listed(changes_of(writer))}.",
                 ),
                 (writer, watch),
@@ -126,7 +127,7 @@ class _Log:
         if not asked:
             return Anomaly("garbage-read", (shown, "No client ever tried to write that."), (op,))
         if all(write.outcome == "fail" for write in asked):
-            because = f"{_client(asked[0])} tried to write that, but it failed at {_until(asked[0])}."
+            because = f"{client(asked[0])} tried to write that, but it failed at {_until(asked[0])}."
             return Anomaly("dirty-read", (shown, because), (*asked, op))
         return None
 
@@ -139,9 +140,8 @@ class _Log:
             yield Anomaly(
                 "diverged-reads",
                 (
-                    f"Client {_client(first)} learned at {_until(first)} that revision {revision} is: "
-                    f"{_listed(other)}.",
-                    f"{_client(source)} learned at {_until(source)} that it is: {_listed(changes)}.",
+                    f"Client {client(first)} learned at {_until(first)} that revision {revision} is: {_listed(other)}.",
+                    f"{client(source)} learned at {_until(source)} that it is: {_listed(changes)}.",
                 ),
                 self._witness([other, changes], first, source),
             )
@@ -151,9 +151,9 @@ class _Log:
                 yield Anomaly(
                     "duplicate-event",
                     (
-                        f"Client {_client(writer)} wrote once, at {seconds(writer.call_ns)}: {_listed(changes)}.",
-                        f"That is revision {first_revision} for {_client(first)}, but "
-                        f"revision {revision} for {_client(source)}.",
+                        f"Client {client(writer)} wrote once, at {seconds(writer.call_ns)}: {_listed(changes)}.",
+                        f"That is revision {first_revision} for {client(first)}, but "
+                        f"revision {revision} for {client(source)}.",
                     ),
                     self._witness([changes], first, source),
                 )
@@ -175,10 +175,10 @@ class _Log:
             yield Anomaly(
                 "lost-event",
                 (
-                    f"Client {_client(watch)} watched "
+                    f"Client {client(watch)} watched "
                     f"revisions {start} to {end - 1} until {_until(watch)}, but did not "
                     f"get {which} {missing[0]}: {_listed(changes)}.",
-                    f"{_client(first)} {verb} at {_until(first)}. {f'{others} other' if others else 'No other'} "
+                    f"{client(first)} {verb} at {_until(first)}. {f'{others} other' if others else 'No other'} "
                     f"watch{'es' if others > 1 else ''} got it.",
                 ),
                 self._witness([changes], first, watch),
@@ -194,14 +194,14 @@ class _Log:
         for read in reads:
             key, value, at_revision = read.key, read.result, read.meta.get("at")
             assert isinstance(at_revision, int)
-            shown = f"Client {_client(read)} read revision {at_revision} at {_until(read)}: {_listed({key: value})}."
+            shown = f"Client {client(read)} read revision {at_revision} at {_until(read)}: {_listed({key: value})}."
             if value is not None and (anomaly := self._never_written(key, value, shown, read)):
                 yield anomaly
                 continue
             writer = None if value is None else self.writers[value]
             placed = None if writer is None else self.write_revisions.get(writer.identity)
             if placed is not None and placed[1] > at_revision:
-                because = f"That is revision {placed[1]}, as {_client(placed[2])} learned at {_until(placed[2])}."
+                because = f"That is revision {placed[1]}, as {client(placed[2])} learned at {_until(placed[2])}."
                 yield Anomaly("diverged-reads", (shown, because), self._witness([{key: value}], placed[2], read))
                 continue
             before = changed[key][: bisect_left(changed[key], at_revision + 1)]
@@ -213,7 +213,7 @@ class _Log:
                     "stale-read",
                     (
                         shown,
-                        f"Revision {before[-1]} had changed that, as {_client(first)} learned at {_until(first)}: "
+                        f"Revision {before[-1]} had changed that, as {client(first)} learned at {_until(first)}: "
                         f"{_listed(changes)}.",
                     ),
                     self._witness([changes] if value is None else [changes, {key: value}], first, read),
@@ -238,8 +238,8 @@ class _Log:
                 yield Anomaly(
                     "revision-went-back",
                     (
-                        f"Client {_client(highest)} learned of revision {newest} at {_until(highest)}.",
-                        f"{_client(writer)} wrote later, from {seconds(writer.call_ns)} on, "
+                        f"Client {client(highest)} learned of revision {newest} at {_until(highest)}.",
+                        f"{client(writer)} wrote later, from {seconds(writer.call_ns)} on, "
                         f"but got revision {revision}.",
                     ),
                     self._witness([], highest, writer, source),
@@ -265,10 +265,6 @@ def _start(watch: Operation) -> int:
     start = watch.meta.get("from", 1)
     assert isinstance(start, int)
     return start
-
-
-def _client(op: Operation) -> str:
-    return f"p{op.process} on {op.node}"
 
 
 def _until(op: Operation) -> str:
