@@ -22,7 +22,7 @@ def recorder(tmp_path):
 
 @pytest.fixture
 def probes(recorder):
-    world, system = World(3), FakeSystem({})
+    world, system = World(3), FakeSystem()
     world.alive.update(n1=True, n2=True, n3=False)
     return Probes(
         cluster_of(world, system), recorder, MonotonicClock(), choose_limits(system, 30, 1), reads=(), timeout_s=1
