@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import gc
+import itertools
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -25,6 +27,11 @@ LAST_START_S = 3.0
 """In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
 LATE_S = 15.0
 """Extra seconds of load, at most, while a fault still waits for its target; never more than the time limit."""
+RUNS_PER_COLLECTION = 10
+"""A run leaves garbage cycles, perhaps with an adapter's open files. Python's own full collection never becomes due,
+because each check resets its counters (`gc_pause.py`)."""
+
+_run_numbers = itertools.count(1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +75,8 @@ def run(
     """
     with interruptible() as interruption:
         try:
+            if next(_run_numbers) % RUNS_PER_COLLECTION == 0:
+                gc.collect()
             plan = plan_run(config)
             record = RunRecord(plan, root, argv=argv, campaign=campaign)
             session = ClusterSession(plan, record, listener=listener, interruption=interruption)

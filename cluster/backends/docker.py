@@ -294,7 +294,8 @@ class DockerBackend(Backend):
             for node in self.nodes:
                 remove_route(node.address)
             relay.close()
-        return self._finish(thawed=self._quit())
+        with contextlib.closing(self._client):
+            return self._finish(thawed=self._quit())
 
     def _quit(self) -> bool:
         """Let every agent thaw its disk and end: Docker cannot remove a container with a frozen disk.

@@ -267,3 +267,6 @@ class Attached:
         with contextlib.suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
         self._socket.close()
+        if (response := getattr(self._stream, "_response", None)) is not None:  # its reader keeps the descriptor open
+            with contextlib.suppress(OSError, ValueError):
+                response.close()

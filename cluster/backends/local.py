@@ -396,7 +396,7 @@ def _writer(pipe: IO[bytes]) -> Callable[[bytes], None]:
 
 
 def _lines(pipe: IO[bytes]) -> Iterator[bytes]:
-    with os.fdopen(os.dup(pipe.fileno()), "rb") as buffered:
+    with pipe, os.fdopen(os.dup(pipe.fileno()), "rb") as buffered:
         yield from buffered
 
 

@@ -27,6 +27,7 @@ from capsize.cluster.protocols.stream import Stream
 from capsize.errors import AdapterError, DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, freeze
 
+MAX_POLL_MS = 2**31 - 1
 MAX_LINE = 1 << 24
 
 
@@ -229,9 +230,11 @@ class ProgramClient(LineClient):
         assert self._process is not None
         assert self._process.stdout is not None
         out = self._process.stdout.fileno()
+        readable = select.poll()  # select() fails for descriptors from 1,024 on
+        readable.register(out, select.POLLIN)
         while b"\n" not in self._buffer:
             left = self._deadline - time.monotonic()
-            if left <= 0 or not select.select([out], [], [], left)[0]:
+            if left <= 0 or not readable.poll(min(left * 1000, MAX_POLL_MS)):
                 raise TimeoutError(f"the client program did not answer within {self.timeout_s:g} s")
             part = os.read(out, 65536)
             if not part:

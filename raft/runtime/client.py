@@ -144,8 +144,9 @@ class RaftClient:
     @staticmethod
     def _hung_up(connection: socket.socket) -> bool:
         """Return whether the node has closed the connection since the last reply. Then nothing has been sent yet."""
-        readable, _, _ = select.select([connection], [], [], 0)
-        if not readable:
+        readable = select.poll()  # select() fails for descriptors from 1,024 on
+        readable.register(connection, select.POLLIN)
+        if not readable.poll(0):
             return False
         try:
             return not connection.recv(1, socket.MSG_PEEK)
