@@ -126,6 +126,7 @@ class Node:
             self.links.close()
             server.close()
         if why is None:
+            self._flush_trace()  # the stop must not get the time of the last step
             self.core.trace("stop", x={"reason": "signal"})
         self._flush()
         self._flush_trace()
@@ -158,8 +159,11 @@ class Node:
         """Pass one event to the core, and collect its effects."""
         if self._ended is None or self._ended.done():
             return
+        now_ns = time.monotonic_ns()
+        if self.tracer is not None:
+            self.tracer.begin_step(now_ns)
         try:
-            effects = self.core.step(event, time.monotonic_ns())
+            effects = self.core.step(event, now_ns)
         except Exception as error:  # a bug in the core: execute no effect of this step
             log.exception("%s: the core broke at %s", self.config.node, type(event).__name__)
             self._end(f"internal error: {error}")

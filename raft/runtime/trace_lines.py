@@ -30,6 +30,8 @@ MAPPED_BYTES = 1 << 20
 MADV_POPULATE_WRITE = 23
 """Linux: allocate all pages at once, in a tenth of the time."""
 BETWEEN = '","'
+MAX_LINE_SPAN_NS = 2_000_000
+"""A line's time is at most this much later than its events, even if the process pauses: leases are checked by it."""
 
 
 class LineTracer(Tracer):
@@ -40,6 +42,8 @@ class LineTracer(Tracer):
         self._file = MappedFile(path)
         self._head = f'{{"v":{VERSION},"node":{quoted(node)},"inc":{boot},"mono":'
         self._count = 1
+        self._line_ends_ns: int | None = None
+        """The latest time that the unwritten line may get; None before its first step."""
         self._seen: tuple[Any, ...] = (None,) * 8
         """The state after the last event, together with `_last`, `_base` and `_dur`; all None before the first."""
         self._last: tuple[int, int] = START
@@ -54,13 +58,23 @@ class LineTracer(Tracer):
         self.heads: list[str] = []
         """The heads of the sent messages, in order; the node uses them to encode the messages."""
 
+    def begin_step(self, now_ns: int) -> None:
+        """Note the time that the core gets for its next step. Begin a new line if the unwritten one is too old."""
+        if self._line_ends_ns is None or now_ns > self._line_ends_ns:
+            self.write()
+            self._line_ends_ns = now_ns + MAX_LINE_SPAN_NS
+
     def write(self) -> None:
         """Write all recorded events. They survive even if this process is killed right afterwards."""
         if self._applied:
             self.all_applied()
         events = self.events
+        ends_ns, self._line_ends_ns = self._line_ends_ns, None
         if events:
-            first = f'{self._head}{time.monotonic_ns()},"wall":{time.time_ns()},"lc":{self._count},"evs":[{{"ev":"'
+            now_ns = time.monotonic_ns()
+            mono_ns = now_ns if ends_ns is None else min(now_ns, ends_ns)
+            wall_ns = time.time_ns() - (now_ns - mono_ns)
+            first = f'{self._head}{mono_ns},"wall":{wall_ns},"lc":{self._count},"evs":[{{"ev":"'
             self._file.append(f"""{first}{'},{"ev":"'.join(events)}}}]}}\n""".encode())
             self._count += len(events)
             events.clear()

@@ -265,6 +265,21 @@ def test_a_later_boot_appends(tmp_path):
     assert [event["inc"] for event in read(path)] == [1, 2]
 
 
+def test_events_keep_their_time_if_the_process_pauses_before_it_writes_them(tmp_path, monkeypatch):
+    ms = 1_000_000
+    clock = SimpleNamespace(monotonic_ns=lambda: 5000 * ms, time_ns=lambda: 15_000 * ms)
+    monkeypatch.setattr("capsize.raft.runtime.trace_lines.time", clock)
+    tracer = of(tmp_path / "trace.jsonl", 1)
+    for step_ms in (100, 101, 3000, 4999):
+        tracer.begin_step(step_ms * ms)
+        tracer.note("read_index")
+    tracer.write()
+    tracer.close()
+    events = read(tmp_path / "trace.jsonl")
+    assert [event["mono"] // ms for event in events] == [102, 102, 3002, 5000]
+    assert {event["wall"] - event["mono"] for event in events} == {10_000 * ms}
+
+
 def of(path: Path, boot: int, *events: str) -> LineTracer:
     """Return a tracer that has written these events, on one line."""
     tracer = LineTracer(path, "n1", boot)
