@@ -39,10 +39,14 @@ transactions, an upgrade or a recovery.
 | | simulator | containers |
 |---|---|---|
 | mutants caught | {found} of {bugs}, {random} of them by random runs | {real} of {real_bugs} |
-| effort | {runs} random runs each, then prepared scenarios | at most ten minutes each; median {median:.0f} s |
+| effort | {runs} random runs each, then prepared scenarios | up to twenty short runs each; median {median:.0f} s until caught |
 | harmless controls accused | {accused} of {controls} | {real_accused} of {real_controls} |
 | alarms on the clean Raft | {alarms} | {real_alarms} |
-| measured on | {date} | {real_date} |
+| commit | {commit} | {real_commit} |
+
+On containers, a mutant began with the profile that is known to catch it, so the median flatters. Most mutants without
+such a profile, the controls and the clean Raft had only three runs. One run of `member.snapshot_uncommitted` gave a
+[false alarm](results.md#real-clusters), and does not count.
 
 {table}
 
@@ -50,7 +54,7 @@ Every mutant of the other parts is caught by random runs and on containers: {cau
 
 Found by prepared scenarios only: {directed}.
 
-Not caught on containers: {missed}.
+Not caught on containers, with the number of runs: {missed}.
 
 Not measured, and in neither score: {unscored}.
 
@@ -66,7 +70,7 @@ def page() -> str:
     harmless = {item.name for item in catalogue() if item.control}
     bugs = [score for name, score in simulated.items() if name not in harmless | {CLEAN}]
     real_bugs = [score for name, score in real.items() if name not in harmless | {CLEAN}]
-    dates = sorted(attempt.date for score in real.values() for attempt in score.attempts if attempt.date)
+    commits = dict.fromkeys(attempt.commit[:8] for score in real.values() for attempt in score.attempts)
     table = ["| part of Raft | simulator | by random runs | containers |", "|---|---|---|---|"]
     caught: list[str] = []
     for family in dict.fromkeys(score.name.partition(".")[0] for score in (*bugs, *real_bugs)):
@@ -90,7 +94,7 @@ def page() -> str:
         bugs=len(bugs),
         random=sum(score.caught > 0 for score in bugs),
         runs=max(score.runs for score in bugs),
-        date=data["date"],
+        commit=data["commit"][:8],
         controls=sum(name in harmless for name in simulated),
         accused=sum(score.broke_safety for name, score in simulated.items() if name in harmless),
         alarms=int(simulated[CLEAN].found),
@@ -100,11 +104,11 @@ def page() -> str:
         real_controls=sum(name in harmless for name in real),
         real_accused=sum(score.caught is not None for name, score in real.items() if name in harmless),
         real_alarms=int(real[CLEAN].caught is not None),
-        real_date=" to ".join(dict.fromkeys((dates[0], dates[-1]))),
+        real_commit=", ".join(commits),
         table="\n".join(table),
         caught=", ".join(caught),
         directed=", ".join(f"`{score.name}`" for score in bugs if score.found and not score.caught),
-        missed=", ".join(f"`{score.name}`" for score in real_bugs if score.caught is None),
+        missed=", ".join(f"`{score.name}` ({len(score.attempts)})" for score in real_bugs if score.caught is None),
     )
 
 
