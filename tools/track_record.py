@@ -39,7 +39,7 @@ transactions, an upgrade or a recovery.
 | | simulator | containers |
 |---|---|---|
 | mutants caught | {found} of {bugs}, {random} of them by random runs | {real} of {real_bugs} |
-| effort | {runs} random runs each, then prepared scenarios | up to twenty short runs each; median {median:.0f} s until caught |
+| effort | {runs} random runs each, then prepared scenarios | up to twenty runs each; median {median:.0f} s |
 | harmless controls accused | {accused} of {controls} | {real_accused} of {real_controls} |
 | alarms on the clean Raft | {alarms} | {real_alarms} |
 | commit | {commit} | {real_commit} |
