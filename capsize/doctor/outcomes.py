@@ -95,6 +95,8 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
                 "answers",
                 f"cas returned {held!r} if the old value matches and {failed!r} if not; expected True and False",
             )
+        else:
+            yield from _cas_of_an_absent_key(cluster)
     lacks = cluster.system.lacks
     if "cas" not in known and "cas" not in lacks:
         odd = True
@@ -110,8 +112,8 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield good("answers", f"values come back unchanged; operations: {', '.join(known)}{more}")
 
 
-def _ask_a_serving_node(cluster: ExaminedCluster, op: Invocation) -> None:
-    cluster.ask(cluster.write(cluster.key(), cluster.number()), op)
+def _ask_a_serving_node(cluster: ExaminedCluster, op: Invocation) -> Value:
+    return cluster.ask(cluster.write(cluster.key(), cluster.number()), op).result
 
 
 def _cas_twice(cluster: ExaminedCluster) -> tuple[Value, Value, bool]:
@@ -121,6 +123,23 @@ def _cas_twice(cluster: ExaminedCluster) -> tuple[Value, Value, bool]:
     held = cluster.ask(node, Invocation("cas", key, (old, new))).result
     failed = cluster.ask(node, Invocation("cas", key, (old, cluster.number()))).result
     return held, failed, cluster.read(node, key) == new
+
+
+def _cas_of_an_absent_key(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+    """Yield a note if cas cannot create a key. The workload register works without that."""
+    try:
+        created = tried(lambda: _ask_a_serving_node(cluster, Invocation("cas", cluster.key(), (None, 1))))
+    except Exception as error:  # a client may raise anything
+        problem = f"raised {in_words(error)}"
+    else:
+        if created is True:
+            return
+        problem = f"returned {created!r}"
+    yield note(
+        "answers",
+        f"cas of an absent key with the old value null {problem}; it must create the key, or workloads such as lock "
+        "can write nothing",
+    )
 
 
 def _own_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:

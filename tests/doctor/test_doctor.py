@@ -272,6 +272,23 @@ def test_requests_that_an_election_spoils_are_no_mistake_of_the_adapter() -> Non
     assert bad(found) == {}
 
 
+@pytest.mark.realtime
+@pytest.mark.parametrize("creates", [True, False])
+def test_a_cas_that_cannot_create_a_key_gets_a_note(creates: bool) -> None:
+    class Updating(wrong.Wrong):
+        class around(wrong.Around):  # noqa: N801
+            def invoke(self, op: Invocation) -> Reply:
+                if op.f == "cas" and op.value[0] is None and not creates:
+                    return Reply(False)
+                return super().invoke(op)
+
+    found = examine(
+        lambda: guard(Updating()), lambda label: LocalBackend(label, disk="plain"), nodes=1, only=["answers"]
+    )
+    assert bad(found) == {}
+    assert ("must create the key" in repr(found)) is not creates
+
+
 def test_faults_that_need_a_hook_which_is_not_written_are_refused_with_its_name() -> None:
     class Plain(System):
         name = "plain"

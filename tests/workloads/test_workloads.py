@@ -346,7 +346,7 @@ def test_others_who_are_always_quicker_leave_nothing_done() -> None:
 
     status, error = outcome(clients("queue", Never({}, []))[0], "enqueue", "q", 1)
     assert status == "fail"
-    assert mentions_only(str(error), "nothing was written", "other clients", "8 attempts")
+    assert mentions_only(str(error), "nothing was written", "8 times", "capsize doctor")
 
 
 def test_registers_are_deleted_only_if_the_cluster_can_and_only_one_key_of_four() -> None:

@@ -66,4 +66,4 @@ class OnMap(Client):
             swapped = self.of_map.invoke(Invocation("cas", op.key, (read.result, wanted)))
             if swapped.result is True:
                 return Reply(answer, swapped.meta)
-        raise DefiniteError(f"nothing was written: other clients changed the value during all {TRIES} attempts")
+        raise DefiniteError(f"nothing was written: cas failed {TRIES} times; if it always does, run `capsize doctor`")

@@ -9,7 +9,8 @@ from typing import Any
 
 TIMEOUT_S = float(os.environ["CAPSIZE_TIMEOUT_S"])
 NODES = list(json.loads(os.environ["CAPSIZE_NODES"]).values())
-CAS = "if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end redis.call('SET', KEYS[1], ARGV[2]) return 1"
+CAS = """if (redis.call('GET', KEYS[1]) or 'null') ~= ARGV[1] then return 0 end
+redis.call('SET', KEYS[1], ARGV[2]) return 1"""
 BEFORE_APPEND = ("MOVED", "CLUSTERDOWN", "NOCLUSTER", "LOADING")
 POSITIONS = {
     "term": "current_term",

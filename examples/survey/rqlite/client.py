@@ -11,6 +11,7 @@ ADDRESS = sys.argv[1]
 FLAGS = "raft_index" if sys.argv[2] == "yes" else "raft_index&redirect"
 TIMEOUT_S = float(os.environ["CAPSIZE_TIMEOUT_S"])
 TABLE = "CREATE TABLE IF NOT EXISTS kv (k TEXT PRIMARY KEY, v TEXT)"
+CAS_OF_NULL = "INSERT INTO kv VALUES (?, ?) ON CONFLICT DO UPDATE SET v = excluded.v WHERE v = 'null'"
 POSITIONS = {
     "term": "term",
     "commit_index": "commit_index",
@@ -56,6 +57,8 @@ def perform(f: str, key: str, value: Any) -> dict[str, Any]:
             statement = ["INSERT OR REPLACE INTO kv VALUES (?, ?)", key, json.dumps(value)]
         elif f == "delete":
             statement = ["DELETE FROM kv WHERE k = ?", key]
+        elif value[0] is None:
+            statement = [CAS_OF_NULL, key, json.dumps(value[1])]
         else:
             statement = ["UPDATE kv SET v = ? WHERE k = ? AND v = ?", json.dumps(value[1]), key, json.dumps(value[0])]
         last, meta = sql("/db/execute?transaction", [TABLE], statement)

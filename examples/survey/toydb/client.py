@@ -70,6 +70,8 @@ def perform(node: Connection, f: str, key: Any, value: Any) -> Any:
     if f == "read":
         return node.sql(f"SELECT v FROM kv {where}")
     if f == "cas":
+        if value[0] is None and not node.sql(f"SELECT '1' FROM kv {where}"):  # if it is there by now, INSERT fails
+            return node.sql(f"INSERT INTO kv VALUES ('{key}', '{json.dumps(value[1])}')") == 1
         return node.sql(f"UPDATE kv SET v = '{json.dumps(value[1])}' {where} AND v = '{json.dumps(value[0])}'") == 1
     if f == "status":
         return node.status()
