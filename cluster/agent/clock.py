@@ -86,6 +86,10 @@ class Clock:
         why = why_not_preloaded(argv[0], env.get("PATH", os.environ.get("PATH", "")))
         if why:
             raise RequestError(f"cannot set the clock of this program: {why}")
+        return self.variables()
+
+    def variables(self) -> dict[str, str]:
+        """Return the variables that load and configure the library."""
         environment = {
             "LD_PRELOAD": self.library,
             "FAKETIME_TIMESTAMP_FILE": self.file,
@@ -193,6 +197,8 @@ class Clock:
         except OSError as error:
             raise RequestError(f"cannot read the environment of the process: {error}") from None
         env = dict(item.split("=", 1) for item in items if item.startswith(("FAKETIME_", "LD_PRELOAD=", "NO_FAKE_")))
+        if not env and reads_through_library(pid):  # a program that sets its title overwrites what /proc shows
+            env = self.variables()
         env["FAKETIME_SHARED"] = f"/faketime_sem_{pid} /faketime_shm_{pid}"
         script = "import sys, time\nfor line in sys.stdin: print(time.time(), flush=True)"
         reader = subprocess.Popen(

@@ -299,6 +299,17 @@ def test_a_clock_is_set_only_where_the_server_behind_a_script_reads_it_too(child
         child.agent.kill(wait_s=WAIT_S)
 
 
+@pytest.mark.program("perl")
+def test_the_shifted_clock_of_a_server_that_sets_its_title_is_seen(child: Child) -> None:
+    if child.agent.clock.missing_library():
+        pytest.skip("libfaketime is not installed")
+    child.agent.clock.prepare(monotonic=False)
+    pid = start(child, "perl", "-e", '$0 = "server" x 10000; sleep 60')
+    wait_until(lambda: b"serverserver" in Path(f"/proc/{pid}/environ").read_bytes())
+    child.agent.clock.set(3600.0)
+    assert child.agent.read_clock(watch_s=0.1).offset_s == pytest.approx(3600.0, abs=60.0)
+
+
 def test_a_recorded_pid_that_was_given_to_somebody_else_is_never_signalled(child: Child, tmp_path: Path) -> None:
     child.agent.ping()
     stranger = subprocess.Popen(["sh", "-c", "sleep 60; true"], start_new_session=True)
