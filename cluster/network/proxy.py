@@ -39,6 +39,18 @@ MAX_FILES_ON_MACOS = 10_240
 """macOS has no hard limit of open files, but rejects a soft limit above this one."""
 Endpoint = tuple[str, int] | str
 """The address of a socket: (host, port), or the path of a Unix socket."""
+FLOOD_CONNECTIONS = 16
+"""With more connections waiting, those that ended without data are dropped before their caller is searched."""
+
+
+def _ended_empty(caller: socket.socket) -> bool:
+    """Return whether the other end stopped sending before its first byte. A broken node may do that in a tight loop."""
+    try:
+        return not caller.recv(1, socket.MSG_PEEK)
+    except BlockingIOError:
+        return False
+    except OSError:
+        return True
 
 
 class Listener:
@@ -65,16 +77,20 @@ class Listener:
             except OSError:  # too many open files: try again later
                 await asyncio.sleep(1.0)
                 continue
-            task = loop.create_task(self.join(caller))
-            self.tasks.add(task)
-            task.add_done_callback(self.tasks.discard)
+            if len(self.tasks) > FLOOD_CONNECTIONS and _ended_empty(caller):
+                caller.close()
+            else:
+                task = loop.create_task(self.join(caller))
+                self.tasks.add(task)
+                task.add_done_callback(self.tasks.discard)
+            await asyncio.sleep(0)  # while connections wait, `sock_accept` lets nothing else run
 
     async def join(self, caller: socket.socket) -> None:
         """Connect to the target when both flows are open: a handshake needs both directions."""
         loop = asyncio.get_running_loop()
         address = caller.getpeername()
         frm = await loop.run_in_executor(None, self.proxy.callers.name, caller)
-        if frm is None:  # a process outside this run
+        if frm is None or (frm == UNNAMED and _ended_empty(caller)):  # not of this run, or nothing to deliver
             caller.close()
             return
         forward, back = self.proxy.flow(frm, self.to), self.proxy.flow(self.to, frm)

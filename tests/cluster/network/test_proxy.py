@@ -217,6 +217,21 @@ def test_a_message_of_an_unnamed_caller_arrives_but_waits_for_the_heal_of_any_cu
         assert proxy.count_unnamed(to="n2") == 0
 
 
+def test_empty_connections_of_unnamed_callers_do_not_pile_up(server: socket.socket) -> None:
+    when_closed = "__import__('select').select([end], [], []) and callers.UNNAMED"
+    with running(ALL_FROM_N1.replace('"n1"', when_closed)) as proxy:
+        address = link(proxy, server)
+        proxy.cut(to="n2", frm=["n3"])
+        for _ in range(300):
+            socket.create_connection(address, timeout=60.0).close()
+        with socket.create_connection(address, timeout=60.0) as caller:
+            caller.sendall(b"vote")
+        assert wait_until(lambda: proxy.count_unnamed(to="n2") > 0, 60.0)
+        proxy.cut(to="n2", frm=[])
+        with server.accept()[0] as callee:
+            assert callee.recv(100) == b"vote"
+
+
 def test_a_cut_replaces_the_set_before_and_leaves_other_receivers_alone(proxy: Proxy, server: socket.socket) -> None:
     caller, callee = connected(proxy, server)
     proxy.cut(to="n2", frm=["n1"])
