@@ -28,7 +28,7 @@ from capsize.errors import CapsizeError, DefiniteError, NotLeader, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
-from capsize.run.clients.worker import error_text
+from capsize.run.clients.worker import error_text, is_client_bug
 from capsize.run.deadlines import Deadlines
 
 log = logging.getLogger(__name__)
@@ -150,6 +150,8 @@ class Probes:
         except Exception as unknown:  # a client may raise anything: the outcome is unknown
             outcome = "info"
             value["error"] = error_text(unknown)
+            if is_client_bug(unknown):
+                value["broke"] = True
         if word != WRITE_PROBE:
             value["key"] = op.key
         if tally is not None and outcome != "ok":

@@ -9,7 +9,7 @@ import numpy as np
 
 from capsize.checker.cluster.replica_digests import STILL_S
 from capsize.checker.liveness.limits import LAST_TRY_S, ns
-from capsize.checker.liveness.requests import KEY_PROBE, Probe, Requests, tried_until_ns
+from capsize.checker.liveness.requests import Requests, tried_until_ns
 from capsize.checker.liveness.service import STALLED, CheckedStall, Service
 from capsize.checker.liveness.stall import (
     DID_NOT_RECOVER,
@@ -102,7 +102,7 @@ class LastChecks:
             value = JsonObject.of(line.value)
             since_ns = value.whole("since_ns") or 0
             stall = Stall(KEY_STALLED, (), since_ns, line.time_ns, final=True, key=value.get("key"))
-            probes = [Probe.of(probe) for probe in self._timeline.lines(KEY_PROBE) if probe.time_ns >= since_ns]
+            probes = [probe for probe in service.key_probes if probe.return_ns >= since_ns]
             if value.get("outcome") == STALLED and probes:
                 down = Vitals(self._timeline, since_ns, line.time_ns).down
                 nodes = tuple(sorted({probe.node for probe in probes} - self._excused - down)) or service.nodes

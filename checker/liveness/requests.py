@@ -33,6 +33,8 @@ class Probe:
     final: bool
     owed: bool
     """Whether it failed although the node has served as a follower, and did not answer that it does not lead."""
+    broke: bool
+    """Whether a bug of the adapter's client hid the node's answer."""
 
     @classmethod
     def of(cls, line: Line) -> Probe:
@@ -44,7 +46,8 @@ class Probe:
         else:
             owed = value.get("served_as_follower") is True and value.get("not_leader") is not True
         call_ns, ok = value.whole("call_ns") or line.time_ns, outcome == "ok"
-        return cls(value.text("node"), call_ns, line.time_ns, ok, error, value.get("final") is True, owed and not ok)
+        final, broke = value.get("final") is True, value.get("broke") is True
+        return cls(value.text("node"), call_ns, line.time_ns, ok, error, final, owed and not ok, broke)
 
 
 def tried_until_ns(probes: Sequence[Probe], nodes: Collection[str]) -> int | None:

@@ -8,7 +8,7 @@ from typing import Literal
 
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.checker.liveness.majorities import Majorities
-from capsize.checker.liveness.requests import READ_PROBE, WRITE_PROBE, Requests
+from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE, Probe, Requests
 from capsize.checker.liveness.stall import DID_NOT_RECOVER, KEY_STALLED, LEFT_BEHIND, READS_STALLED, Stall
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.cluster.timeline import Timeline
@@ -39,6 +39,7 @@ class Service:
         is_read = history.has_f(reads)
         self.writes = Requests(history, ~is_read, WRITE_PROBE)
         self.reads = Requests(history, is_read, READ_PROBE)
+        self.key_probes = [Probe.of(line) for line in self.timeline.lines(KEY_PROBE)]
 
     def deadline_ns(self, stall: Stall, since_ns: int, limit_s: float) -> int:
         """Return by when the nodes of a stall had to serve, if their limit began at `since_ns`."""
@@ -77,6 +78,9 @@ class Service:
 
     def _doubt(self, stall: Stall) -> str:
         """Return why a stall may not be the system's own; "" if it is."""
+        for probe in self._probes_of(stall):
+            if probe.broke:  # the node may have served it
+                return f"the adapter's client broke in a probe of {probe.node}: {probe.error}"
         vitals = Vitals(self.timeline, stall.start_ns, stall.end_ns)
         down = sorted(vitals.down.intersection(stall.nodes))
         running = set(stall.nodes) - vitals.down
@@ -86,6 +90,15 @@ class Service:
         if excuse is not None and len(stall.nodes) == 1:
             return excuse.reason
         return vitals.doubt(self.limits.usual_s)
+
+    def _probes_of(self, stall: Stall) -> list[Probe]:
+        """Return the probes that tried to end a stall."""
+        by_name = {READS_STALLED: self.reads.probes, KEY_STALLED: self.key_probes}
+        return [
+            probe
+            for probe in by_name.get(stall.name, self.writes.probes)
+            if probe.node in stall.nodes and stall.start_ns <= probe.call_ns <= stall.end_ns
+        ]
 
 
 def deadline_ns(

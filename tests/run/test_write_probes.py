@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 
 import pytest
-from fake_cluster import FakeNode, FakeSystem, World, cluster_of
+from fake_cluster import FakeClient, FakeNode, FakeSystem, World, cluster_of
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.history.clock import MonotonicClock
@@ -51,3 +51,34 @@ def test_the_log_has_the_error_of_a_measurement_that_broke(probes, monkeypatch, 
     monkeypatch.setattr(FakeNode, "burn", lambda node, for_s: 1 / 0)
     probes.measure(["n1"])
     assert wait_until(lambda: "ZeroDivisionError" in caplog.text, 30.0)
+
+
+class ServerError(Exception):
+    pass
+
+
+class Unreadable(Exception):
+    def __str__(self):
+        return self.message
+
+
+@pytest.mark.parametrize(
+    ("error", "broke"),
+    [
+        (KeyError("index"), True),
+        (SystemExit(0), True),
+        (Unreadable(), True),
+        (TimeoutError(), False),
+        (RuntimeError("HTTP 503"), False),
+        (ServerError("no leader"), False),
+    ],
+    ids=lambda value: type(value).__name__,
+)
+def test_a_failed_probe_says_whether_the_client_broke(probes, recorder, monkeypatch, error, broke):
+    def invoke(client, op):
+        raise error
+
+    monkeypatch.setattr(FakeClient, "invoke", invoke)
+    assert not probes.probe(probes.writes, "n1")
+    recorded = recorder.nemesis_lines[-1]["value"]
+    assert (recorded["outcome"], recorded.get("broke", False)) == ("info", broke)

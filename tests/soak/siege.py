@@ -242,8 +242,8 @@ def execute(one: Try, folder: Path) -> None:
 def _may_be_wrong(one: Try) -> bool:
     """Whether something is to be accused: the doctor ends with 1 for what needs work, a server that died has died, and
     clients that never get an answer have met a system that gives none."""
-    silent = ("raises-os-error", "raises-unspeakable", "hangs")
-    unanswered = any(f"where={place} how={way}" in one.what for place in ("open", "read") for way in silent)
+    silent = ("raises-os-error", "hangs")
+    unanswered = any(f"where={place} how={way}" in one.what for place in ("open", "read", "write") for way in silent)
     wrong = ("server=ends", "where=replica", "where=dump_log")
     return one.command[0] == "doctor" or unanswered or any(word in one.what for word in wrong)
 

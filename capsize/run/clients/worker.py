@@ -104,7 +104,7 @@ class Worker:
             outcome = "fail" if certain else "info"
             error = error_text(unknown)
             error = error if asked else f"no client: {error}"
-            if final and _is_client_bug(unknown):
+            if final and is_client_bug(unknown):
                 meta = {"broke": True}
         with self._lock:
             if self._epoch == epoch:
@@ -182,13 +182,25 @@ def _never_arrived(error: DefiniteError) -> bool:
     return isinstance(cause, OSError)
 
 
-def _is_client_bug(error: BaseException) -> bool:
-    """Return whether the adapter's client broke, not the system: a Python error that is no connection error."""
+def is_client_bug(error: BaseException) -> bool:
+    """Return whether the adapter's client broke, so that the exception says nothing about the system.
+
+    Python's own exceptions are bugs, except those of connections, and the two that clients raise for a server's error.
+
+    >>> is_client_bug(KeyError("result")), is_client_bug(TimeoutError()), is_client_bug(RuntimeError("HTTP 503"))
+    (True, False, False)
+    """
     import asyncio  # here, so that a run starts faster
 
+    try:
+        str(error)
+    except Exception:  # its class has a bug
+        return True
     if isinstance(error, AdapterError | asyncio.CancelledError):
         return True
-    return type(error).__module__ == "builtins" and not isinstance(error, OSError | EOFError)
+    if isinstance(error, OSError | EOFError) or type(error) in (Exception, RuntimeError):
+        return False
+    return type(error).__module__ == "builtins"
 
 
 def _close(client: Client | None) -> None:

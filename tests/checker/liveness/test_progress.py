@@ -333,6 +333,41 @@ def test_the_last_write_must_succeed() -> None:
     assert judged(probes(NODES, 31, 40, final=True), probes(NODES, 40, 41, final=True, outcome="ok")).valid is True
 
 
+BROKE = {"outcome": "info", "error": "KeyError: 'index'", "broke": True}
+LAST_WRITE = probes(["n2"], 31, 32, final=True, outcome="ok")
+
+
+def key_refuses(**failure: Any) -> Events:
+    tried = [event | {"f": "key-probe"} for event in probes(NODES, 33, 64, final=True, key=7, **failure)]
+    return LAST_WRITE + tried + line("key-writes", 65, outcome="stalled", key=7, since_ns=33 * S, other_ns=64 * S)
+
+
+def reads_fail(**failure: Any) -> Events:
+    tried = [event | {"f": "read-probe"} for event in probes(NODES, 7, 20, **failure)]
+    return writes(NODES, 0, 30) + tried
+
+
+@pytest.mark.parametrize(
+    ("name", "evidence"),
+    [
+        ("majority-stalled", lambda **failure: CUT + stalled() + probes(["n2"], 9, 10, **failure)),
+        ("node-stalled", beside_a_leader),
+        ("reads-stalled", reads_fail),
+        ("did-not-recover", lambda **failure: probes(NODES, 31, 61, final=True, **failure)),
+        ("key-stalled", key_refuses),
+    ],
+)
+def test_a_probe_in_which_the_client_broke_proves_no_stall(name: str, evidence: Any) -> None:
+    assert [anomaly.name for anomaly in judged(evidence(), vitals(8, 12, 40)).anomalies] == [name]
+    verdict = judged(evidence(**BROKE), vitals(8, 12, 40))
+    assert (verdict.valid, verdict.anomalies) == ("unknown", ())
+    assert "KeyError: 'index'" in verdict.axes[Axis.LIVENESS].because[0]
+
+
+def test_a_client_that_broke_at_another_time_or_node_excuses_no_stall() -> None:
+    assert judged(CUT, stalled(), probes(["n1"], 9, 10, **BROKE), probes(["n2"], 25, 26, **BROKE)).valid is False
+
+
 def test_followers_that_fail_the_last_write_together_are_one_anomaly() -> None:
     served = probes(["n2"], 31, 32, final=True, outcome="ok")
     (anomaly,) = judged(served, probes(["n1", "n3"], 31, 61, final=True), vitals(40)).anomalies
