@@ -34,6 +34,9 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.workloads.framework import loading
 
+# One at a time: a known bug runs two clusters, and its schedule needs their usual timing.
+pytestmark = pytest.mark.xdist_group("known bugs")
+
 ROOT = Path(__file__).resolve().parents[2]
 HERE = ROOT / "findings"
 FINDINGS: list[dict[str, Any]] = json.loads((HERE / "commands.json").read_text())
@@ -43,9 +46,9 @@ SCRIPT = ROOT / "bench" / "rediscoveries.py"
 BUILD_AND_RUN_S = 1200
 MIN_RUNS = 5
 """A seed does not repeat a real cluster's timing, so even a bug that showed in each recorded run can be missed once."""
-INSTALLABLE = sorted(
+INSTALLABLE = [
     name for name, item in COMMANDS.items() if "program" not in item and ("needs" not in item or "build" in item)
-)
+]
 """The bugs of real servers, without those whose server the user must supply."""
 
 
