@@ -76,9 +76,11 @@ def errors_in_witnesses(folder: Path) -> list[str]:
         if not anomaly["operations"] or name == "acknowledged-before-durable":  # its proof is on the disks
             continue
         witness = [happened[one["process"], one["call_ns"]] for one in anomaly["operations"]]
-        if len(witness) > 12:
+        model = anomaly["details"].get("model", run["model"])
+        # In a finding's own model, such as a counter with resets, each answer may depend on all earlier operations.
+        if len(witness) > 12 and (model in MODELS or name != "not-linearizable"):
             wrong.append(f"{name} shows {len(witness)} operations")
-        if not impossible(witness, name, anomaly["details"].get("model", run["model"]), run):
+        if not impossible(witness, name, model, run):
             wrong.append(f"{name}: what is shown is possible: {witness}")
         reasons = [reason for reason in anomaly["because"] if not reason.startswith("Active faults")]
         moments = {f"{ns / 1e9:.3f} s" for op in history for ns in (op.call_ns, op.return_ns) if ns is not None}

@@ -314,9 +314,12 @@ class Nats(System):
             client.close()
 
     def _group(self, node: Node) -> dict[str, Any]:
-        """Return the state of the stream's Raft group, or of the cluster's own group if there is no stream yet."""
+        """Return the state of the stream's Raft group, else that of the cluster's own group.
+
+        At first there is no stream, and a stream with one replica has no group.
+        """
         monitor = node.reach("monitor")
-        for name in self._groups.values():
+        for name in filter(None, self._groups.values()):
             answer = get_json(monitor, f"/raftz?acc=%24G&group={name}").get("$G", {})
             if name not in answer:
                 raise LookupError(f"{node.name} has no replica of the Raft group {name}")

@@ -244,7 +244,7 @@ class JetStreamClient(Client):
             self.connection = None
 
     def create(self) -> str:
-        """Create the stream unless it exists; return the name of its Raft group."""
+        """Create the stream unless it exists; return the name of its Raft group, or "" if it has one replica."""
         config = {"name": self.stream, "storage": "file", "num_replicas": self.replicas, **self.shape}
         if "max_msgs_per_subject" in config:
             config["max_msgs_per_subject"] = self.history

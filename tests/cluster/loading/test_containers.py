@@ -145,6 +145,7 @@ print(json.dumps({
 @pytest.mark.realtime
 @pytest.mark.docker
 @pytest.mark.slow
+@pytest.mark.xdist_group("builds and removes the same image")
 @pytest.mark.parametrize("disk", ["plain", "auto"])
 def test_a_copied_server_has_what_docker_gives_the_first_one(tmp_path: Path, disk: str) -> None:
     """The same program says what it finds: first in its own container, then in the copy."""

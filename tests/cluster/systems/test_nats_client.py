@@ -117,6 +117,15 @@ def test_replicas_are_compared_by_the_stream_that_is_used(
     assert '"messages": 5' in held
 
 
+def test_with_one_replica_the_status_is_that_of_the_clusters_own_group(monkeypatch: pytest.MonkeyPatch) -> None:
+    group = {"id": "a", "state": "LEADER", "term": 3, "applied": 5, "pindex": 5}
+    monkeypatch.setattr(nats, "get_json", lambda _, path: {"$SYS": {"_meta_": group}} if path == "/raftz" else {})
+    system = nats.Nats(replicas="1")
+    system.ensure_stream(cast(JetStreamClient, SimpleNamespace(stream="KV_capsize", create=lambda: "")))
+    status = system.status(cast(Node, SimpleNamespace(name="n1", reach=lambda _: ("127.0.0.1", 1))))
+    assert (status.role, status.term) == ("leader", 3)
+
+
 class Leader(SetClient):
     """A set whose leader holds these messages: sequence number -> value. It counts the round trips."""
 
