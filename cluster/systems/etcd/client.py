@@ -152,9 +152,13 @@ class EtcdClient(Client):
             values = {entry["key"]: entry["value"] for entry in entries} | {put["key"]: put["value"]}
             next_revision = str(int(current["header"]["revision"]) + 1)
             unchanged = {**rewritten, "target": "MOD", "result": "LESS", "mod_revision": next_revision}
+            # The comparison of a range does not see a key that was deleted meanwhile, and it would be written again.
+            exist = [
+                {"key": entry["key"], "target": "VERSION", "result": "GREATER", "version": "0"} for entry in entries
+            ]
             puts = [{"request_put": {"key": key, "value": value}} for key, value in values.items()]
             everything = [{"request_delete_range": rewritten}, *puts]
-            answer = self._ask("/v3/kv/txn", {"compare": [unchanged], "success": everything})
+            answer = self._ask("/v3/kv/txn", {"compare": [unchanged, *exist], "success": everything})
             if answer.get("succeeded"):
                 return answer
         raise DefiniteError(f"other clients changed a key first, {TRIES} times; nothing was written")

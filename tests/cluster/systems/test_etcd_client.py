@@ -64,6 +64,14 @@ def test_every_second_write_deletes_all_keys_and_puts_back_what_was_there() -> N
     assert client.asked[-1]["compare"][0]["mod_revision"] == "8"
 
 
+def test_a_rewrite_demands_that_each_key_that_it_has_read_still_exists() -> None:
+    client = Scripted({}, {"kvs": [held("1", "10", 5), held("2", "20", 6)]}, {"succeeded": True}, rewrites=True)
+    client.invoke(Invocation("write", 3, 30))
+    client.invoke(Invocation("write", 3, 31))
+    exists = {"target": "VERSION", "result": "GREATER", "version": "0"}
+    assert client.asked[-1]["compare"][1:] == [{"key": coded(key), **exists} for key in "12"]
+
+
 @pytest.mark.parametrize(("keys", "size"), [(300, 1), (20, 200_000)])
 def test_a_rewrite_stays_within_etcds_limits_and_puts_back_all_that_it_deletes(keys: int, size: int) -> None:
     there = [held(key, "7" * size, 5) for key in sorted(map(str, range(keys)))]
@@ -72,6 +80,7 @@ def test_a_rewrite_stays_within_etcds_limits_and_puts_back_all_that_it_deletes(k
     client.invoke(Invocation("write", 0, 12))
     deleted, *puts = client.asked[-1]["success"]
     assert 3 < 1 + len(puts) <= 128
+    assert len(client.asked[-1]["compare"]) <= 128
     assert len(json.dumps(client.asked[-1])) < 1_500_000
     first = base64.b64decode(deleted["request_delete_range"]["key"])
     gone = {entry["key"] for entry in there if base64.b64decode(entry["key"]) >= first}
