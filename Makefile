@@ -14,6 +14,7 @@ COMPILE := $(BIN)/python -m compileall -q -x /templates/ capsize checker cluster
 REAL    := realtime or docker
 # The seconds after which a slow test counts as hung.
 LIMIT_S := 300
+REAL_JOBS := $(JOBS)
 BOTH_ROUNDS := --no-print-directory --keep-going -j 2 real-round computing-round
 # The slowest first.
 LINTS   := lint-pyright lint-mypy lint-mypy-macos lint-pyright-macos lint-imports lint-ruff
@@ -38,11 +39,14 @@ test-slow: $(VENV)/.dev      ## the other tests of .ci/run: golden files, oracle
 	@$(MAKE) $(BOTH_ROUNDS) MARKS="slow and not long"
 
 test-long: $(VENV)/.dev      ## what does not fit into .ci/run: compilers, known bugs, further variants, the siege
-	@$(MAKE) $(BOTH_ROUNDS) MARKS=long LIMIT_S=3600
+	@# The variants keep all cores busy, and would starve the other tests. A known bug mostly waits, but runs alone
+	@# among the real tests: it has two clusters, and its schedule needs their usual timing.
+	@$(MAKE) --no-print-directory real-round MARKS="long and not known_bug" LIMIT_S=3600; variants=$$?; \
+	$(MAKE) $(BOTH_ROUNDS) MARKS="long and (known_bug or not ($(REAL)))" LIMIT_S=3600 REAL_JOBS=1 && [ $$variants = 0 ]
 
 # Exit code 5: ARGS left a round without tests.
 real-round:
-	$(PYTEST) --timeout $(LIMIT_S) -m "$(MARKS) and ($(REAL))" $(ARGS) || [ $$? = 5 ]
+	$(PYTEST) --numprocesses $(REAL_JOBS) --timeout $(LIMIT_S) -m "$(MARKS) and ($(REAL))" $(ARGS) || [ $$? = 5 ]
 
 # At a low priority, these tests use the time in which real clusters wait. They print when they end.
 # At the lowest one, their drivers would starve and miss their timeouts.

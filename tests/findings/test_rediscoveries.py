@@ -34,8 +34,7 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.workloads.framework import loading
 
-# One at a time: a known bug runs two clusters, and its schedule needs their usual timing.
-pytestmark = pytest.mark.xdist_group("known bugs")
+pytestmark = pytest.mark.known_bug
 
 ROOT = Path(__file__).resolve().parents[2]
 HERE = ROOT / "findings"
