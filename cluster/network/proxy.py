@@ -41,6 +41,20 @@ Endpoint = tuple[str, int] | str
 """The address of a socket: (host, port), or the path of a Unix socket."""
 FLOOD_CONNECTIONS = 16
 """With more connections waiting, those that ended without data are dropped before their caller is searched."""
+LATE_PORT_S, RETRY_S = 0.5, 0.02
+"""How long a connection waits for a closed port of a running node, and the pause between two tries."""
+
+
+async def _wait_until_open(forward: Flow, back: Flow) -> bool:
+    """Wait until neither flow is cut, as a handshake needs both; return False if one is severed."""
+    for flow in (forward, back, forward):
+        while flow.cut:
+            if flow.severed:
+                return False
+            opened: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+            flow.waiting.append(partial(opened.set_result, None))
+            await opened
+    return True
 
 
 def _ended_empty(caller: socket.socket) -> bool:
@@ -86,7 +100,7 @@ class Listener:
             await asyncio.sleep(0)  # while connections wait, `sock_accept` lets nothing else run
 
     async def join(self, caller: socket.socket) -> None:
-        """Connect to the target when both flows are open: a handshake needs both directions."""
+        """Connect the caller to the target, when both flows are open."""
         loop = asyncio.get_running_loop()
         address = caller.getpeername()
         frm = await loop.run_in_executor(None, self.proxy.callers.name, caller)
@@ -94,28 +108,37 @@ class Listener:
             caller.close()
             return
         forward, back = self.proxy.flow(frm, self.to), self.proxy.flow(self.to, frm)
-        for flow in (forward, back, forward):
-            while flow.cut:
-                if flow.severed:
-                    caller.close()
-                    return
-                opened: asyncio.Future[None] = loop.create_future()
-                flow.waiting.append(partial(opened.set_result, None))
-                await opened
+        if not await _wait_until_open(forward, back):
+            caller.close()
+            return
         near, far = Side(forward), Side(back)
         far.other = near
         await loop.connect_accepted_socket(lambda: near, caller)
-        try:
-            if isinstance(self.target, str):
-                await loop.create_unix_connection(lambda: far, sock=await self.connect_to_file(self.target, address))
-            else:
-                await loop.create_connection(lambda: far, *self.target)
-        except OSError:
-            near.abort()
-            return
+        # The caller is accepted already, so it can only be reset. A peer may try again after a refusal, but take a
+        # reset for the end of its leader. So wait for a port that opens a moment late, like a slow handshake.
+        until = loop.time() + (LATE_PORT_S if frm != CONTROLLER else 0.0)
+        while not await self.connect(far, address):
+            may_open = loop.time() < until and self.proxy.has_connections(self.to)
+            if may_open:
+                await asyncio.sleep(RETRY_S)
+            if not may_open or not await _wait_until_open(forward, back) or near.descriptor < 0:
+                near.drop_connection()
+                return
         near.other = far
         near.adjust()
         far.adjust()
+
+    async def connect(self, far: Side, caller: Any) -> bool:
+        """Connect `far` to the target; return whether it accepted."""
+        loop = asyncio.get_running_loop()
+        try:
+            if isinstance(self.target, str):
+                await loop.create_unix_connection(lambda: far, sock=await self.connect_to_file(self.target, caller))
+            else:
+                await loop.create_connection(lambda: far, *self.target)
+        except OSError:
+            return False
+        return True
 
     async def connect_to_file(self, path: str, caller: Any) -> socket.socket:
         """Connect to a Unix socket. The name of our end contains the caller's port, as socket_wrapper(1) expects."""
@@ -181,6 +204,11 @@ class Proxy:
 
     def flow(self, frm: str, to: str) -> Flow:
         return self.flows.setdefault((frm, to), Flow(frm, to))
+
+    def has_connections(self, node: str) -> bool:
+        """Return whether the node has an open connection through the proxy, and so runs."""
+        sides = (side for flow in self.flows.values() if flow.frm == node for side in flow.sides)
+        return any(side.descriptor >= 0 and not side.read_all for side in sides)
 
     @request()
     def open(self, to: str, target: Endpoint, at: Endpoint = "") -> Endpoint:

@@ -251,6 +251,24 @@ def test_a_link_to_a_port_where_nobody_listens_ends_the_connection(proxy: Proxy)
         assert caller.recv(100) == b""
 
 
+def test_a_connection_waits_for_a_port_that_a_running_node_opens_late(server: socket.socket) -> None:
+    patient = ALL_FROM_N1.replace("proxy.main()", "proxy.LATE_PORT_S = 60.0\nproxy.main()")
+    with running(patient) as proxy, socket.socket() as late:
+        late.bind(("127.0.0.1", 0))
+        late.settimeout(60.0)
+        too_early = socket.create_connection(link(proxy, late), timeout=30.0)
+        with too_early, contextlib.suppress(ConnectionResetError):
+            assert too_early.recv(100) == b"", "nothing shows that the node runs"
+        assert proxy.ping()["ends_open"] == 0
+        ends = connected(proxy, server)
+        with ends[0], ends[1], socket.create_connection(link(proxy, late), timeout=60.0) as caller:
+            caller.sendall(b"hello")
+            assert silent(caller)
+            late.listen()
+            with late.accept()[0] as callee:
+                assert callee.recv(100) == b"hello"
+
+
 def test_a_server_may_listen_at_a_file_and_be_reached_at_another_or_at_a_port(proxy: Proxy, tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()
