@@ -52,6 +52,8 @@ BATCH = 1000
 """How many messages to read at once from a replica."""
 LOG_BYTES = 8 * 1024 * 1024
 """A server takes a snapshot and compacts its Raft log when the log is longer."""
+TRIES_FOR_OWN_REPLICA = 60
+"""Among five replicas, one is missed that often in two of a million cases."""
 MESSAGE_BYTES = 1_000_000
 """JetStream's limit for one message is a little higher."""
 
@@ -126,13 +128,24 @@ class NatsConnection:
         self.tcp.send(f"SUB {answer_to} {self.count + 1}\r\nUNSUB {self.count + 1} 1\r\n".encode())
         return self._exchange(subject, payload, None, answer_to, subscription)
 
-    def batch(self, subject: str, payload: bytes) -> Iterator[Message]:
-        """Like `request`, for several answers; the last one has a status."""
-        message = self.request(subject, payload)
-        while not message.status:
-            yield message
-            message = self._answer(subject, f"{self.inbox}.{self.count}", b"1")
-        yield message
+    def batch(self, subject: str, payload: bytes) -> list[Message] | None:
+        """Like `request`, for several answers; the last one has a status. None if another server got the request.
+
+        Of the servers that handle a subject, NATS picks one at random. Only the request's trace says which.
+        """
+        self.count += 1
+        answer_to, trace_to = f"{self.inbox}.{self.count}", f"{self.inbox}.{self.count}-trace"
+        self.publish(subject, payload, {"Nats-Trace-Dest": trace_to}, answer_to)
+        answers, traced, messages = list[Message](), False, self._messages()
+        while not (traced and answers and answers[-1].status):
+            inbox, _, message = next(messages)
+            if inbox == answer_to:
+                answers.append(_handled(subject, message))
+            elif inbox == trace_to:
+                trace, traced = json.loads(message.payload), True
+                if trace.get("hops") or trace["server"]["id"] != self.info["server_id"]:
+                    return None
+        return answers
 
     def publish(self, subject: str, payload: bytes, headers: Mapping[str, str] | None, answer_to: str = "") -> None:
         """Send a message; do not wait for an answer."""
@@ -276,16 +289,11 @@ class JetStreamClient(Client):
         self.ask(f"$JS.API.STREAM.PURGE.{self.stream}", json.dumps({"filter": subject}).encode())
 
     def contents(self) -> str:
-        """Return a digest of all messages that the connected server's replica holds, with their sequence numbers.
-
-        NATS prefers the replica of the server that gets the request. Each replica answers, but not right after a start.
-        """
-        assert self.connection is not None
+        """Return a digest of all messages that the connected server's replica holds, with their sequence numbers."""
         digest, last = hashlib.sha256(), 0
         while True:
-            request = json.dumps({"seq": last + 1, "batch": BATCH}).encode()
             count = 0
-            for message in self.connection.batch(f"$JS.API.DIRECT.GET.{self.stream}", request):
+            for message in self._own_messages(last + 1):
                 if message.status in (204, 404):
                     break
                 if message.status:
@@ -295,6 +303,15 @@ class JetStreamClient(Client):
                 digest.update(message.payload)
             if count < BATCH:
                 return digest.hexdigest()[:12]
+
+    def _own_messages(self, first: int) -> list[Message]:
+        """Return a batch from the connected server's replica. Each replica answers, but not right after a start."""
+        assert self.connection is not None
+        request = json.dumps({"seq": first, "batch": BATCH}).encode()
+        for _ in range(TRIES_FOR_OWN_REPLICA):
+            if messages := self.connection.batch(f"$JS.API.DIRECT.GET.{self.stream}", request):
+                return messages
+        raise JetStreamError(503, "only the replicas of other servers answer")
 
     def drop_history(self) -> None:
         """Drop all but the newest message of each subject, and the write that showed that the cluster was ready.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import itertools
 import json
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -156,24 +157,42 @@ def test_a_read_returns_what_the_leader_holds_whatever_the_client_expects(
     assert leader.round_trips == round_trips + 1
 
 
-class Replica:
-    """A connection to a server whose replica holds these messages: sequence number -> value."""
+class Replicas(NatsConnection):
+    """A connection to n1. Each server holds messages (sequence number -> value); they get requests in this order."""
 
-    def __init__(self, held: Mapping[int, bytes]) -> None:
-        self.held = held
+    def __init__(self, held: Mapping[str, Mapping[int, bytes]], order: Sequence[str]) -> None:
+        self.held, self.order = held, itertools.cycle(order)
+        self.inbox, self.count, self.info = "inbox", 0, {"server_id": "n1"}
+        self.arriving: list[tuple[str, bytes, Message]] = []
 
-    def batch(self, _: str, payload: bytes) -> Iterator[Message]:
-        begin = json.loads(payload)["seq"]
-        there = [number for number in sorted(self.held) if number >= begin][:BATCH]
-        for number in there:
-            yield Message(0, {"Nats-Sequence": str(number), "Nats-Subject": "s"}, self.held[number])
-        yield Message(204 if there else 404, {}, b"")
+    def publish(self, subject: str, payload: bytes, headers: Mapping[str, str] | None, answer_to: str = "") -> None:
+        assert headers is not None
+        server, begin = next(self.order), json.loads(payload)["seq"]
+        held = self.held[server]
+        there = [number for number in sorted(held) if number >= begin][:BATCH]
+        answers = [Message(0, {"Nats-Sequence": str(number), "Nats-Subject": "s"}, held[number]) for number in there]
+        self.arriving += [(answer_to, b"1", one) for one in (*answers, Message(204 if there else 404, {}, b""))]
+        traces: list[dict[str, Any]] = [{"server": {"id": server}}]
+        if server != "n1":
+            traces.insert(self.count % 2, {"server": {"id": "n1"}, "hops": 1})
+        self.arriving += [(headers["Nats-Trace-Dest"], b"1", Message(0, {}, json.dumps(t).encode())) for t in traces]
+
+    def _messages(self) -> Iterator[tuple[str, bytes, Message]]:
+        while self.arriving:
+            yield self.arriving.pop(0)
 
 
-def digest(held: Mapping[int, bytes]) -> str:
+def digest(held: Mapping[int, bytes], order: Sequence[str] = ("n1",)) -> str:
     client = Answering(None)
-    client.connection = cast(NatsConnection, Replica(held))
+    client.connection = Replicas({"n1": held, "n2": {1: b"other"}}, order)
     return client.contents()
+
+
+def test_a_digest_has_nothing_of_the_replicas_of_other_servers() -> None:
+    held = {number: b"%d" % number for number in range(1, 2 * BATCH + 1)}
+    assert digest(held, order=("n2", "n2", "n1")) == digest(held)
+    with pytest.raises(JetStreamError, match="only the replicas of other servers answer"):
+        digest(held, order=("n2",))
 
 
 def test_replicas_with_equal_counts_and_different_messages_have_different_digests() -> None:
