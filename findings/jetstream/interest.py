@@ -5,7 +5,9 @@ The application that has these queues begins with the fault `snapshot`. Until th
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator, Mapping
+from functools import cached_property
 from typing import Any
 
 from capsize.cluster.client import Client
@@ -16,6 +18,9 @@ from capsize.cluster.systems.nats.streams import QueueClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, Value
 from capsize.workloads.queue import Queues
+
+SPREAD_S = 1.0
+"""A consumer is acknowledged before each server that runs knows of it. One that does not would drop a message."""
 
 
 class Backlog(Queues):
@@ -29,7 +34,7 @@ class Backlog(Queues):
 
 
 class WantedClient(QueueClient):
-    """Makes a queue's consumer before it puts anything in."""
+    """Makes a queue's consumer a moment before it puts anything in."""
 
     shape: Mapping[str, Any] = {**QueueClient.shape, "retention": "interest"}
     system: Interest
@@ -46,6 +51,8 @@ class WantedClient(QueueClient):
             self._ensure_consumer(key)
         except (OSError, JetStreamError) as error:
             raise DefiniteError(f"nothing was put in: {error}") from error
+        if time.monotonic() - self.system.wanted_since.setdefault(key, time.monotonic()) < SPREAD_S:
+            raise DefiniteError("nothing was put in: the consumer is new")
         return super().publish(key, value)
 
 
@@ -54,6 +61,11 @@ class Interest(Nats):
 
     name = "nats-interest"
     begun = False
+
+    @cached_property
+    def wanted_since(self) -> dict[Value, float]:
+        """When each queue's consumer was first acknowledged."""
+        return {}
 
     def capabilities(self) -> frozenset[str]:
         return super().capabilities() | {"snapshot"}
