@@ -175,9 +175,13 @@ class Nats(System):
         kinds: dict[str, type[JetStreamClient]] = {"set": SetClient, "queue": QueueClient}
         return self._client(kinds[workload], node) if workload in kinds else None
 
+    @property
+    def _copies(self) -> int:
+        """How many servers have a copy of each stream."""
+        return self.replicas or min(MAX_REPLICAS, len(self.nodes))
+
     def _client(self, kind: type[JetStreamClient], node: Node) -> JetStreamClient:
-        replicas = self.replicas or min(MAX_REPLICAS, len(self.nodes))
-        client = kind(node, direct=self.direct, replicas=replicas, opened=self.ensure_stream)
+        client = kind(node, direct=self.direct, replicas=self._copies, opened=self.ensure_stream)
         client.history, client.filler_bytes = self.history, self.filler_bytes
         if isinstance(client, SetClient):
             client.sequences = self._sequences
@@ -290,7 +294,7 @@ class Nats(System):
         replicas: list[tuple[int, str, dict[str, Any]]] = []
         for account in answer.get("account_details", ()):
             for stream in account.get("stream_detail", ()):
-                if stream["name"] in self._groups:
+                if stream["name"] in self._compared_streams():
                     state = stream["state"]
                     counts = {name: state.get(name) for name in ("messages", "bytes", "first_seq", "num_deleted")}
                     replicas.append((int(state["last_seq"]), str(stream["name"]), counts))
@@ -301,6 +305,14 @@ class Nats(System):
             with self._client_of(name, node) as client:
                 held["digest"] = client.contents()
         return last, json.dumps(held)
+
+    def _compared_streams(self) -> list[str]:
+        """Return all streams if each server has them all. Otherwise servers hold different ones, so return only one.
+
+        That is the workload's own stream, if it has one: then the bucket only gets capsize's probes.
+        """
+        streams = sorted(self._groups, key=lambda name: (name == STREAM, name))
+        return streams[:1] if self._copies < len(self.nodes) else streams
 
     @contextlib.contextmanager
     def _client_of(self, stream: str, node: Node) -> Generator[JetStreamClient]:

@@ -118,6 +118,23 @@ def test_replicas_are_compared_by_the_stream_that_is_used(
     assert '"messages": 5' in held
 
 
+def test_servers_that_hold_different_streams_are_not_compared(monkeypatch: pytest.MonkeyPatch) -> None:
+    held = {"n1": ("capsize-set", 7), "n2": ("KV_capsize", 0)}
+
+    def monitor(name: str, *_: Any, **__: Any) -> Any:
+        stream, last = held[name]
+        return {"account_details": [{"stream_detail": [{"name": stream, "state": {"last_seq": last}}]}]}
+
+    monkeypatch.setattr(nats, "get_json", monitor)
+    system = nats.Nats(replicas="1")
+    system.nodes = tuple(cast(Node, SimpleNamespace(name=name, reach=lambda _, name=name: name)) for name in held)
+    for stream in ("KV_capsize", "capsize-set"):
+        system.ensure_stream(cast(JetStreamClient, SimpleNamespace(stream=stream, create=lambda: "")))
+    assert system.replica(system.nodes[0], None)[0] == 7
+    with pytest.raises(LookupError, match="n2 has no replica"):
+        system.replica(system.nodes[1], None)
+
+
 def test_with_one_replica_the_status_is_that_of_the_clusters_own_group(monkeypatch: pytest.MonkeyPatch) -> None:
     group = {"id": "a", "state": "LEADER", "term": 3, "applied": 5, "pindex": 5}
     monkeypatch.setattr(nats, "get_json", lambda _, path: {"$SYS": {"_meta_": group}} if path == "/raftz" else {})
