@@ -60,7 +60,8 @@ class Nats(System):
         "version": "2.15.4, another release, docker://IMAGE, or a path or URL of a nats-server binary or its archive",
         "sync_interval": "how often data is synced to disk: default (2 min), always, or a time such as 500ms or 10s",
         "reads": "leader: read from the stream's leader, or direct: from any replica, possibly stale",
-        "replicas": "how many servers have a copy of the bucket, default all nodes, at most 5",
+        "replicas": "how many servers have a copy of the bucket, default all nodes, at most 5; with fewer than all, "
+        "majority-stalled and acknowledged-before-durable can be false alarms",
         "publish": "repeated: in sets and in buckets with history, messages are sent again with their old id, which "
         "JetStream must ignore; plain; or, for sets and queues, chained: each message names its predecessor",
         "history": "how many values of each key the bucket keeps, 1 to 1000, default 1; `snapshot` drops all but one",
