@@ -108,13 +108,23 @@ def found(result: dict[str, Any]) -> set[str]:
     return silent | {anomaly["name"] for anomaly in result["anomalies"]}
 
 
+def errors_in_control(control: dict[str, Any], finds: Sequence[str]) -> list[Any]:
+    """Return what a control must not show. It is a real release, so it may show another bug that its adapter knows."""
+    if not control["anomalies"]:
+        return [axis for axis in control["axes"].values() if axis["valid"] is False]
+    wrong = [one for one in control["anomalies"] if one["name"] in finds or not one.get("known_bug")]
+    if "liveness" in finds and "liveness" in found(control):
+        wrong.append(control["axes"]["liveness"])
+    return wrong
+
+
 def with_release(item: dict[str, Any], release: str) -> dict[str, Any]:
     """Return a finding whose commands name another release: one that other tests build anyway."""
     return dict(json.loads(re.sub(r'"version=[^"]*"', f'"version={release}"', json.dumps(item))))
 
 
 def check_pair(name: str, store: Path, *more: str, release: str | None = None, runs: int = MIN_RUNS) -> None:
-    """The broken side shows one of its anomalies in one of `runs` runs; the sound side, if any, is not invalid."""
+    """The broken side shows one of its anomalies in one of `runs` runs; the sound side, if any, shows nothing new."""
     item = COMMANDS[name] if release is None else with_release(COMMANDS[name], release)
     with ThreadPoolExecutor(1) as pool:
         sound = pool.submit(execute, item, "sound", 1, store, *more) if item["sound"] else None
@@ -123,9 +133,7 @@ def check_pair(name: str, store: Path, *more: str, release: str | None = None, r
             if found(result) & set(item["finds"]):
                 break
     if sound is not None:
-        control = sound.result()
-        assert not found(control), control["anomalies"]
-        assert control["valid"] is not False, control["axes"]
+        assert errors_in_control(sound.result(), item["finds"]) == []
     expect_verdict(result["valid"], False, result["axes"])
     assert found(result) & set(item["finds"]), found(result)
     assert Path(result["report"]).is_file()
@@ -191,6 +199,25 @@ def test_the_documented_command_finds_it_and_the_sound_side_stays_green(name: st
     assert runpy.run_path(str(SCRIPT))["install"](COMMANDS[name])
     recorded = FIGURES[name]["broken"]
     check_pair(name, tmp_path, runs=math.ceil(MIN_RUNS * recorded["runs"] / recorded["found"]))
+
+
+@pytest.mark.parametrize(
+    ("anomalies", "invalid", "finds", "passes"),
+    [
+        ([], None, "stale-read", True),
+        ([], "liveness", "stale-read", False),
+        ([{"name": "crashed"}], "safety", "stale-read", False),
+        ([{"name": "crashed", "known_bug": {"name": "other"}}], "safety", "stale-read", True),
+        ([{"name": "crashed", "known_bug": {"name": "other"}}], "safety", "crashed", False),
+        ([{"name": "crashed", "known_bug": {"name": "other"}}], "liveness", "liveness", False),
+        ([{"name": "crashed", "known_bug": {"name": "other"}}, {"name": "dirty-read"}], "safety", "stale-read", False),
+    ],
+)
+def test_a_control_may_show_only_another_known_bug(
+    anomalies: list[dict[str, Any]], invalid: str | None, finds: str, passes: bool
+) -> None:
+    axes = {name: {"valid": name != invalid} for name in ("safety", "liveness")}
+    assert (errors_in_control({"anomalies": anomalies, "axes": axes}, [finds]) == []) is passes
 
 
 def test_every_command_names_its_sides_and_what_it_finds() -> None:
