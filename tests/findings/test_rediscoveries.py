@@ -9,12 +9,12 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import json
-import math
 import re
 import runpy
 import shutil
 import subprocess
 import sys
+import time
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -40,11 +40,12 @@ ROOT = Path(__file__).resolve().parents[2]
 HERE = ROOT / "findings"
 FINDINGS: list[dict[str, Any]] = json.loads((HERE / "commands.json").read_text())
 COMMANDS = {item["name"]: item for item in FINDINGS if not item.get("withheld")}
-FIGURES = json.loads((HERE / "figures.json").read_text())
 SCRIPT = ROOT / "bench" / "rediscoveries.py"
 BUILD_AND_RUN_S = 1200
-MIN_RUNS = 5
-"""A seed does not repeat a real cluster's timing, so even a bug that showed in each recorded run can be missed once."""
+MAX_RUNS = 50
+SEARCH_S = 1800
+"""The limits of the search for one bug. A seed does not repeat a real cluster's timing, and the recorded figures have
+too few runs to say how many a race needs. The search ends at the first find, so wide limits cost little."""
 INSTALLABLE = [
     name for name, item in COMMANDS.items() if "program" not in item and ("needs" not in item or "build" in item)
 ]
@@ -123,14 +124,15 @@ def with_release(item: dict[str, Any], release: str) -> dict[str, Any]:
     return dict(json.loads(re.sub(r'"version=[^"]*"', f'"version={release}"', json.dumps(item))))
 
 
-def check_pair(name: str, store: Path, *more: str, release: str | None = None, runs: int = MIN_RUNS) -> None:
-    """The broken side shows one of its anomalies in one of `runs` runs; the sound side, if any, shows nothing new."""
+def check_pair(name: str, store: Path, *more: str, release: str | None = None) -> None:
+    """The broken side shows one of its anomalies in some run; the sound side, if any, shows nothing new."""
     item = COMMANDS[name] if release is None else with_release(COMMANDS[name], release)
     with ThreadPoolExecutor(1) as pool:
         sound = pool.submit(execute, item, "sound", 1, store, *more) if item["sound"] else None
-        for seed in range(1, runs + 1):
+        deadline = time.monotonic() + SEARCH_S
+        for seed in range(1, MAX_RUNS + 1):
             result = execute(item, "broken", seed, store, *more)
-            if found(result) & set(item["finds"]):
+            if found(result) & set(item["finds"]) or time.monotonic() > deadline:
                 break
     if sound is not None:
         assert errors_in_control(sound.result(), item["finds"]) == []
@@ -195,10 +197,8 @@ def test_watches_of_etcd_are_whole_under_kills_partitions_and_compactions(tmp_pa
 @pytest.mark.parametrize("name", INSTALLABLE)
 @pytest.mark.realtime
 def test_the_documented_command_finds_it_and_the_sound_side_stays_green(name: str, tmp_path: Path) -> None:
-    """A race gets as many runs as make it likely to show five times, by its recorded figures."""
     assert runpy.run_path(str(SCRIPT))["install"](COMMANDS[name])
-    recorded = FIGURES[name]["broken"]
-    check_pair(name, tmp_path, runs=math.ceil(MIN_RUNS * recorded["runs"] / recorded["found"]))
+    check_pair(name, tmp_path)
 
 
 @pytest.mark.parametrize(
