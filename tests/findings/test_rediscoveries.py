@@ -43,7 +43,7 @@ COMMANDS = {item["name"]: item for item in FINDINGS if not item.get("withheld")}
 SCRIPT = ROOT / "bench" / "rediscoveries.py"
 BUILD_AND_RUN_S = 1200
 MAX_RUNS = 50
-SEARCH_S = 2400
+SEARCH_S = 1800
 """The limits of the search for one bug. A seed does not repeat a real cluster's timing, and the recorded figures have
 too few runs to say how many a race needs. The search ends at the first find, so wide limits cost little."""
 INSTALLABLE = [
