@@ -2,8 +2,8 @@
 
     3  :ok  :read  4                                                              history.txt, an error may follow
     INFO  jepsen.util - 3  :ok  :read  4                                          2014, also in Porcupine's test data
-    INFO [2019-11-25 19:18:32,708] jepsen worker 3 - jepsen.util 3  :ok  :read  4
-    2021-02-26 23:39:01,300{GMT}  INFO  [jepsen worker 3] jepsen.util: 3  :ok  :read  4
+    INFO [2026-03-09 14:05:17,749] jepsen worker 3 - jepsen.util 3  :ok  :read  4
+    2026-03-09 14:05:17,749{GMT}  INFO  [jepsen worker 3] jepsen.util: 3  :ok  :read  4
 
 Fields are separated by tabs, or by blanks in pasted text. The order of the lines is the order of the events.
 In the format of 2014, a `:fail` of a cas without an error is an answer: the comparison failed.
