@@ -8,7 +8,7 @@
 The recipes are in bench/planted/cores/, one file a library. Its README says how shipped bugs are chosen.
 
     folder     its driver, which is copied
-    module     the Go module of the library; or `crate`; or `git` and `tag`. Its copy is `library`, beside the driver
+    module     the Go module of the library, or its `crate`. Its copy is `library`, beside the driver
     build      a shell command that builds the driver there; `core` starts it, and `{}` in it stands for that folder
     test       a shell command that runs the test `{}` in `library`, if the release comes with its tests
     mistakes   each has a `name`, `says`, and `edits`: as in planted_servers.py (`file`, `find`, `replace`, `after`).
@@ -74,7 +74,7 @@ class Measurement:
     because: str | None = None
 
 
-def plant(library: Recipe, mistake: Recipe | None, work: Path, source: str | None) -> Path:
+def plant(library: Recipe, mistake: Recipe | None, work: Path) -> Path:
     """Return a folder with the driver and the edited library; a new one if the recipe or the driver has changed.
 
     Raises ValueError if the mistake does not fit the library, or a command fails.
@@ -95,14 +95,12 @@ def plant(library: Recipe, mistake: Recipe | None, work: Path, source: str | Non
         for path in (copy, *copy.rglob("*")):  # Go's cache is read-only
             path.chmod(0o755)
         _run(f"go mod edit -replace {library['module']}=./library", folder)
-    elif "crate" in library:
+    else:
         packages = json.loads(_run("cargo metadata --format-version 1 --locked", folder))["packages"]
         (manifest,) = (package["manifest_path"] for package in packages if package["name"] == library["crate"])
         shutil.copytree(Path(manifest).parent, copy)
         with (folder / "Cargo.toml").open("a", encoding="utf-8") as file:
             file.write(f'\n[patch.crates-io]\n{library["crate"]} = {{ path = "library" }}\n')
-    else:
-        _run(shlex.join(["git", "clone", "-q", "-b", library["tag"], source or library["git"], "library"]), folder)
     for edit in edits:
         line, path = PlantedBug(name=folder.name, says="", published="", **edit), copy / edit["file"]
         path.write_text(line.planted(path.read_text(encoding="utf-8")), encoding="utf-8")
@@ -236,7 +234,6 @@ def main() -> int:
     parser.add_argument("--figures", type=Path, default=FIGURES, help="the file that has the series")
     parser.add_argument("--confirm", action="store_true", help="only run the libraries' own tests of the bugs")
     parser.add_argument("--build", action="store_true", help="only build, and print the commands of the drivers")
-    parser.add_argument("--source", help="clone from this repository instead of the recipe's `git`")
     parser.add_argument("--work", type=Path, default=Path(tempfile.gettempdir()) / "capsize-planted-cores")
     chosen = parser.parse_args()
     libraries = [json.loads(path.read_text(encoding="utf-8")) for path in sorted((HERE / "cores").glob("*.json"))]
@@ -257,9 +254,7 @@ def main() -> int:
         state = resume(Measurement(chosen.series, name, chosen.seed, commit, chosen.limit), chosen.figures)
         try:
             if state.found is None and state.cpu_s < state.limit_s:
-                edited, unchanged = (
-                    plant(library, bug, chosen.work.resolve(), chosen.source) for bug in (mistake, None)
-                )
+                edited, unchanged = (plant(library, bug, chosen.work.resolve()) for bug in (mistake, None))
                 if chosen.confirm:
                     print(f"{name}: {confirm(library, mistake, edited, unchanged)}", flush=True)
                     continue

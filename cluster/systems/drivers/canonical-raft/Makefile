@@ -10,9 +10,3 @@ $(LIBRARY):
 	mkdir -p $@.new && cd $@.new && apt-get download libraft-dev libraft2
 	for package in $@.new/*.deb; do dpkg -x $$package $@.new; done
 	mv $@.new $@
-
-# With a checkout of the library instead, without its own disks and networks: make from-source SOURCE=../raft RELEASE=0.18.1
-FLAGS = -O2
-from-source:
-	$(CC) $(FLAGS) -w -fno-strict-aliasing -D_GNU_SOURCE -DRELEASE='"$(RELEASE)"' -I$(SOURCE)/include -o $(DRIVER) driver.c \
-		$(filter-out $(SOURCE)/src/uv% %/fixture.c %/syscall.c %/compress.c,$(wildcard $(SOURCE)/src/*.c))
