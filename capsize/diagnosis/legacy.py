@@ -31,13 +31,15 @@ _PLURALS = {
     "as a new leader": "as new leaders",
     "became leader": "became leaders",
 }
+WITHDRAWN = ("cause-facts", "in-common", "no-client-impact")
+"""Lines of old diagnoses that misled, or that the rows of a summary replace."""
 
 
 def read_verdict(data: object) -> Verdict:
     """Return the verdict in the content of a verdict.json, in today's form whichever release wrote it."""
     verdict = Verdict.from_json(data)
     if verdict.diagnosis is not None:  # releases that diagnose also record facts
-        return verdict
+        return replace(verdict, diagnosis=tuple(line for line in verdict.diagnosis if line.kind not in WITHDRAWN))
     anomalies = tuple(_with_details(_with_facts(with_parsed_times(anomaly))) for anomaly in verdict.anomalies)
     figures = _with_violations(JsonObject.of(verdict.figures))
     if "raft-invariants" in figures:

@@ -1,0 +1,277 @@
+"""The rows of a failure: its proof, and the faults and changes of leader around it, in the order of time."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+from enum import IntEnum, auto
+from itertools import pairwise
+from typing import Literal
+
+from capsize.diagnosis.recorded import row_of
+from capsize.diagnosis.root_cause.consequences import ENDS
+from capsize.diagnosis.root_cause.parts import short_key
+from capsize.diagnosis.traces.failure_steps import crash_steps, stall_steps
+from capsize.diagnosis.traces.step import Step, step_of
+from capsize.diagnosis.traces.violation_steps import violation_steps
+from capsize.history.cluster.timeline import Leader, RecordedFault, Timeline
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import Operation
+from capsize.history.verdict import Anomaly
+from capsize.report.operation_text import describe
+from capsize.text.formatting import seconds, size
+from capsize.trace.events import ROLES
+from capsize.trace.nearby_events import SECOND_NS, Trail
+from capsize.trace.outages import natural
+from capsize.trace.seeking_reader import Traces
+from capsize.trace.single_event import read_event
+
+MAX_OPERATIONS = 5
+"""Of a longer proof, the earlier operations make room for faults."""
+MAX_EVENTS = 4
+LOST = ("lost-write", "lost-element")
+
+
+class Rank(IntEnum):
+    """Which rows stay if there is no room for all, the most needed first."""
+
+    WRONG = auto()
+    PROOF = auto()
+    LOSS_OF_STATE = auto()
+    CONTEXT = auto()
+    SAME_NODES = auto()
+    OTHER = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """One thing that happened on `nodes`. An operation has the time of its answer; without one, that of its call."""
+
+    time_ns: int
+    kind: Literal["operation", "event", "fault", "leader"]
+    text: str
+    nodes: tuple[str, ...]
+    rank: Rank
+    role: str | None = None
+    operation: Operation | None = None
+    number: int | None = None
+    """The operation's number in the history."""
+    facts: str | None = None
+    """The node's state at an event."""
+
+    @property
+    def node(self) -> str | None:
+        """The row's only node."""
+        return self.nodes[0] if len(self.nodes) == 1 else None
+
+    @property
+    def is_wrong(self) -> bool:
+        return self.rank == Rank.WRONG
+
+
+def rows_of(anomaly: Anomaly, traces: Traces, suspects: Collection[str] = ()) -> list[Row]:
+    """Return all rows of an anomaly. The last restarts of `suspects` are among them, else those of its wrong nodes."""
+    proof = [*_operation_rows(anomaly, traces), *_event_rows(anomaly, traces)]
+    if not proof:
+        return []
+    if not is_outage(anomaly):  # else the last role that a node showed may be long over
+        proof = [replace(row, role=_role_of(row, traces)) for row in proof]
+    start_ns, end_ns = min(map(_start_ns, proof)), max(row.time_ns for row in proof)
+    suspects = suspects or wrong_nodes(proof)
+    around = [*_fault_rows(proof, suspects, traces, start_ns, end_ns), *_leader_rows(proof, traces, start_ns, end_ns)]
+    return sorted([*dict.fromkeys(around), *proof], key=lambda row: row.time_ns)
+
+
+def is_outage(anomaly: Anomaly) -> bool:
+    """Return whether the anomaly is a stall or a crash."""
+    return "stall" in anomaly.details or anomaly.name in ENDS
+
+
+def most_needed(rows: Sequence[Row], limit: int) -> tuple[Row, ...]:
+    """Return `limit` rows in their order. Of equal ranks, those that are nearest to the proof stay."""
+    times_ns = [row.time_ns for row in rows if row.rank <= Rank.PROOF] or [0]
+
+    def need(index: int) -> tuple[int, int, int]:
+        return rows[index].rank, min(abs(rows[index].time_ns - time_ns) for time_ns in times_ns), -index
+
+    return tuple(rows[index] for index in sorted(sorted(range(len(rows)), key=need)[:limit]))
+
+
+def wrong_nodes(rows: Sequence[Row]) -> set[str]:
+    """Return the nodes of the wrong rows; if none is singled out, those of the proof's last row."""
+    wrong = [row for row in rows if row.is_wrong] or [row for row in rows if row.rank == Rank.PROOF][-1:]
+    return {node for row in wrong for node in row.nodes}
+
+
+def _start_ns(row: Row) -> int:
+    return row.time_ns if row.operation is None else row.operation.call_ns
+
+
+def _end_ns(op: Operation) -> int:
+    return op.call_ns if op.return_ns is None else op.return_ns
+
+
+def _operation_rows(anomaly: Anomaly, traces: Traces) -> Iterator[Row]:
+    operations = sorted(anomaly.operations, key=lambda op: (_end_ns(op), op.call))
+    named = JsonObject(anomaly.details).child("wrong")
+    wrong = [op for op in operations if (op.process, op.call_ns) == (named.get("process"), named.get("call_ns"))]
+    needed = [*wrong, *operations[-MAX_OPERATIONS:]]
+    if anomaly.name in LOST or len(operations) == 1:  # the checker names the write, but the answer without it is wrong
+        wrong = [op for op in operations if op.outcome == "ok"][-1:]
+    has_many_keys = len({op.key for op in operations}) > 1
+    for op in operations:
+        rank = Rank.WRONG if op in wrong else Rank.PROOF if op in needed else Rank.SAME_NODES
+        node = op.meta.get("served_by") or op.node
+        text = _operation_text(op)
+        if has_many_keys and op.key is not None:
+            text = f"key {short_key(op.key)}: {text}"
+        nodes = (str(node),) if node else ()
+        yield Row(_end_ns(op), "operation", text, nodes, rank, operation=op, number=row_of(op, traces.history))
+
+
+def _operation_text(op: Operation) -> str:
+    """Return an operation with its outcome."""
+    text = describe(op.f, op.value, op.result, op.outcome)
+    if op.outcome == "fail":
+        return f"{text} → failed: {op.error}" if op.error else f"{text} → failed"
+    if op.outcome == "info":
+        return f"{text.removesuffix(' ?').removesuffix(' →')} → outcome unknown"
+    return text if " → " in text else f"{text} → ok"
+
+
+def _event_rows(anomaly: Anomaly, traces: Traces) -> list[Row]:
+    """Return what the nodes did. What several of them did at the same time is one row."""
+    ranks = {"violation": Rank.WRONG, "proof": Rank.PROOF, "context": Rank.CONTEXT}
+    rows: dict[tuple[int, str], Row] = {}
+    for step in sorted(_steps(anomaly, traces), key=lambda step: (step.at_ns, step.kind == "violation", step.order)):
+        row = Row(step.at_ns, "event", step.text, (step.node,), ranks[step.kind], facts=step.facts or None)
+        if same := rows.get((step.at_ns, step.text)):
+            nodes = tuple(dict.fromkeys((*same.nodes, step.node)))
+            facts = row.facts if len(nodes) == 1 or row.facts == same.facts else None
+            row = replace(row, nodes=nodes, rank=min(same.rank, row.rank), facts=facts)
+        rows[step.at_ns, step.text] = row
+    return list(rows.values())
+
+
+def _steps(anomaly: Anomaly, traces: Traces) -> Iterator[Step]:
+    if stall := JsonObject(anomaly.details).child("stall"):
+        yield from _stall_steps(stall)
+    elif events := traces.on_run_clock(anomaly.events):
+        shown = events if anomaly.name == "violation" else events[-MAX_EVENTS:]  # a core chose each of its own
+        yield from violation_steps(anomaly, shown, Trail(traces))
+    elif polled := [event for event in anomaly.events if JsonObject(event).number("at_s") is not None]:
+        is_crash = anomaly.name == "crashed"
+        for event in polled[:1] if is_crash else polled[-MAX_EVENTS:]:  # later crashes only repeat
+            step = step_of(read_event(event, round(event["at_s"] * 1e9)), "proof")
+            state = ", ".join(
+                f"{name} {value}" for name, value in JsonObject(event).child("st").items() if name != "role"
+            )
+            text = f"reports {state}" if state else step.text.removesuffix(f" at {seconds(step.at_ns)}")
+            yield replace(step, text=text, kind="violation" if is_crash or event is polled[-1] else "proof")
+    elif anomaly.name == "crashed":
+        yield from crash_steps(anomaly, Trail(traces))
+
+
+def _stall_steps(stall: JsonObject) -> Iterator[Step]:
+    """Yield the last write before a stall, its most frequent error, and its end."""
+    steps, errors, start_ns = list(stall_steps(stall)), stall.child("errors"), stall.whole("start_ns") or 0
+    writes = [step for step in steps if step.kind == "context" and step.at_ns <= start_ns]
+    if writes:
+        yield replace(max(writes, key=lambda step: step.at_ns), kind="proof")
+    error = max(errors, key=lambda text: errors.whole(text) or 0, default=None)
+    began = "stalled" if error is None else f"stalled: {errors[error]:,} × {error}"
+    limit_s = stall.number("limit_s")
+    for step in steps:
+        if step.kind == "violation":
+            yield Step(step.node, start_ns, "proof", began)
+            yield step if limit_s is None else replace(step, text=f"{step.text}; the limit is {limit_s:g} s")
+
+
+def _role_of(row: Row, traces: Traces) -> str | None:
+    """Return the role of the row's node, if its trace or the polls before and after the row agree on one."""
+    if row.node is None:
+        return None
+    if row.node in traces.files:
+        events = (Trail(traces).until(row.node, at_ns, bool, SECOND_NS) for at_ns in {_start_ns(row), row.time_ns})
+        roles = {ROLES.get(event.state.role or "") if event else None for event in events}
+    else:
+        polls = [status for status in Timeline.of(traces.history).statuses if status.node == row.node]
+        before = [status for status in polls if status.time_ns <= _start_ns(row)][-1:]
+        after = [status for status in polls if status.time_ns >= row.time_ns][:1]
+        if not before or not after:
+            return None
+        if after[0].last_call_ns >= row.time_ns:  # of equal answers, only the time of the last one is recorded
+            after = []
+        during = [status for status in polls if _start_ns(row) < status.time_ns < row.time_ns]
+        roles = {status.role for status in (*before, *during, *after)}
+    return roles.pop() if len(roles) == 1 else None
+
+
+def _fault_rows(
+    proof: Sequence[Row], suspects: Collection[str], traces: Traces, start_ns: int, end_ns: int
+) -> Iterator[Row]:
+    """Yield the faults that struck or lasted in this period, and the last restart of a suspect, however early."""
+    involved = {node for row in proof for node in row.nodes}
+    struck = [fault for fault in Timeline.of(traces.history).faults.values() if fault.landed or fault.recorded]
+    struck = sorted((fault for fault in struck if fault.start_ns <= end_ns), key=lambda fault: fault.start_ns)
+    restarts = [fault for fault in struck if _restarts(fault) and {*fault.targets} & {*suspects}]
+    for fault in struck:
+        heal_ns, is_involved = fault.time_ns("heal"), not fault.targets or bool(involved & {*fault.targets})
+        until_ns = end_ns if heal_ns is None else heal_ns
+        if restarts and fault is restarts[-1]:
+            rank = Rank.LOSS_OF_STATE
+        elif until_ns < start_ns or (fault.facts.is_harmless and not is_involved):
+            continue
+        elif fault.facts.rolls_back_to or (is_involved and (fault.facts.loses_unsynced or fault.facts.damage)):
+            rank = Rank.LOSS_OF_STATE
+        elif fault.facts.layer == "request":  # if it changes the leader, that has a row
+            rank = Rank.OTHER
+        elif any(fault.start_ns <= row.time_ns and _start_ns(row) <= until_ns for row in proof):
+            rank = Rank.CONTEXT if is_involved or fault.facts.state == "cut" else Rank.SAME_NODES
+        else:
+            rank = Rank.SAME_NODES if is_involved else Rank.OTHER
+        role = "leader" if fault.targets == (fault.detail("intend").get("leader"),) else None
+        nodes = tuple(sorted(fault.targets, key=natural))
+        # Nodes still answer while capsize prepares to end them.
+        time_ns = (fault.time_ns("inject") or fault.start_ns) if fault.facts.state == "down" else fault.start_ns
+        yield Row(time_ns, "fault", _fault_text(fault, suspects, traces.history.timed), nodes, rank, role)
+
+
+def _restarts(fault: RecordedFault) -> bool:
+    return fault.facts.kills or fault.facts.rolls_back_to is not None
+
+
+def _fault_text(fault: RecordedFault, suspects: Collection[str], is_timed: bool) -> str:
+    """Return a fault's name, and the unsynced data that it destroyed, or else its end."""
+    lost = JsonObject.of(fault.detail("probe")).child("lost")
+    for node in sorted(lost, key=lambda node: node not in suspects):
+        files = [JsonObject.of(file) for file in lost.child(node).child("files").values()]
+        sizes = [file.array("size") for file in files if file.whole("lost") or file.whole("torn")]
+        if cut := sum(max(0, pair[0] - pair[1]) for pair in sizes if len(pair) == 2):
+            return f"{fault.name}; {node} lost {size(cut)} that were not synced"
+    heal_ns = fault.time_ns("heal")
+    # Another tool's action whose end capsize does not recognise is stored as a moment, but it may have lasted.
+    is_open = fault.recorded and fault.facts.layer is None
+    if heal_ns is None or not is_timed or is_open or fault.facts.layer == "request":
+        return fault.name
+    if fault.facts.state == "down":
+        return f"{fault.name}, restarted at {seconds(heal_ns)}"
+    return f"{fault.name}{', with restarts' if _restarts(fault) else ''} until {seconds(heal_ns)}"
+
+
+def _leader_rows(proof: Sequence[Row], traces: Traces, start_ns: int, end_ns: int) -> Iterator[Row]:
+    """Yield the changes of leader in this period: as the traces have them, or else when polls first saw them."""
+    if traces.files:
+        events = traces.between(start_ns, end_ns, ["become_leader"])
+        leaders = [Leader(event.at_ns, event.node, event.state.term) for event in events if event.ev == "become_leader"]
+    else:
+        polled = [leader for leader in Timeline.of(traces.history).leaders if leader.node]
+        leaders = [new for old, new in pairwise(polled) if (old.node, old.term) != (new.node, new.term)]
+    shown = {(row.time_ns, row.node) for row in proof}
+    leaders = [new for new in leaders if start_ns <= new.time_ns <= end_ns and (new.time_ns, new.node) not in shown]
+    for leader in leaders:
+        text = "becomes leader" if traces.files else "is seen as the new leader"
+        if leader.term is not None:
+            text += f" of term {leader.term}"
+        rank = Rank.CONTEXT if leader is leaders[-1] else Rank.OTHER
+        yield Row(leader.time_ns, "leader", text, (str(leader.node),), rank)

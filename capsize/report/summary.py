@@ -1,0 +1,192 @@
+"""The summary of a failure, which the terminal, pytest, `issue.md` and the page all render.
+
+Its order is that of a compiler's error: what was seen, its proof, what happened to those nodes, one possible cause, and
+what to do next. It is made from the stored files, so runs of earlier releases have one, too. Its texts may hold
+anything that a server wrote: escape them where they are written.
+"""
+
+from __future__ import annotations
+
+import logging
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.known_bugs import Match, matches
+from capsize.diagnosis.logged import Logged, unusual_lines
+from capsize.diagnosis.root_cause import first_sentence
+from capsize.diagnosis.root_cause.answers import SEEN
+from capsize.diagnosis.root_cause.consequences import DISKS
+from capsize.history.columns import History
+from capsize.history.formats import read_history
+from capsize.history.json_object import JsonObject
+from capsize.history.store import HISTORY
+from capsize.history.verdict import Anomaly, Axis, Diagnosis
+from capsize.report.rows import MAX_OPERATIONS, Rank, Row, is_outage, most_needed, rows_of, wrong_nodes
+from capsize.report.stored_run import FINDING, StoredRun
+from capsize.trace.logs.reader import open_logs
+from capsize.trace.seeking_reader import Traces, open_traces
+
+log = logging.getLogger(__name__)
+MAX_ROWS = 8
+MAX_PLAIN_VALUE = 24
+NOT_OBSERVED = ("cause", "other-cause", "no-cause", "cause-log", "crash-time")
+"""Lines of the diagnosis that other fields of a summary replace."""
+LOG_SLACK_NS = 10**9
+"""Some logs have only whole seconds."""
+
+
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """A failure in a few lines. `headline` has the one count, and the rest is about the one `example`."""
+
+    headline: str
+    example: Anomaly | None = None
+    proof: str | None = None
+    """A sentence about the example, unless its rows speak for themselves."""
+    all_rows: tuple[Row, ...] = ()
+    max_rows: int = MAX_ROWS
+    reasons: tuple[str, ...] = ()
+    """The part of the proof that rows cannot show, such as the edges of a cycle."""
+    observed: tuple[Diagnosis, ...] = ()
+    """What else is recorded about the example's nodes."""
+    logged: tuple[Logged, ...] = ()
+    cause: str | None = None
+    other_causes: int = 0
+    others: tuple[str, ...] = ()
+    """The names of the other anomalies that match no known bug."""
+    known: tuple[Match, ...] = ()
+    next_step: str | None = None
+    nodes: Sequence[str] = ()
+    history: History = field(default_factory=lambda: History.of([]), compare=False, repr=False)
+
+    @property
+    def rows(self) -> tuple[Row, ...]:
+        """The `max_rows` most needed rows, in the order of time."""
+        return most_needed(self.all_rows, self.max_rows)
+
+
+def summarize(
+    run: StoredRun,
+    history: History | None = None,
+    folder: Path | None = None,
+    *,
+    traces: Traces | None = None,
+    max_rows: int = MAX_ROWS,
+) -> Summary:
+    """Return the summary of an invalid run. Never raises: what damaged files do not give is left out.
+
+    `folder` has the traces and logs, and the history unless that is given. A bare history has no folder.
+    """
+    summary = Summary(run.root_cause.sentence.removesuffix(".") or "a checker found the run invalid", max_rows=max_rows)
+    if folder is not None and "history" not in run.facts.child("config"):
+        summary = replace(summary, next_step=shlex.join(["capsize", "shrink", str(folder)]))
+    try:
+        if history is None:
+            has_history = folder is not None and (folder / HISTORY).is_file()
+            history = read_history(folder / HISTORY, problems=[]) if folder and has_history else summary.history
+        summary = _with_sentences(replace(summary, history=history), run)
+        summary = _with_rows(summary, traces or open_traces(folder, run.facts, history))
+        if folder is not None and (summary.example is None or is_outage(summary.example)):
+            summary = replace(summary, logged=_logged(summary, run, folder))
+    except Exception:  # the verdict stands without the rest
+        log.debug("the summary is incomplete", exc_info=True)
+    return summary
+
+
+def _with_sentences(summary: Summary, run: StoredRun) -> Summary:
+    """Add what the verdict says."""
+    verdict, order = run.verdict, run.root_cause.order
+    observed = [line for line in verdict.added_diagnosis if line.kind not in NOT_OBSERVED]
+    summary = replace(summary, observed=tuple(observed))
+    if not order:
+        broken = [axis for axis in (Axis.SAFETY, Axis.LIVENESS) if axis in verdict.axes]
+        reasons = [why for axis in broken if verdict.axes[axis].valid is False for why in verdict.axes[axis].because]
+        return replace(summary, reasons=tuple(reasons[1:]))
+    problem = run.root_cause.problems[0]
+    assumed = JsonObject.of(next((line.details for line in verdict.added_diagnosis if line.kind == "cause"), None))
+    example = _example(run, assumed, summary.history)
+    if any(example is effect for effect in problem.follow):  # a violation that was seen says more than an assumption
+        meaning = meaning_of(problem.lead.name, problem.lead.details).sentence
+        cause = meaning if problem.lead.name in DISKS else problem.sentence
+        summary = replace(summary, cause=cause.removesuffix("."))
+    elif _is_answer(example):
+        others = sum(line.kind == "other-cause" for line in verdict.added_diagnosis)
+        summary = replace(summary, cause=assumed.text("brief") or None, other_causes=others)
+    headline, proof = _headline(example, run).removesuffix("."), first_sentence(example).removesuffix(".")
+    unknown = [each.name for each in order if not each.known_bug and (each.name != example.name or example.known_bug)]
+    return replace(
+        summary,
+        headline=headline,
+        example=example,
+        proof=None if proof == headline else proof,
+        reasons=example.because[1:],
+        others=tuple(dict.fromkeys(unknown)),
+        known=tuple(matches(order)),
+    )
+
+
+def _is_answer(anomaly: Anomaly) -> bool:
+    return bool(anomaly.operations) and anomaly.name not in DISKS
+
+
+def _example(run: StoredRun, assumed: JsonObject, history: History) -> Anomaly:
+    """Return the run's finding, else what clients saw of its first problem, on the key that the cause names."""
+    problem = run.root_cause.problems[0]
+    if run.facts.text(FINDING):
+        return run.root_cause.effect or problem.lead
+    if not _is_answer(problem.lead):
+        return problem.seen or problem.lead
+    keys = [history[row].key for row in assumed.array("operations")[:1] if 0 <= row < len(history)]
+    alike = (each for each in run.root_cause.order if each.name == problem.lead.name and each.key in keys)
+    return next(alike, problem.lead)
+
+
+def _headline(example: Anomaly, run: StoredRun) -> str:
+    """Return what was seen. A checker reports only the first anomalies of a key, so a count is a lower bound."""
+    if not _is_answer(example):
+        return run.root_cause.sentence or first_sentence(example)
+    times = sum(each.name == example.name and _is_answer(each) for each in run.root_cause.order)
+    if example.name in SEEN:
+        one, several = SEEN[example.name]
+        return f"At least {times:,} {several}" if times > 1 else f"{'An' if one[0] in 'aeiou' else 'A'} {one}"
+    meaning = meaning_of(example.name, example.details).sentence
+    sentence = first_sentence(example) if "cycle" in example.details or not meaning else meaning
+    return f"{sentence.removesuffix('.')} (at least {times:,} times)" if times > 1 else sentence
+
+
+def _with_rows(summary: Summary, traces: Traces) -> Summary:
+    """Add the rows, and drop the sentences that would repeat them."""
+    example = summary.example
+    if example is None or not (rows := rows_of(example, traces, _stopped(summary).texts("nodes"))):
+        return summary
+    summary = replace(summary, all_rows=tuple(rows), nodes=traces.nodes)
+    if "cycle" in example.details:
+        return replace(summary, proof=None)
+    is_plain = example.name in ("stale-read", "lost-write") and len(example.operations) <= MAX_OPERATIONS
+    is_plain &= all(
+        not isinstance(op.result, tuple) and len(str(op.result)) <= MAX_PLAIN_VALUE for op in example.operations
+    )
+    is_evident = (is_plain or example.name == "crashed") and any(row.is_wrong for row in rows)
+    return replace(summary, proof=None if is_evident else summary.proof, reasons=())
+
+
+def _stopped(summary: Summary) -> JsonObject:
+    """Return the `nodes` that stopped serving, and their `from_ns`, unless the example is something else."""
+    if summary.example is not None and "stall" not in summary.example.details:
+        return JsonObject()
+    return JsonObject.of(next((line.details for line in summary.observed if line.kind == "stopped-serving"), None))
+
+
+def _logged(summary: Summary, run: StoredRun, folder: Path) -> tuple[Logged, ...]:
+    """Return what only the wrong nodes logged during the rows."""
+    example, logs = summary.example, open_logs(folder, run.facts, summary.history)
+    times_ns = [row.time_ns for row in summary.all_rows if row.rank <= Rank.LOSS_OF_STATE]
+    times_ns = times_ns or [0, summary.history.last_ns]
+    nodes = _stopped(summary).texts("nodes") or wrong_nodes(summary.all_rows) or {each.node for each in logs}
+    if example is not None and example.name == "crashed":  # nodes that crashed later are not healthy
+        nodes = {*nodes, *JsonObject(example.details).texts("nodes")}
+    lines = unusual_lines(logs, nodes, min(times_ns) - LOG_SLACK_NS, max(times_ns) + LOG_SLACK_NS)
+    return tuple(each for each in lines if each.text not in summary.headline)

@@ -1,0 +1,24 @@
+"""Sentences as lines of a terminal."""
+
+from __future__ import annotations
+
+import textwrap
+
+from capsize.text.formatting import terminal_line
+
+WIDTH = 100
+
+
+def wrapped(label: str, text: str, max_lines: int, indent: str | None = None) -> list[str]:
+    """Return `text` after `label` in lines of `WIDTH`, with escape codes made visible; no line for an empty text.
+
+    >>> wrapped("  note    ", "one\\ntwo", 1)
+    ['  note    one\\\\ntwo']
+    """
+    indent = " " * len(label) if indent is None else indent
+    lines = textwrap.wrap(
+        terminal_line(text), WIDTH, initial_indent=label, subsequent_indent=indent, break_on_hyphens=False
+    )
+    if len(lines) > max_lines:
+        lines[max_lines - 1] = f"{lines[max_lines - 1][: WIDTH - 2]} …"
+    return lines[:max_lines]
