@@ -22,7 +22,7 @@ LINTS   := lint-pyright lint-mypy lint-mypy-macos lint-pyright-macos lint-import
 # Without stored bytecode, each start of capsize compiles it again, and so does each of pytest's workers with all tests.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install campaign test test-slow test-long real-round computing-round compat docs pages lint $(LINTS) measure siege image-base clean
+.PHONY: help install campaign test test-slow test-long real-round computing-round compat docs pages lint $(LINTS) measure mutation siege image-base clean
 
 help:            ## show this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 20
@@ -93,6 +93,9 @@ pages: $(VENV)/.runtime      ## write the pages that come from the code or from 
 measure: $(VENV)/.dev        ## measure what the docs quote (ARGS=check, transactions, simulator, runs, relay or report)
 	$(BIN)/python bench/measure.py $(ARGS)
 
+mutation: $(VENV)/.mutation  ## mutate the rules of a run's verdict, and list what the tests miss; ARGS=FILE runs a part
+	$(BIN)/python tools/mutation.py $(ARGS)
+
 siege: $(VENV)/.dev          ## disturb capsize itself for five minutes (ARGS='--minutes 60'), and list what went wrong
 	$(BIN)/python tests/soak/siege.py $(ARGS)
 
@@ -123,6 +126,10 @@ $(VENV)/.dev: $(VENV)/.made pyproject.toml
 	@# Compile once, and not in each of pytest's workers. pytest keeps bytecode of its own, which the command cannot use.
 	@$(BIN)/python -m pytest --collect-only -q -p no:cacheprovider >/dev/null & $(COMPILE); wait
 	@touch $@ $(VENV)/.runtime
+
+$(VENV)/.mutation: $(VENV)/.dev
+	@$(PIP) install --no-compile --editable '.[mutation]'
+	@touch $@
 
 $(VENV)/.docs: $(VENV)/.made pyproject.toml
 	@echo "installing what builds the pages into $(VENV); once"

@@ -1,0 +1,227 @@
+"""Mutation testing of the code that decides the verdict of a run: mutation.py [FILE or FOLDER …]
+
+It prints each mutant that the fast tests miss, and the score. The mutations are mutmut's for conditions and operators.
+Three more delete a condition: an operand of `and` or `or`, the test of an `if`, the filter of a comprehension.
+Numbers and strings are not mutated, nor is anything inside an f-string: tests assert facts, not sentences.
+
+mutmut's own runner skips properties, and starts pytest anew for each mutant. Here pytest collects once. Each mutant
+gets a fork, which replaces the code of one function and runs the tests that cover the mutated statement.
+"""
+
+from __future__ import annotations
+
+import gc
+import importlib
+import multiprocessing
+import os
+import resource
+import signal
+import sys
+import time
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from multiprocessing.connection import Connection
+from pathlib import Path
+from types import CodeType, FunctionType
+
+import coverage
+import libcst as cst
+import pytest
+from _pytest.runner import runtestprotocol
+from libcst.metadata import MetadataWrapper, PositionProvider
+from mutmut.mutation.mutators import mutation_operators
+
+CHECKER_TESTS = ("tests/checker/cluster", "tests/checker/liveness", "tests/checker/test_verdicts_page.py")
+TESTS = {
+    "checker/liveness": CHECKER_TESTS[1:],
+    "checker/cluster": (*CHECKER_TESTS, "tests/analysis/test_observations.py"),
+    "capsize/history/cluster": ("tests/history/cluster", *CHECKER_TESTS),
+    "capsize/analysis/conclusion.py": ("tests/analysis/test_conclusion.py", "tests/analysis/test_analyze.py"),
+}
+"""What is mutated -> the tests that must notice it."""
+MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")
+MIN_SCORE = 0.9
+
+
+@dataclass(frozen=True)
+class Mutant:
+    function_name: str
+    """With its class."""
+    function: cst.FunctionDef
+    original: cst.CSTNode
+    replacement: cst.CSTNode
+    line: int
+    statement_lines: range
+
+    def compile(self) -> CodeType:
+        """Return the code of the mutated function."""
+        source = _source(self.function.deep_replace(self.original, self.replacement))
+        constants = compile(source, "<mutant>", "exec").co_consts
+        return next(code for code in constants if getattr(code, "co_name", None) == self.function.name.value)
+
+    def __str__(self) -> str:
+        return " ".join(f"{_source(self.original)} => {_source(self.replacement)}".split())
+
+
+@dataclass(frozen=True)
+class Baseline:
+    """What the tests do without a mutant. A test is its position in pytest's session."""
+
+    failed: list[str]
+    tests_by_line: dict[Path, dict[int, list[str]]]
+    cpu_s: list[float]
+    modules: list[str]
+
+
+def _source(node: cst.CSTNode) -> str:
+    return cst.Module([]).code_for_node(node)
+
+
+def _mutations(node: cst.CSTNode) -> Iterator[tuple[cst.CSTNode, cst.CSTNode]]:
+    """Yield pairs of a node and its replacement."""
+    for node_type, name, operator in mutation_operators:
+        if name in MUTATIONS and isinstance(node, node_type):
+            yield from ((node, replacement) for replacement in operator(node))
+    if isinstance(node, cst.BooleanOperation):
+        for operand in (node.left, node.right):
+            yield node, operand.with_changes(lpar=[cst.LeftParen()], rpar=[cst.RightParen()])
+    elif isinstance(node, cst.If):
+        yield node.test, cst.Name("False")
+    elif isinstance(node, cst.CompIf):
+        yield node.test, cst.Name("True")
+
+
+def _functions(body: Sequence[cst.CSTNode], prefix: str = "") -> Iterator[tuple[str, cst.FunctionDef]]:
+    for node in body:
+        if isinstance(node, cst.FunctionDef):
+            yield prefix + node.name.value, node
+        elif isinstance(node, cst.ClassDef):
+            yield from _functions(node.body.body, f"{prefix}{node.name.value}.")
+
+
+def _walk(node: cst.CSTNode, statement: cst.CSTNode) -> Iterator[tuple[cst.CSTNode, cst.CSTNode]]:
+    """Yield the nodes that may be mutated, each with its statement."""
+    if isinstance(node, cst.BaseStatement):
+        statement = node
+    if not isinstance(node, cst.FormattedString | cst.Annotation):
+        yield node, statement
+        for child in node.children:
+            yield from _walk(child, statement)
+
+
+def list_mutants(path: Path) -> Iterator[Mutant]:
+    """Yield the mutants of all functions and methods of a file."""
+    wrapper = MetadataWrapper(cst.parse_module(path.read_text(encoding="utf-8")))
+    positions = wrapper.resolve(PositionProvider)
+    for name, function in _functions(wrapper.module.body):
+        for node, statement in _walk(function.body, function):
+            lines = range(positions[statement].start.line, positions[statement].end.line + 1)
+            for original, replacement in _mutations(node):
+                yield Mutant(name, function, original, replacement, positions[original].start.line, lines)
+
+
+def _run_tests(tests: Sequence[pytest.Item]) -> Iterator[bool]:
+    """Run one test at a time, and yield whether it passed."""
+    for test, following in zip(tests, [*tests[1:], None], strict=True):
+        yield not any(report.failed for report in runtestprotocol(test, log=False, nextitem=following))
+
+
+def _measure_baseline(tests: Sequence[pytest.Item], paths: Sequence[Path], pipe: Connection) -> None:
+    tracer = coverage.Coverage(data_file=None, include=[str(path.resolve()) for path in paths])
+    tracer.set_option("run:core", "ctrace")  # the newer core has no contexts
+    failed, cpu_s, outcomes = [], [], _run_tests(tests)
+    with tracer.collect():
+        for number, test in enumerate(tests):
+            tracer.switch_context(str(number))
+            began_s = time.process_time()
+            if not next(outcomes):
+                failed.append(test.nodeid)
+            cpu_s.append(time.process_time() - began_s)
+    by_line = {path: tracer.get_data().contexts_by_lineno(str(path.resolve())) for path in paths}
+    pipe.send(Baseline(failed, by_line, cpu_s, list(sys.modules)))
+
+
+class MutationRun:
+    """A plugin that replaces pytest's loop. Tests run only in forks, so no cache keeps a result of the sound code."""
+
+    def __init__(self, paths: Sequence[Path]) -> None:
+        self.paths = paths
+        self._forks = multiprocessing.get_context("fork")
+        self._current_test = self._forks.RawValue("i")
+
+    def pytest_runtestloop(self, session: pytest.Session) -> bool:
+        receiver, sender = self._forks.Pipe(duplex=False)
+        self._forks.Process(target=_measure_baseline, args=(session.items, self.paths, sender)).start()
+        sender.close()
+        baseline = receiver.recv()
+        if baseline.failed or session.testsfailed:
+            pytest.exit(f"tests fail without a mutant: {baseline.failed}", 2)
+        for name in baseline.modules:  # once, and not in each fork
+            with suppress(ImportError):
+                importlib.import_module(name)
+        caught = [each for path in self.paths for each in self._test_file(path, session.items, baseline)]
+        score = sum(caught) / max(1, len(caught))
+        pytest.exit(f"caught {sum(caught)} of {len(caught)} mutants: {score:.1%}", int(score < MIN_SCORE))
+
+    def _test_file(self, path: Path, tests: Sequence[pytest.Item], baseline: Baseline) -> list[bool]:
+        """Return for each mutant of a file whether a test failed."""
+        module = importlib.import_module("capsize." + ".".join(path.with_suffix("").parts).removeprefix("capsize."))
+        functions = {
+            each.__code__.co_qualname: each for each in gc.get_referrers(vars(module)) if type(each) is FunctionType
+        }
+        caught: list[bool] = []
+        catches: Counter[int] = Counter()
+        for mutant in list_mutants(path):
+            by_line = baseline.tests_by_line[path]
+            covering = {int(test) for line in mutant.statement_lines for test in by_line.get(line, ())}
+            numbers = sorted(covering, key=lambda number: baseline.cpu_s[number] / (1 + 20 * catches[number]))
+            limit_s = 5 + round(5 * sum(baseline.cpu_s[number] for number in numbers))
+            function = functions[mutant.function_name]
+            sound, function.__code__ = function.__code__, mutant.compile()
+            caught.append(bool(numbers) and self._fails([tests[number] for number in numbers], limit_s))
+            function.__code__ = sound
+            if caught[-1]:
+                catches[numbers[self._current_test.value]] += 1
+            else:
+                print(f"{path}:{mutant.line}: {mutant}{'' if numbers else '  (not covered)'}", flush=True)
+        print(f"== {path}: {sum(caught)} of {len(caught)}", flush=True)
+        return caught
+
+    def _fails(self, tests: Sequence[pytest.Item], limit_s: int) -> bool:
+        """Return whether one of the tests fails in a fork, or they compute for longer than `limit_s`."""
+
+        def run() -> None:
+            gc.disable()  # a collection would copy all pages of the parent
+            resource.setrlimit(resource.RLIMIT_CPU, (limit_s, limit_s))
+            signal.alarm(60 * limit_s)
+            for has_passed in _run_tests(tests):
+                if not has_passed:
+                    os._exit(1)
+                self._current_test.value = min(self._current_test.value + 1, len(tests) - 1)
+            os._exit(0)
+
+        self._current_test.value = 0
+        fork = self._forks.Process(target=run)
+        fork.start()
+        fork.join()
+        return fork.exitcode != 0
+
+
+def main(arguments: Sequence[str]) -> int:
+    paths: list[Path] = []
+    tests: list[str] = []
+    for path in map(Path, arguments or TESTS):
+        place = next(filter(path.is_relative_to, TESTS), None)
+        if place is None or not path.exists():
+            sys.exit(f"{path}: expected a file or folder in {', '.join(TESTS)}")
+        paths += sorted(path.rglob("[!_]*.py")) if path.is_dir() else [path]
+        tests += [test for test in TESTS[place] if test not in tests and Path(test).exists()]
+    options = ["-q", "--tb=no", "--assert=plain", "-p", "no:cacheprovider", "-m", "not slow and not realtime"]
+    options += ["-k", "not random"]  # such tests are expensive, and a rule deserves an example
+    return pytest.main([*options, *tests], plugins=[MutationRun(paths)])
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
