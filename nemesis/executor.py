@@ -35,7 +35,7 @@ class Nemesis:
     """Runs one schedule. Call `start`, then `stop`, which heals everything and may be called twice.
 
     `begin` injects one more fault at any time. `owed` is that of `StepsDone`. While `clock` is held, no fault begins
-    or is healed.
+    or is healed. The schedule follows `running_clock`, which leaves out the times in which capsize was suspended.
     """
 
     def __init__(
@@ -46,12 +46,13 @@ class Nemesis:
         record: Record,
         leader: LeaderOf,
         clock: Clock,
+        running_clock: Clock | None = None,
         owed: Callable[[], bool] = bool,
     ) -> None:
         self.schedule = schedule
         self.under_way: dict[int, str] = {}
         self._active = active
-        self.clock = ScheduleClock(clock)
+        self.clock = ScheduleClock(running_clock or clock)
         active.clock, active.record = clock, record
         self._ending = threading.Event()
         self._shared = Shared(

@@ -7,6 +7,7 @@ their input.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -30,6 +31,7 @@ from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.cluster.readmission import check_readmission
 from capsize.checker.cluster.replaced_leaders import was_asked
 from capsize.checker.cluster.replica_digests import ReplicaDigests
+from capsize.checker.cluster.trouble import list_troubles
 from capsize.checker.cluster.unsynced_files import check_synced_files
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.liveness.progress import check_progress
@@ -85,7 +87,7 @@ def _check_workload(evidence: Evidence) -> list[Verdict]:
         name = evidence.config.workload
         reason = (
             f"not checked by its workload {name}, because capsize does not run code that only a file names; use "
-            f"capsize check {evidence.folder} --checker {name}"
+            f"capsize check {shlex.quote(str(evidence.folder))} --checker {shlex.quote(name)}"
         )
         verdicts.append(Verdict(WORKLOAD, {Axis.SAFETY: Finding("unknown", (reason,))}))
     return verdicts
@@ -157,6 +159,7 @@ def _list_untested(evidence: Evidence) -> list[Verdict]:
 CHECKERS: Mapping[str, Row] = {
     "core-rules": Row(simulated=check_core_rules),
     "health": Row(_check_health),
+    "trouble": Row(lambda evidence: list_troubles(evidence.timeline)),
     "crashes": Row(lambda evidence: [check_crashes(evidence.history)]),
     "polled-state": Row(lambda evidence: [PolledState().check(evidence.history, evidence.budget)]),
     "observations": Row(_check_observations),

@@ -120,8 +120,8 @@ def _excuse_faults_without_turn(session: ClusterSession) -> None:
 
 
 def _wait_for_first_write(session: ClusterSession, load: Load, timeout_s: float) -> None:
-    deadline_ns = session.clock.now_ns() + int(timeout_s * 1e9)
-    while not load.first_write.wait(POLL_S) and session.clock.now_ns() < deadline_ns:
+    deadline_ns = session.watch.now_ns() + int(timeout_s * 1e9)
+    while not load.first_write.wait(POLL_S) and session.watch.now_ns() < deadline_ns:
         if session.interruption.is_set() or session.failure is not None:
             return
         session.show("load", "the first write")
@@ -129,7 +129,7 @@ def _wait_for_first_write(session: ClusterSession, load: Load, timeout_s: float)
 
 def _follow_schedule(session: ClusterSession) -> None:
     """Run load and faults until the time is over, a signal comes, or the run cannot continue."""
-    limit_s, nemesis, clock = session.config.time_limit_s, session.nemesis, session.clock
+    limit_s, nemesis, clock = session.config.time_limit_s, session.nemesis, session.watch
     early_stop = None
     if session.config.stop_at_anomaly:
         early_stop = EarlyStop(session.recorder.path, session.plan.workload.judges())

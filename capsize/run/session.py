@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import shlex
 import time
 from collections.abc import Generator
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
+from pathlib import Path
 
+from capsize.checker.cluster.trouble import find_troubles
 from capsize.checker.liveness.limits import ELECTIONS
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import Cluster
@@ -21,6 +24,7 @@ from capsize.config import RunConfig
 from capsize.errors import AdapterError, BackendError, CapsizeError, NotReady, StoreError
 from capsize.history import store
 from capsize.history.clock import MonotonicClock
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
@@ -32,6 +36,7 @@ from capsize.run.interrupts import Interruption
 from capsize.run.last_requests import LastRequests
 from capsize.run.library_process import LibrarySimulation
 from capsize.run.liveness_mode import LivenessMode
+from capsize.run.machine_watch import MachineWatch, raise_file_limit
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import ClusterFactory, RunPlan, create_cluster, plan_for_backend, plan_for_ready_cluster
 from capsize.run.progress_listener import ProgressListener, RunProgress
@@ -65,6 +70,8 @@ class ClusterSession:
     clock: MonotonicClock
     """Starts at zero when the cluster is ready."""
     recorder: Recorder
+    watch: MachineWatch
+    """As a clock, it leaves out the times in which capsize stood still."""
     clients: ClientPool
     nemesis: Nemesis
     poller: StatusPoller
@@ -101,6 +108,7 @@ class ClusterSession:
     # -- start ------------------------------------------------------------------------------------------------------
     def open(self, open_backend: ClusterFactory = create_cluster) -> None:
         """Start the cluster and begin to record. If that fails, remove everything and raise CapsizeError."""
+        raise_file_limit()
         try:
             self._stack.enter_context(store.logged_to(self.record.folder))
             self.record.update()
@@ -168,6 +176,10 @@ class ClusterSession:
         self.record.add_clock(self.clock.origin_ns)
         self.recorder = Recorder(self.record.folder / store.HISTORY, self.clock, model=self.record.metadata["model"])
         self._stack.callback(self.recorder.close)
+        local_folders = [Path(node.root) for node in cluster.nodes if cluster.backend.name == "local"]
+        self.watch = MachineWatch(self.recorder, self.clock, [self.record.folder, *local_folders])
+        self._stack.callback(self.watch.stop)
+        self.watch.start()
         try:
             store.link_latest(self.record.folder)
         except StoreError as error:
@@ -185,6 +197,7 @@ class ClusterSession:
             record=self.recorder.nemesis,
             leader=admin.leader,
             clock=self.clock,
+            running_clock=self.watch,
             owed=lambda: self.liveness.owed(),
         )
         self.liveness = LivenessMode(self.probes, active, self.nemesis.clock, self.log)
@@ -224,7 +237,7 @@ class ClusterSession:
         if self._listener is not None:
             self._listener.show(
                 RunProgress(
-                    self.clock.now_ns() / 1e9,
+                    self.watch.now_ns() / 1e9,
                     self.config.time_limit_s,
                     phase,
                     dict(self.recorder.outcomes),
@@ -238,7 +251,7 @@ class ClusterSession:
     def _show_only(self, phase: str) -> None:
         """Send a phase without clients and faults to the listener."""
         if self._listener is not None:
-            elapsed_s = self.clock.now_ns() / 1e9
+            elapsed_s = self.watch.now_ns() / 1e9
             self._listener.show(RunProgress(elapsed_s, self.config.time_limit_s, phase, {}, None, None, ()))
 
     def log(self, text: str) -> None:
@@ -293,10 +306,13 @@ class ClusterSession:
             self.poller.stop()
             self._voters.stop()
             self.clients.close()
+            self.watch.stop()
             self.recorder.phase("done")
             self.recorder.close()
             if self.recorder.failure is not None:  # the last fsync failed, so data may be missing on disk
                 raise self.recorder.failure
+            for trouble in find_troubles(Timeline(self.recorder.nemesis_lines)):
+                self._warn(trouble.reason)
         library_ended = in_background("library", self._finish_library)
         for problem in self.record.collect(self.plan, self.cluster):
             self.log(f"warning   {problem}")
@@ -311,7 +327,8 @@ class ClusterSession:
         try:
             yield
         except CapsizeError as error:
-            advice = type(error)(f"{error}; capsize check {self.record.folder} checks what was recorded")
+            command = shlex.join(["capsize", "check", str(self.record.folder)])
+            advice = type(error)(f"{error}; {command} checks what was recorded")
             logger.error("%s", advice)
             raise advice from error
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 import contextlib
 import logging
 import threading
-import time
 from collections.abc import Mapping
 from dataclasses import asdict, replace
 from typing import Any
@@ -31,8 +30,6 @@ Polls = Mapping[str, Poll | None]
 POLL_S = 0.25
 CRASH_EVERY = 4
 """Processes are checked only in every fourth round."""
-STOOD_STILL_S = 3.0
-"""Even on a busy machine, a thread that sleeps for `POLL_S` wakes up earlier than this."""
 MAX_SEEN = 2
 """How often an unchanged answer of a node is recorded."""
 
@@ -54,12 +51,10 @@ class StatusPoller:
         self._crashed: set[tuple[str, int | None]] = set()
         self._ending = threading.Event()
         self._thread = threading.Thread(target=self._poll, name="status-poller", daemon=True)
-        self._pulse = threading.Thread(target=self.beat, name="pulse", daemon=True)
 
     def start(self) -> None:
         """Start polling."""
         self._thread.start()
-        self._pulse.start()
 
     def stop(self) -> None:
         """Stop polling, and record the last answer of every node. Waits up to 5 s for the poll that is under way."""
@@ -84,16 +79,6 @@ class StatusPoller:
                     self.detect_crashes()
             except Exception as error:  # faults may keep the cluster from answering; polling continues
                 log.debug("the poll failed: %s", error)
-
-    def beat(self) -> None:
-        """Record when capsize itself was paused, by a signal or with the whole machine."""
-        last = time.monotonic()
-        while not self._ending.wait(POLL_S):
-            now = time.monotonic()
-            if now - last >= STOOD_STILL_S:
-                with contextlib.suppress(StoreError):  # kept in the recorder
-                    self._recorder.nemesis("stood-still", {"for_s": round(now - last, 1)})
-            last = now
 
     def hear(self, polls: Polls) -> None:
         """Record what changed in one round of answers."""

@@ -4,7 +4,7 @@
 
 Nodes with the same crash output are one anomaly. These ends prove no bug: a fault that may end the process was active
 on it (its disk was full, it was removed from the members); a signal came from outside (SIGKILL: from the kernel because
-memory ran out, or from a person); its host lacked a resource; or it exited with code 0, as if it had been asked to.
+memory ran out, or from a person); the machine was in trouble (`trouble.py`); or it exited with code 0, as if asked to.
 A process that was started after the last heal, and ends with the same words as the one before, has failed to start,
 whatever its code.
 """
@@ -18,6 +18,7 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.checker import safety_verdict
+from capsize.checker.cluster.trouble import LACKED_RESOURCE, trouble_before_crash
 from capsize.checker.explain.anomalies.phrases import action, sentence
 from capsize.checker.explain.effects import READS
 from capsize.history.cluster.active_faults import ActiveFault, faults_between
@@ -31,9 +32,6 @@ from capsize.text.joining import joined
 NAME = "crashes"
 FROM_OUTSIDE = frozenset({1, 2, 9, 15})
 """SIGHUP, SIGINT, SIGKILL, SIGTERM: a process does not send itself these signals."""
-HOST = re.compile(
-    r"address already in use|EADDRINUSE|no space left|too many open files|out ?of ?memory|cannot allocate", re.I
-)
 RECENT_NS = 5_000_000_000
 """Requests this long before the end was noticed may have caused it."""
 MAX_ASKED = 4
@@ -93,6 +91,8 @@ def _doubt(line: Line, faults: Sequence[ActiveFault], timeline: Timeline) -> tup
         return Axis.SAFETY, ""
     if met:
         return Axis.SAFETY, f"under {met[0].name}; it is not recorded whether that fault may end a process"
+    if trouble := trouble_before_crash(timeline, when):
+        return Axis.HARNESS, f"by itself, but {trouble.reason}"
     if not isinstance(code, int) or (code == 0 and not ends_again):
         why = "with code 0, like one that was asked to" if code == 0 else "by itself, with an unknown code"
         return Axis.SAFETY, f"{why} (see its node.log)"
@@ -102,7 +102,7 @@ def _doubt(line: Line, faults: Sequence[ActiveFault], timeline: Timeline) -> tup
             Axis.HARNESS,
             f"by signal {signal}, which came from outside: from a person, or from a kernel short of memory",
         )
-    if HOST.search(words):
+    if LACKED_RESOURCE.search(words):
         return Axis.HARNESS, f"because its host lacked a resource: {words}"
     return None
 

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.replica_digests import STILL_S
+from capsize.checker.cluster.trouble import trouble_after_heal
 from capsize.history.cluster.roster import FINAL_MEMBERS, Roster
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -76,8 +77,8 @@ def _doubt(anomaly: Anomaly, line: JsonObject, timeline: Timeline) -> str | None
     undeclared = [fault for fault in timeline.intended() if fault.facts.does is None]
     if anomaly.name == "members-differ":
         undeclared = [fault for fault in undeclared if set(facts.nodes) <= set(fault.targets)]
-    if timeline.lines("starved"):
-        return "the machine had hardly any free processor time"
+    if trouble := trouble_after_heal(timeline):
+        return trouble.reason
     if (line.number("still_s") or 0.0) < STILL_S:
         return "the members were still changing when the run ended"
     if facts.kind == MOVED:

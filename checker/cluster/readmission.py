@@ -4,7 +4,7 @@
 
 A sound system refuses for a while: etcd adds no member until all others are connected, and Raft makes only one change
 at a time. So capsize repeats the request until the recovery timeout ends, and records only a refusal that the leader
-kept up for `MIN_REFUSED_S`. While a process is down, or the host has no free processor time, the refusal may be right:
+kept up for `MIN_REFUSED_S`. While a process is down, or the machine is in trouble, the refusal may be right:
 then the verdict is unknown.
 """
 
@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from capsize.checker.checker import safety_verdict
+from capsize.checker.cluster.trouble import trouble_between
 from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import Timeline, names
 from capsize.history.columns import History
@@ -31,12 +32,14 @@ def check_readmission(history: History) -> Verdict:
     lines = refusals(timeline)
     if not lines:
         return Verdict(NAME, {})
-    excuses = [_excuse(line, starved="starved" in timeline.words) for line in lines.values()]
+    excuses = [_excuse(line, timeline) for line in lines.values()]
     figures = {"refused": {node: str(line.get("error", "")) for node, line in lines.items()}}
     anomalies = tuple(_anomaly(line) for line, excuse in zip(lines.values(), excuses, strict=True) if not excuse)
     if anomalies:
         return safety_verdict(NAME, anomalies, figures)
-    return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", tuple(dict.fromkeys(excuses)))}, figures=figures)
+    return Verdict(
+        NAME, {Axis.COVERAGE: Finding("unknown", tuple(dict.fromkeys(filter(None, excuses))))}, figures=figures
+    )
 
 
 def refusals(timeline: Timeline) -> dict[str, Mapping[str, Any]]:
@@ -44,15 +47,18 @@ def refusals(timeline: Timeline) -> dict[str, Mapping[str, Any]]:
     return Roster(timeline).refused
 
 
-def _excuse(line: Mapping[str, Any], *, starved: bool) -> str:
-    """Return why a sound system might refuse this node; "" if there is no reason."""
+def _excuse(line: Mapping[str, Any], timeline: Timeline) -> str | None:
+    """Return why a sound system might refuse this node; None if there is no reason."""
     refused = f"the system did not take {line['node']} back"
     if down := names(line.get("down")):
         return f"{refused}, but {joined(down)} {'was' if len(down) == 1 else 'were'} down"
     tried_s = line.get("tried_s")
     if isinstance(tried_s, int | float) and tried_s < MIN_REFUSED_S:
         return f"{refused}, but capsize tried for only {tried_s:g} s"
-    return f"{refused}, but its machine had hardly any free processor time" if starved else ""
+    removed_ns = Roster(timeline).excused()[str(line["node"])].since_ns
+    if trouble := trouble_between(timeline, removed_ns):
+        return f"{refused}, but {trouble.reason}"
+    return None
 
 
 def _anomaly(line: Mapping[str, Any]) -> Anomaly:

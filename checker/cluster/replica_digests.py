@@ -5,7 +5,7 @@
 
 Only nodes that have applied equally far can have diverged, and only if the digests differed twice in a row. A note
 names the nodes that could not be compared. A node counts as left behind only if the system answered, the roster does
-not excuse the node, and its host was not starved. What remains open makes the verdict unknown.
+not excuse the node, and the machine was not in trouble. What remains open makes the verdict unknown.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from typing import Any
 from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.health import final_reads
+from capsize.checker.cluster.trouble import trouble_after_heal
 from capsize.checker.models.model import typed
 from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import Timeline
@@ -52,15 +53,14 @@ class ReplicaDigests:
         if anomalies and answers.get("differed_once"):
             doubts.append(f"{anomalies[0].because[0].rstrip('.')}, but they said so only once")
             anomalies = []
-        stuck, excused, starved = _stuck(answers, history), Roster(timeline).excused(), timeline.lines("starved")
+        stuck, excused, trouble = _stuck(answers, history), Roster(timeline).excused(), trouble_after_heal(timeline)
         left: dict[str, Mapping[str, Any]] = {}
         for node, position in stuck.items():
             if node in excused:
                 if not excused[node].is_certain:
                     doubts.append(f"{node} lacked entries in the end, but {excused[node].reason}")
-            elif starved:
-                machine = f"the machine of {starved[0].value.get('node')}"
-                doubts.append(f"{node} lacked entries in the end, but {machine} had hardly any free processor time")
+            elif trouble:
+                doubts.append(f"{node} lacked entries in the end, but {trouble.reason}")
             else:
                 left[node] = position
         if left:

@@ -9,7 +9,6 @@ from typing import Any, cast
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
-import capsize.run.status_poller as module
 from capsize.cluster.cluster import Cluster, Poll
 from capsize.cluster.system import NodeStatus
 from capsize.history.recorder import Recorder
@@ -64,23 +63,6 @@ def test_an_index_that_shrank_is_recorded_with_what_it_was() -> None:
             "last_call_ns": 20,
         },
     )
-
-
-def test_a_tool_that_stood_still_notices_it_by_its_clock(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Ctrl-Z, or a frozen machine: a quarter of a second took fifteen."""
-    recorder, times = Lines(), iter((0.0, 0.25, 15.5, 15.75))
-    poller = StatusPoller(cast(Cluster, None), cast(ActiveFaults, None), cast(Recorder, recorder), origin_ns=0)
-
-    def now() -> float:
-        time = next(times)
-        if time > 15.5:
-            poller.stop()
-        return time
-
-    monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=now))
-    monkeypatch.setattr(module, "POLL_S", 0.0)
-    poller.beat()
-    assert recorder.lines == [("stood-still", {"for_s": 15.2})]
 
 
 def test_a_node_that_dies_where_a_failpoint_is_armed_did_not_end_by_itself() -> None:

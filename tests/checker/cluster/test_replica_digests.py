@@ -104,7 +104,7 @@ def test_a_node_on_a_starved_host_may_be_behind() -> None:
     verdict = ended({"f": "starved", "value": {"node": "n2", "cpus": 0.02}})
     assert verdict.valid == "unknown"
     (reason,) = verdict.axes[Axis.SAFETY].because
-    assert mentions_only(reason, "n3", "lacked entries", "n2", "processor time")
+    assert mentions_only(reason, "n3", "lacked entries", "n2", "0.02", "processor")
 
 
 def test_a_node_that_stays_behind_is_not_blamed_for_what_another_finding_explains() -> None:

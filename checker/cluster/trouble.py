@@ -1,0 +1,138 @@
+"""Decides whether capsize or its machine was in trouble: out of a resource, stopped, or asleep.
+
+A stall or a crash at such a time proves nothing about the system, so each check that would report one asks
+`trouble_between` first. Trouble never excuses a wrong answer: a sound system gives none on any machine.
+`run/machine_watch.py` records the evidence.
+"""
+
+from __future__ import annotations
+
+import re
+import statistics
+from collections.abc import Collection, Iterator
+from dataclasses import asdict, dataclass
+from enum import StrEnum
+
+from capsize.history.cluster.roster import END_NS
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Verdict
+
+NAME = "trouble"
+SHORTAGE, STOOD_STILL, STARVED = "shortage", "stood-still", "starved"
+"""The lines that record trouble."""
+SHORTAGE_NS = 2_000_000_000
+"""A shortage is recorded once in this time, so a line also stands for that time before and after it."""
+AFTERMATH_NS = 15_000_000_000
+"""Trouble may end a server this much later: its watchdog fires, it shuts down, and a poll finds that."""
+STARVED_CPUS = 0.1
+"""Share of a CPU below which a process is starved. Five busy servers on two CPUs leave others more than this."""
+LACKED_RESOURCE = re.compile(
+    r"address already in use|EADDRINUSE|no space left|disk quota exceeded|too many open files|out ?of ?memory"
+    r"|cannot allocate",
+    re.IGNORECASE,
+)
+"""The last words of a server that its host has failed. capsize cannot watch other hosts than its own."""
+
+
+class Kind(StrEnum):
+    FILES = "files"
+    PORTS = "ports"
+    MEMORY = "memory"
+    DISK = "disk"
+    STOPPED = "stopped"
+    PROCESSOR = "processor"
+
+
+ADVICE = {
+    Kind.FILES: "raise `ulimit -n`, or make the client close its connections",
+    Kind.PORTS: "lower --rate, or make the client keep its connection",
+    Kind.MEMORY: "use fewer nodes or clients",
+    Kind.DISK: "free some space",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Trouble:
+    """One kind of trouble in a closed interval."""
+
+    kind: Kind
+    start_ns: int
+    end_ns: int
+    reason: str
+    """A clause with the cause and the remedy, to follow "but"."""
+
+
+def trouble_between(
+    timeline: Timeline, start_ns: int, end_ns: int = END_NS, *, kinds: Collection[Kind] = tuple(Kind)
+) -> Trouble | None:
+    """Return trouble that may explain a stall in the closed interval; None if there was none."""
+    return next((trouble for trouble in find_troubles(timeline, start_ns, end_ns) if trouble.kind in kinds), None)
+
+
+def trouble_before_crash(timeline: Timeline, time_ns: int) -> Trouble | None:
+    """Return trouble that may have ended a process at this time. A server must survive a machine that is only busy."""
+    return trouble_between(timeline, time_ns - AFTERMATH_NS, time_ns, kinds=set(Kind) - {Kind.PROCESSOR})
+
+
+def trouble_after_heal(timeline: Timeline) -> Trouble | None:
+    """Return trouble that may have kept nodes from catching up after the last heal."""
+    return trouble_between(timeline, timeline.began_ns("recover") or 0)
+
+
+def find_troubles(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -> list[Trouble]:
+    """Return the first trouble of each kind in the closed interval. Shortages come first: they slow a machine, too."""
+    first: dict[Kind, Trouble] = {}
+    for trouble in (*_shortages(timeline), *_stops(timeline), *_starvation(timeline, start_ns, end_ns)):
+        if trouble.start_ns <= end_ns and start_ns <= trouble.end_ns:
+            first.setdefault(trouble.kind, trouble)
+    return list(first.values())
+
+
+def list_troubles(timeline: Timeline) -> list[Verdict]:
+    """Return a verdict with figures only, if there was trouble. A system that served in spite of it is valid."""
+    troubles = [{**asdict(trouble), "kind": str(trouble.kind)} for trouble in find_troubles(timeline)]
+    return [Verdict(NAME, {}, figures={"troubles": troubles})] if troubles else []
+
+
+def troubles_of(verdict: Verdict) -> list[Trouble]:
+    """Return the troubles that the verdict of a run lists, without kinds of later releases."""
+    return [
+        Trouble(Kind(each.text("kind")), each.whole("start_ns") or 0, each.whole("end_ns") or 0, each.text("reason"))
+        for each in JsonObject.of(verdict.figures).child(NAME).children("troubles")
+        if each.text("kind") in tuple(Kind)
+    ]
+
+
+def _shortages(timeline: Timeline) -> Iterator[Trouble]:
+    for line in timeline.lines(SHORTAGE):
+        value = JsonObject.of(line.value)
+        if value.text("of") in ADVICE:
+            kind = Kind(value.text("of"))
+            reason = f"capsize or its machine ran out of {kind} ({value.text('seen')}); {ADVICE[kind]}"
+            yield Trouble(kind, line.time_ns - SHORTAGE_NS, line.time_ns + SHORTAGE_NS, reason)
+
+
+def _stops(timeline: Timeline) -> Iterator[Trouble]:
+    for line in timeline.lines(STOOD_STILL):
+        value = JsonObject.of(line.value)
+        still_s = value.number("for_s") or 0.0
+        clock_s = still_s - (value.number("asleep_s") or 0.0)  # the history's clock does not count sleep
+        reason = f"capsize itself stood still for {still_s:g} s: it was suspended, or its machine slept"
+        yield Trouble(Kind.STOPPED, line.time_ns - round(clock_s * 1e9), line.time_ns, reason)
+
+
+def _starvation(timeline: Timeline, start_ns: int, end_ns: int) -> Iterator[Trouble]:
+    advice = "use an idle machine, or a lower --rate"
+    for line in timeline.lines(STARVED):  # one measurement, for all that is missing after the last heal
+        node, cpus = line.value.get("node"), line.value.get("cpus")
+        reason = f"the machine was busy: a process beside {node} got only {cpus} of a processor; {advice}"
+        yield Trouble(Kind.PROCESSOR, timeline.began_ns("recover") or 0, END_NS, reason)
+    shares = {
+        line.time_ns: share
+        for line in timeline.lines("vitals")
+        if start_ns <= line.time_ns <= end_ns and (share := JsonObject.of(line.value).number("cpus")) is not None
+    }
+    if shares and (mean := statistics.mean(shares.values())) < STARVED_CPUS:  # one bad moment explains no long stall
+        reason = f"the machine was busy: a process got only {mean:.2f} of a processor; {advice}"
+        yield Trouble(Kind.PROCESSOR, min(shares), max(shares), reason)
