@@ -6,22 +6,23 @@ groups.submit(testbed, trial)         waits a moment for others, then all go to 
 
 from __future__ import annotations
 
-import multiprocessing
 import queue
-import signal
 import threading
-from collections.abc import Iterator, Sequence
-from concurrent.futures import Future, ProcessPoolExecutor
+from collections.abc import Generator, Sequence
+from concurrent.futures import Future
+from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Protocol, TypeVar
 
 from capsize.campaign.trial import Trial, TrialResult
-from capsize.campaign.workers import Task, Workers
+from capsize.campaign.workers import InProcess, Task, Workers, in_order
 from capsize.run import interrupts
+from capsize.simulator.drivers.reference import WORD
 
 RESULT = TypeVar("RESULT", covariant=True)
 MAX_GROUP_SIZE = 16
+REFERENCE_GROUP_SIZE = 4
 GATHER_S = 0.02
 """How long a group waits for one more trial."""
 
@@ -125,27 +126,23 @@ def _distribute_results(futures: Sequence[Future[Any]], done: Future[Any]) -> No
             future.set_result(done.result()[index])
 
 
-def in_groups(testbed: RunsGroups, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
-    """Yield the results in order, from groups of runs that share a driver; `jobs`: the number of processes."""
-    groups = [trials[begin : begin + MAX_GROUP_SIZE] for begin in range(0, len(trials), MAX_GROUP_SIZE)]
-    if jobs == 1 or len(groups) == 1:
-        for group in groups:
-            yield from testbed.execute_all(group)
-        return
-    pool = ProcessPoolExecutor(min(jobs, len(groups)), initializer=_leave_signals_to_parent)
-    try:
-        for results in pool.map(testbed.execute_all, groups):
-            yield from results
-    except BaseException:  # do not wait for runs that are under way
-        pool.shutdown(wait=False, cancel_futures=True)
-        for process in multiprocessing.active_children():
-            process.kill()
-            process.join()
-        raise
-    pool.shutdown()
+def group_size(core: str) -> int:
+    """Return how many trials go to a worker together. It is the same for any number of workers, and so are results.
+
+    Only a driver behind a pipe gains by large groups. Small ones share the work more evenly.
+    """
+    return REFERENCE_GROUP_SIZE if core == WORD else MAX_GROUP_SIZE
 
 
-def _leave_signals_to_parent() -> None:
-    """Let Ctrl-C reach only the parent, which ends this process."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+def in_groups(
+    testbed: RunsGroups, trials: Sequence[Trial], workers: Workers, size: int = MAX_GROUP_SIZE
+) -> Generator[TrialResult, None, None]:
+    """Yield the results in order, from groups of runs that share a driver. A single group runs in this process."""
+    groups = [trials[begin : begin + size] for begin in range(0, len(trials), size)]
+    with closing(in_order(workers if len(groups) > 1 else InProcess(), GroupTask(testbed), groups)) as finished:
+        try:
+            for _, future in finished:
+                yield from future.result()
+        except BaseException:  # do not wait for runs that are under way
+            workers.end("SIGTERM")
+            raise

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import itertools
 import logging
+import sys
 import traceback
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -31,8 +33,9 @@ from capsize.run.plan.planner import (
     supports_workload,
 )
 from capsize.run.plan.upgrade import require_upgrade_fault
-from capsize.run.progress_listener import ProgressListener
+from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.runner import Finished, run
+from capsize.text.formatting import terminal_line
 
 logger = logging.getLogger(__name__)
 
@@ -150,7 +153,7 @@ def execute(
     if not configs:
         return
     file = CampaignFile(root, configs[0].seed, argv, len(configs))
-    task = OneRun(root, tuple(argv), file.name, listener if isinstance(workers, InProcess) else None, open_backend)
+    task = OneRun(root, tuple(argv), file.name, listener, open_backend)
     with interruptible() as interruption:
         interruption.gentle = True
 
@@ -165,7 +168,7 @@ def execute(
             try:
                 finished = future.result()
             except EndedEarly as error:
-                if not isinstance(workers, InProcess):  # the run was still waiting for a worker
+                if workers.size > 1:  # the run was still waiting for a worker
                     continue
                 outcome = RunOutcome(config, None, error)
             except CapsizeError as error:
@@ -183,6 +186,16 @@ def execute(
             yield replace(outcome, page=file.add(outcome))
 
 
+class _OnlyWarnings:
+    def log(self, text: str) -> None:
+        if text.startswith("warning"):
+            with suppress(OSError):
+                sys.stderr.write(f"{terminal_line(text)}\n")
+
+    def show(self, progress: RunProgress) -> None:
+        pass
+
+
 @dataclass(frozen=True, slots=True)
 class OneRun:
     """The task that executes one run of a campaign, and stores it below `root`."""
@@ -190,8 +203,12 @@ class OneRun:
     root: Path
     argv: tuple[str, ...]
     campaign: str
-    listener: ProgressListener | None
+    listener: ProgressListener
     open_backend: ClusterFactory
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """In another process the run shows only warnings: the progress of several runs would be mixed up."""
+        return OneRun, (self.root, self.argv, self.campaign, _OnlyWarnings(), self.open_backend)
 
     def execute(self, config: RunConfig) -> Finished:
         """Execute the run; raises CapsizeError if it cannot start."""

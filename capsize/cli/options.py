@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import MISSING, Field, fields, is_dataclass
 from pathlib import Path
@@ -57,6 +58,29 @@ class Words(click.ParamType):  # type: ignore[type-arg]  # generic since click 8
         return tuple(word.strip() for word in value.split(",") if word.strip()) if isinstance(value, str) else value
 
 
+class Quantity(click.ParamType):  # type: ignore[type-arg]  # generic since click 8.5 only
+    """A duration or a size: numbers with units."""
+
+    def __init__(self, name: str, units: dict[str, float], examples: str) -> None:
+        self.name, self.units, self.examples = name, units, examples
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
+        """Return it in seconds or bytes.
+
+        >>> Quantity("duration", {"h": 3600, "m": 60}, "8h").convert("1h30m", None, None)
+        5400.0
+        """
+        if isinstance(value, float):
+            return value
+        parts = re.findall(r"(\d+(?:\.\d+)?)([a-zA-Z]+)", str(value))
+        if not parts or "".join(map("".join, parts)) != value or any(unit not in self.units for _, unit in parts):
+            flag = max(param.opts, key=len) if param is not None else self.name
+            raise UsageError(f"{flag}: {value!r} is not a {self.name}; use {self.examples}")
+        return sum(float(number) * self.units[unit] for number, unit in parts)
+
+
+DURATION = Quantity("duration", {"d": 86_400, "h": 3600, "m": 60, "min": 60, "s": 1}, "8h, 90m or 1h30m")
+SIZE = Quantity("size", {"MB": 1e6, "GB": 1e9, "TB": 1e12}, "500MB or 20GB")
 PATH = click.Path(path_type=Path)
 
 store = click.option("--store", type=PATH, default=Path("store"), help="Folder that keeps all runs.")
@@ -87,9 +111,10 @@ program = click.option(
 )
 workers = click.option(
     "--workers",
-    default="1",
+    default="auto",
     metavar="N|ADDRESS",
-    help="Number of processes, or the address of a Dask scheduler: tcp://host:8786 (docs/how-to/scale.md).",
+    help="Number of processes, or the address of a Dask scheduler; auto uses what this machine can serve "
+    "(docs/how-to/scale.md).",
 )
 quiet = click.option("--quiet", "-q", is_flag=True, help="Print warnings only, no progress.")
 

@@ -157,7 +157,7 @@ def read_given(path: Path, flag: str) -> str:
 
 def write_text(path: Path, text: str) -> None:
     """Write a file completely or not at all. Lone surrogates, invalid in UTF-8, become JSON escapes."""
-    new = path.with_name(f".{path.name}.new")
+    new = path.with_name(f".{path.name}.{os.getpid()}.new")  # workers may write the same file
     with store_errors(path, "write"):
         try:
             with new.open("w", encoding="utf-8", errors="backslashreplace") as file:

@@ -91,7 +91,7 @@ def campaign(
     )
     argv = sys.argv if "seed" in base.given else [*sys.argv, "--seed", str(base.seed)]
     several = len({config.system for config in configs}) > 1
-    with Progress(quiet=quiet) as progress, open_workers(workers, progress.log) as pool:
+    with Progress(quiet=quiet) as progress, open_workers(workers, progress.log, clusters=configs) as pool:
         progress.log(f"backend   {where(configs)}")
         outcomes: list[RunOutcome] = []
         results: list[Result] = []
@@ -226,7 +226,7 @@ def _reasons(run: Finished, *, again: bool) -> list[str]:
 
     lines = problems(run.verdict, in_full=0)[: 1 if again else 5]
     if (run.folder / ISSUE).is_file() and not again:
-        lines += [f"issue   {run.folder / ISSUE}", f"shrink  capsize replay {run.folder} --shrink"]
+        lines += [f"issue   {run.folder / ISSUE}", f"shrink  capsize replay {shlex.quote(str(run.folder))} --shrink"]
     return [f"      {line}" for line in (*lines, f"repeat  {run.config.command()}")]
 
 

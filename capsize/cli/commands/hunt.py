@@ -51,38 +51,15 @@ WITHOUT = (
 GENERATED = ("workload", "faults", "time_limit_s", "nodes", "concurrency", "rate", "timeout_s")
 
 
-class Quantity(click.ParamType):  # type: ignore[type-arg]  # generic since click 8.5 only
-    """A duration or a size: numbers with units."""
-
-    def __init__(self, name: str, units: dict[str, float], examples: str) -> None:
-        self.name, self.units, self.examples = name, units, examples
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """Return it in seconds or bytes.
-
-        >>> Quantity("duration", {"h": 3600, "m": 60}, "8h").convert("1h30m", None, None)
-        5400.0
-        """
-        if isinstance(value, float):
-            return value
-        parts = re.findall(r"(\d+(?:\.\d+)?)([a-zA-Z]+)", str(value))
-        if not parts or "".join(map("".join, parts)) != value or any(unit not in self.units for _, unit in parts):
-            flag = max(param.opts, key=len) if param is not None else self.name
-            raise UsageError(f"{flag}: {value!r} is not a {self.name}; use {self.examples}")
-        return sum(float(number) * self.units[unit] for number, unit in parts)
-
-
-DURATION = Quantity("duration", {"d": 86_400, "h": 3600, "m": 60, "min": 60, "s": 1}, "8h, 90m or 1h30m")
-SIZE = Quantity("size", {"MB": 1e6, "GB": 1e9, "TB": 1e12}, "500MB or 20GB")
-
-
 @click.command("hunt")
-@click.option("--for", "seconds", type=DURATION, default="8h", help="How long to hunt, not counting interruptions.")
+@click.option(
+    "--for", "seconds", type=options.DURATION, default="8h", help="How long to hunt, not counting interruptions."
+)
 @click.option("--runs", type=options.Number(int, 1), help="Maximum number of runs.")
 @click.option(
     "--keep",
     "disk_bytes",
-    type=SIZE,
+    type=options.SIZE,
     default="10GB",
     help="Disk space for its runs; the oldest without a finding go first.",
 )
@@ -124,12 +101,13 @@ def hunt(
     config = options.run_config(**given | ({"backend": None} if simulated else {}))
     asked = {name: value for name, value in given.items() if name != "name"} | ({"core": core} if core else {})
     name = config.name or f"hunt-{_short_name(config.system, core, simulated=simulated)}"
-    with Progress(quiet=quiet) as progress, open_workers(workers, progress.log) as pool:
+    clusters = [] if simulated else [config]
+    with Progress(quiet=quiet) as progress, open_workers(workers, progress.log, clusters=clusters) as pool:
         if simulated:
-            from capsize.campaign.batches import Groups
+            from capsize.campaign.batches import Groups, group_size
 
             testbed, why = _simulator(core, config, given)
-            pool = Groups(pool)
+            pool = Groups(pool, max_size=group_size(core or config.system))
         else:
             testbed, why = _real(replace(config, name=name), given, store, progress.log)
         progress.log(f"backend   {why}")

@@ -12,6 +12,7 @@ import click
 
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
+from capsize.config import RunConfig
 from capsize.errors import UsageError, no_such
 from capsize.raft.mutants import catalogue, find
 from capsize.run.provenance import commit
@@ -155,7 +156,8 @@ def _real(
         line = f"{attempt.name:30} {attempt.profile:10} {attempt.seconds:>6.1f} s  {checks}"
         print(line, file=sys.stderr if as_json else sys.stdout, flush=True)
 
-    with open_workers(workers, lambda line: print(line, file=sys.stderr, flush=True)) as pool:
+    clusters = [RunConfig(seed=seed)]
+    with open_workers(workers, lambda line: print(line, file=sys.stderr, flush=True), clusters=clusters) as pool:
         scores = score_on_nodes(
             list(names) if chosen else [CLEAN, *names],
             backend=backend,

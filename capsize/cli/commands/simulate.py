@@ -14,12 +14,13 @@ from typing import Any
 
 import click
 
-from capsize.campaign.batches import in_groups
+from capsize.campaign.batches import group_size, in_groups
 from capsize.campaign.testbeds.fingerprint import why_gone
 from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
 from capsize.campaign.testbeds.simulated import SimulatedCore, show_driver_stderr, simulated_testbed
 from capsize.campaign.trial import TRIAL, LegacyTrial, ScriptTrial, Trial, TrialResult, read_trial
+from capsize.campaign.workers import open_workers
 from capsize.cli import ci_output, options
 from capsize.cli.progress import Progress
 from capsize.cli.simulate_coverage import DriverPerGroup, measuring, reset
@@ -100,7 +101,8 @@ REPORT = Path("report.html")
     metavar="PATH",
     help="Write an HTML report of the first invalid run, or else of the first run, to this .html file.",
 )
-@click.option("--jobs", "-j", type=options.Number(int, 1), default=1, help="Number of processes.")
+@options.workers
+@click.option("--jobs", "-j", type=options.Number(int, 1), show_default=False, help="The same as --workers N.")
 @options.ignore
 @options.junit
 @options.summary
@@ -122,7 +124,8 @@ def simulate(
     coverage: str | None,
     save_schedule: Path | None,
     report: Path | None,
-    jobs: int,
+    workers: str,
+    jobs: int | None,
     ignore: Sequence[str],
     junit: Path | None,
     summary: Path | None,
@@ -143,6 +146,8 @@ def simulate(
         raise UsageError("--mutant: works only with the reference Raft, without --core and --system")
     if coverage is not None and core == REFERENCE:
         raise UsageError("--coverage: needs --core with an instrumented driver (docs/how-to/simulate-a-library.md)")
+    if coverage is not None and "://" in workers:
+        raise UsageError("--coverage: works only with workers on this machine; give --workers a number")
     try:
         find(mutant)
     except UnknownMutant as error:
@@ -172,7 +177,7 @@ def simulate(
         if counters is not None:
             progress.status("checking that the driver measures coverage")
             reset(counters)
-        _execute_trials(results, testbed, trials, jobs, progress, trial, measured=counters is not None)
+        _execute_trials(results, testbed, trials, str(jobs or workers), progress, trial, measured=counters is not None)
         reached = None if counters is None else counters.take()
 
         def repeating(one: Trial) -> str:
@@ -226,7 +231,7 @@ def _execute_trials(
     results: Results,
     testbed: SimulatedCore,
     trials: Sequence[Trial],
-    jobs: int,
+    workers: str,
     progress: Progress,
     finding: Path | None,
     *,
@@ -235,8 +240,14 @@ def _execute_trials(
     """Execute the trials until a signal comes. `finding`: the file that the only trial is from."""
     planned = count(len(trials), "run")
     try:
-        with interruptible(), show_driver_stderr(testbed.core) if len(trials) == 1 else nullcontext():
-            for result in in_groups(DriverPerGroup(testbed) if measured else testbed, trials, jobs):
+        with (
+            open_workers(workers, progress.log) as pool,
+            interruptible(),
+            show_driver_stderr(testbed.core) if len(trials) == 1 else nullcontext(),
+        ):
+            for result in in_groups(
+                DriverPerGroup(testbed) if measured else testbed, trials, pool, group_size(testbed.core)
+            ):
                 if results.add(result) and len(trials) > 1:
                     where = f"script {result.script}" if result.script else f"seed {result.trial.seed}"
                     progress.log(f"found     {anomaly_name(result.alarms[0])}, {where}")

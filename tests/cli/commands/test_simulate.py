@@ -3,24 +3,20 @@
 from __future__ import annotations
 
 import json
-import multiprocessing
 import re
 import shlex
 import signal
 import sys
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import cast
 
 import pytest
 
-from capsize.campaign.batches import MAX_GROUP_SIZE, in_groups
-from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
+from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import Reason, Trial, TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.simulate_results import Results
-from capsize.cluster.agent.polling import wait_until
 from capsize.history.verdict import Validity, Verdict
 from capsize.nemesis.schedule import Schedule, parse
 
@@ -103,7 +99,7 @@ def test_each_kind_of_finding_has_one_line_with_its_first_seeds() -> None:
 def test_single_runs_that_proved_too_little_do_not_change_the_exit_code(
     weak: int, code: int, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def executed(testbed: object, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
+    def executed(testbed: object, trials: Sequence[Trial], *_: object) -> Iterator[TrialResult]:
         for number, trial in enumerate(trials):
             sums = {"operations": 9, "faults": 0, "events": 0}
             valid: Validity = "unknown" if number < weak else True
@@ -118,7 +114,7 @@ def test_single_runs_that_proved_too_little_do_not_change_the_exit_code(
 def test_after_ctrl_c_the_finished_runs_are_printed(
     valid: Validity, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def executed(testbed: object, trials: Sequence[Trial], jobs: int) -> Iterator[TrialResult]:
+    def executed(testbed: object, trials: Sequence[Trial], *_: object) -> Iterator[TrialResult]:
         sums = {"operations": 9, "faults": 0, "events": 0}
         for trial in trials[:2]:
             found = result(trial.seed, *([] if valid else ["stale-read"]), valid=valid)
@@ -130,25 +126,6 @@ def test_after_ctrl_c_the_finished_runs_are_printed(
     out = capsys.readouterr().out
     assert "2 simulated runs of the reference Raft, " in out
     assert "  note    interrupted by SIGINT after 2 of 9 runs" in out
-
-
-class Endless:
-    """A testbed of which only the first group of runs ends."""
-
-    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
-        while trials[0].seed:
-            signal.pause()
-        return [result(trial.seed) for trial in trials]
-
-
-def test_runs_under_way_in_other_processes_end_with_the_command() -> None:
-    trials = [result(seed).trial for seed in range(2 * MAX_GROUP_SIZE)]
-    results = in_groups(cast("SimulatedCore", Endless()), trials, 2)
-    next(results)
-    assert multiprocessing.active_children()
-    cast("Generator[TrialResult]", results).close()
-    # The pool's thread may have reaped a killed process, and not have noted that yet.
-    assert wait_until(lambda: not multiprocessing.active_children(), 20.0, 0.01)
 
 
 @pytest.mark.parametrize(

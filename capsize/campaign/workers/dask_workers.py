@@ -1,171 +1,67 @@
-"""Workers that execute the runs of campaigns and hunts: this process, several processes, or other machines with Dask.
+"""Workers on other machines, behind a Dask scheduler.
 
-    with open_workers("4") as workers:
-        workers.submit(task, given).result()  # what task.execute(given) returns
-
-A worker writes each run into a temporary store, and sends the files back. If a worker is lost, Dask repeats its task
-elsewhere. A worker with another version of capsize, without an engine or with a full disk is reported once and then no
+A worker writes each run into a temporary store, and sends the files back. If a worker is lost, another one repeats
+its task. A worker with another version of capsize, without an engine or with a full disk is reported once and then no
 longer used.
 """
 
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import importlib
 import importlib.util
 import io
-import itertools
-import os
-import signal
 import tarfile
 import threading
 import time
 import uuid
-from collections import deque
-from collections.abc import Callable, Generator, Iterable
-from concurrent.futures import Future, wait
+from collections.abc import Callable, Generator
+from concurrent.futures import Future
 from dataclasses import dataclass, replace
-from functools import cache, partial
+from functools import partial
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Any
 
 from capsize import version
+from capsize.campaign.workers.code_digest import digest
+from capsize.campaign.workers.interface import RESULT, Task
 from capsize.cluster.backends.run_manifest import temporary_folder
 from capsize.cluster.fetch import unpacking
 from capsize.errors import BackendError, CapsizeError, StoreError, UsageError, in_words
 from capsize.history.store import make_store
 from capsize.run import interrupts
 
-GIVEN = TypeVar("GIVEN", contravariant=True)
-RESULT = TypeVar("RESULT", covariant=True)
+WATCH_S = 1.0
 CONNECT_S = 20
 FILES_WITH_PATHS = ("run.json", "report.html")
 """Files of a run that contain the path of its store."""
 
 
-class Task(Protocol[GIVEN, RESULT]):
-    """Work for any process: it can be pickled, and writes files only below its `root`, if it has one."""
-
-    def execute(self, given: GIVEN, /) -> RESULT:
-        """Do the work for one input."""
-        ...
-
-
-class Workers(Protocol):
-    """Runs up to `size` tasks at a time."""
-
-    @property
-    def size(self) -> int: ...
-
-    def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
-        """Start a task; may return only after the task has ended."""
-        ...
-
-    def end(self, by: str) -> None:
-        """End running tasks early because of the signal `by`, and start no waiting ones."""
-        ...
-
-
-class InProcess:
-    """Runs one task after the other in this process."""
-
-    size = 1
-
-    def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
-        """Run the task now."""
-        future: Future[RESULT] = Future()
-        try:
-            future.set_result(task.execute(given))
-        except Exception as error:  # raised by `result()`
-            future.set_exception(error)
-        return future
-
-    def end(self, by: str) -> None:
-        """Do nothing: the running task received the signal itself."""
-
-
-def in_order(
-    workers: Workers, task: Task[GIVEN, RESULT], given: Iterable[GIVEN]
-) -> Generator[tuple[GIVEN, Future[RESULT]], None, None]:
-    """Yield each of `given` with its finished future, in order, with as many tasks running as `workers` has room for.
-
-    Inputs are taken from `given` only when there is room. Closing the generator waits for running tasks.
-    """
-    left = iter(given)
-    running: deque[tuple[GIVEN, Future[RESULT]]] = deque()
-    try:
-        while True:
-            for each in itertools.islice(left, max(0, workers.size - len(running))):
-                running.append((each, workers.submit(task, each)))
-            if not running:
-                return
-            wait([running[0][1]])
-            yield running.popleft()
-    except KeyboardInterrupt:
-        workers.end("SIGINT")
-        raise
-    finally:
-        wait([future for _, future in running])
-
-
 @contextlib.contextmanager
-def open_workers(spec: str, log: Callable[[str], object] = lambda line: None) -> Generator[Workers, None, None]:
-    """Yield the workers of --workers: a number of local processes, or the address of a Dask scheduler."""
-    if spec in ("", "1"):
-        yield InProcess()
-        return
-    if not (spec.isdecimal() and int(spec) > 0) and "://" not in spec:
-        raise UsageError(f"--workers: {spec!r} is neither a number nor a scheduler's address such as tcp://host:8786")
+def connect(address: str, log: Callable[[str], object]) -> Generator[DaskWorkers, None, None]:
+    """Yield the workers of the scheduler at `address`. Raises BackendError if it has none."""
     if importlib.util.find_spec("distributed") is None:
-        raise UsageError("--workers: more than one needs Dask: pip install 'capsize[workers]'")
+        raise UsageError("--workers: a scheduler's address needs Dask: pip install distributed")
     dask: Any = importlib.import_module("distributed")
     with contextlib.ExitStack() as stack:
-        target: Any = spec
-        if spec.isdecimal():
-            before = signal.getsignal(signal.SIGINT)
-            here = threading.current_thread() is threading.main_thread()
-            if here:  # only this process handles Ctrl-C, and tells the others
-                signal.signal(signal.SIGINT, signal.SIG_IGN)
-            try:
-                # Dask restarts a killed worker; on a busy machine that takes longer than the usual 15 s
-                settings = importlib.import_module("dask.config")
-                stack.enter_context(
-                    settings.set(
-                        {
-                            "distributed.deploy.lost-worker-timeout": "5 minutes",
-                            "distributed.worker.preload": [__name__],
-                            # it can halt Python 3.11 for good (cpython#106883)
-                            "distributed.worker.profile.enabled": False,
-                        }
-                    )
-                )
-                target = stack.enter_context(
-                    dask.LocalCluster(
-                        n_workers=int(spec),
-                        threads_per_worker=1,
-                        dashboard_address="127.0.0.1:0",
-                        silence_logs="CRITICAL",
-                    )
-                )
-            finally:
-                if here:
-                    signal.signal(signal.SIGINT, before)
         try:
-            client = stack.enter_context(dask.Client(target, timeout=CONNECT_S, set_as_default=False))
+            client = stack.enter_context(dask.Client(address, timeout=CONNECT_S, set_as_default=False))
             client.wait_for_workers(1, timeout=CONNECT_S)
         except (OSError, ValueError) as error:
             why = "no worker has connected to it" if "worker" in str(error) else "it cannot be reached"
-            raise BackendError(f"--workers: {spec}: {why}; is `dask scheduler` running, and `dask worker`?") from error
-        workers = DaskWorkers(client, log)
-        interrupts.forward.append(workers.end)
-        stack.callback(interrupts.forward.remove, workers.end)
-        yield workers
+            advice = "is `dask scheduler` running, and `dask worker`?"
+            raise BackendError(f"--workers: {address}: {why}; {advice}") from error
+        yield stack.enter_context(contextlib.closing(DaskWorkers(client, log)))
 
 
-def dask_setup(worker: Any) -> None:
-    """Keep signals for the whole process group from a local worker: the main process handles them. Dask calls this."""
-    os.setpgid(0, 0)
+@dataclass(frozen=True, slots=True)
+class _Sent:
+    """A task that the scheduler has, and the only workers that may run it."""
+
+    future: Future[Any]
+    task: Task[Any, Any]
+    given: Any
+    workers: frozenset[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,6 +83,33 @@ class DaskWorkers:
         self._refused: dict[str, str] = {}
         """Workers that are no longer used, each with the reason."""
         self._name = uuid.uuid4().hex
+        self._sent: dict[Any, _Sent] = {}
+        """By Dask's future. The thread that removes an entry goes on with its task."""
+        self._size = 2 * max(1, len(self._usable()))
+        self._closed = threading.Event()
+        threading.Thread(target=self._watch, name="dask workers", daemon=True).start()
+
+    def close(self) -> None:
+        """Stop watching the workers."""
+        self._closed.set()
+
+    def _watch(self) -> None:
+        """Send a task again if all its workers are gone: Dask would wait for them, even beside idle new ones."""
+        while not self._closed.wait(WATCH_S):
+            under_way = list(self._sent.items())
+            with contextlib.suppress(Exception):  # without a scheduler, Dask fails the tasks itself
+                usable = self._usable()
+                self._size = 2 * max(1, len(usable))
+                for remote, sent in under_way:
+                    if sent.workers.isdisjoint(usable) and self._sent.pop(remote, None):
+                        self._send_again(remote, sent)
+
+    def _send_again(self, remote: Any, sent: _Sent) -> None:
+        try:
+            remote.cancel()
+            self._send(sent.future, sent.task, sent.given)
+        except Exception as error:  # Dask's own
+            sent.future.set_exception(BackendError(f"--workers: a run was lost: {in_words(error)}"))
 
     def end(self, by: str) -> None:
         """Tell the workers to end; returns at once, as a signal handler must."""
@@ -196,7 +119,7 @@ class DaskWorkers:
     @property
     def size(self) -> int:
         """How many tasks there is room for: two for each worker, so that none waits for work."""
-        return 2 * max(1, len(self._usable()))
+        return self._size
 
     def _usable(self) -> list[str]:
         return [name for name in self._client.scheduler_info(n_workers=-1)["workers"] if name not in self._refused]
@@ -215,11 +138,16 @@ class DaskWorkers:
             reason = next(reversed(self._refused.values()), "lost")
             future.set_exception(BackendError(f"--workers: no usable worker is left; the last one: {reason}"))
             return
-        sent = self._client.submit(execute_on_worker, digest(), self._name, task, given, pure=False, workers=usable)
-        sent.add_done_callback(partial(self._receive, future, task, given))
+        remote = self._client.submit(execute_on_worker, digest(), self._name, task, given, pure=False, workers=usable)
+        self._sent[remote] = _Sent(future, task, given, frozenset(usable))
+        remote.add_done_callback(self._receive)
 
-    def _receive(self, future: Future[Any], task: Task[Any, Any], given: Any, done: Any) -> None:
+    def _receive(self, done: Any) -> None:
         """Take what a worker sent back. If the worker itself cannot do the task, send the task to another one."""
+        sent = self._sent.pop(done, None)
+        if sent is None:
+            return
+        future, task, given = sent.future, sent.task, sent.given
         try:
             sent_back: WorkerResult = done.result()
             if isinstance(sent_back.error, BackendError | StoreError):
@@ -276,17 +204,6 @@ def execute_on_worker(expected: str, owner: str, task: Any, given: Any) -> Worke
             return WorkerResult(name, replace(task, root=folder).execute(given), None, pack(folder), str(folder))
         except CapsizeError as error:
             return WorkerResult(name, None, error, pack(folder), str(folder))
-
-
-@cache
-def digest() -> str:
-    """Return a digest of all code of this capsize."""
-    folder = Path(version.__file__).parent
-    code = hashlib.sha256()
-    for part in (folder, *(path for path in sorted(folder.iterdir()) if path.is_symlink())):
-        for path in sorted(part.rglob("*.py")):
-            code.update(f"{part.name}/{path.relative_to(part)}".encode() + path.read_bytes())
-    return code.hexdigest()[:12]
 
 
 def pack(root: Path) -> bytes:

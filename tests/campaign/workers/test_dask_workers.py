@@ -1,34 +1,26 @@
-"""Runs that others carry out come home whole, whatever becomes of a worker; what is wrong is told in a line."""
+"""Runs on Dask's workers reach the store whole, whatever becomes of a worker."""
 
 from __future__ import annotations
 
 import os
 import signal
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from worker_tasks import Dies
 
-from capsize.campaign import workers
-from capsize.campaign.workers import (
-    DaskWorkers,
-    InProcess,
-    WorkerResult,
-    digest,
-    in_order,
-    open_workers,
-    pack,
-    unpack,
-)
+from capsize.campaign.workers import InProcess, in_order, open_workers
+from capsize.campaign.workers import dask_workers as workers
+from capsize.campaign.workers.dask_workers import DaskWorkers, WorkerResult, pack, unpack
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.cleanup import cleanup
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.errors import BackendError, StoreError, UsageError
 from capsize.run.interrupts import EndedEarly, interruptible
 
-pytest.importorskip("distributed")
+distributed = pytest.importorskip("distributed")
 
 
 @dataclass(frozen=True)
@@ -58,7 +50,17 @@ class Leaves:
 
 @pytest.fixture(scope="module")
 def two(said: list[str]) -> Iterator[DaskWorkers]:
-    with open_workers("2", said.append) as crew:
+    import dask
+
+    # A killed worker takes long to come back on a busy machine. The profiler can halt Python 3.11 (cpython#106883).
+    settings = {"distributed.deploy.lost-worker-timeout": "5 minutes", "distributed.worker.profile.enabled": False}
+    with (
+        dask.config.set(settings),
+        distributed.LocalCluster(
+            n_workers=2, threads_per_worker=1, dashboard_address="127.0.0.1:0", silence_logs="CRITICAL"
+        ) as cluster,
+        open_workers(cluster.scheduler_address, said.append) as crew,
+    ):
         assert isinstance(crew, DaskWorkers)
         yield crew
 
@@ -77,16 +79,12 @@ def wait_for_both(two: DaskWorkers) -> None:
     assert wait_until(lambda: statuses() == ["running"] * 2, 120.0)
 
 
-class Group:
-    """Says to which process group its worker belongs."""
-
-    def execute(self, given: object) -> int:
-        return os.getpgrp()
-
-
 @pytest.mark.slow
-def test_a_signal_for_the_group_of_this_process_does_not_reach_its_workers(two: DaskWorkers) -> None:
-    assert two.submit(Group(), None).result(60) != os.getpgrp()
+def test_a_run_goes_to_a_new_worker_if_all_others_are_replaced(two: DaskWorkers, tmp_path: Path) -> None:
+    wait_for_both(two)
+    for name in "ab":
+        (tmp_path / name).touch()
+    assert two.submit(Dies(), tmp_path).result(240) == "survived"
 
 
 @pytest.mark.slow
@@ -124,7 +122,7 @@ def test_files_of_a_worker_cannot_lead_out_of_the_store(tmp_path: Path) -> None:
         unpack(WorkerResult("w", files=pack(away), root=str(away)), tmp_path / "file")
 
 
-def test_who_is_meant(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_option_is_a_number_or_an_address(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(workers, "CONNECT_S", 0.5)
     with open_workers("1") as crew:
         assert isinstance(crew, InProcess)
@@ -137,13 +135,6 @@ def test_who_is_meant(monkeypatch: pytest.MonkeyPatch) -> None:
             pass
 
 
-def test_another_capsize_has_another_digest(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    mine = digest()
-    (tmp_path / "version.py").write_text("")
-    monkeypatch.setattr(workers.version, "__file__", str(tmp_path / "version.py"))
-    assert digest.__wrapped__() != mine
-
-
 def test_what_is_under_way_comes_in_order_and_nothing_more_is_begun(tmp_path: Path) -> None:
     names = ["a", "b", "c"]
     asked: list[str] = []
@@ -152,25 +143,6 @@ def test_what_is_under_way_comes_in_order_and_nothing_more_is_begun(tmp_path: Pa
     assert (name, future.result()) == ("a", "a")
     ways.close()
     assert asked == ["a"]
-
-
-@dataclass(frozen=True)
-class Profiled:
-    """Tells whether Dask still looks at what its worker does."""
-
-    def execute(self, given: None) -> bool:
-        from distributed import get_worker
-
-        time.sleep(0.5)
-        return any(
-            name.startswith("profile") and one.is_running() for name, one in get_worker().periodic_callbacks.items()
-        )
-
-
-@pytest.mark.slow
-@pytest.mark.long
-def test_no_profiler_halts_a_worker(two: DaskWorkers) -> None:
-    assert two.submit(Profiled(), None).result(60) is False
 
 
 @dataclass(frozen=True)
@@ -202,3 +174,5 @@ def test_a_signal_ends_what_is_under_way_and_what_waits_does_not_begin(two: Dask
     other.end("SIGINT")
     assert beside.result(60) == "SIGINT"
     assert all(isinstance(future.exception(60), EndedEarly) for future in waits)
+    crew.close()
+    other.close()

@@ -1,0 +1,63 @@
+"""Workers that execute many runs: this process, several processes, or other machines with Dask.
+
+with open_workers("auto", clusters=[config]) as workers:
+    workers.submit(task, given).result()  # what task.execute(given) returns
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Sequence
+from contextlib import ExitStack, closing, contextmanager
+
+from capsize.campaign.workers.code_digest import digest
+from capsize.campaign.workers.interface import InProcess, Task, Workers, in_order
+from capsize.campaign.workers.machine import Machine
+from capsize.campaign.workers.processes import WORKER_BYTES, Processes
+from capsize.config import RunConfig
+from capsize.errors import UsageError
+from capsize.run import interrupts
+
+__all__ = ["AUTO", "InProcess", "Task", "Workers", "digest", "in_order", "open_workers"]
+
+AUTO = "auto"
+
+
+@contextmanager
+def open_workers(
+    spec: str, log: Callable[[str], object] = lambda line: None, *, clusters: Sequence[RunConfig] = ()
+) -> Generator[Workers, None, None]:
+    """Yield the workers of --workers: `auto`, a number of local processes, or the address of a Dask scheduler.
+
+    If the tasks start real nodes, `clusters` has the config of a run for each system. Other tasks only compute.
+    """
+    with ExitStack() as stack:
+        workers: Workers
+        if "://" in spec:
+            from capsize.campaign.workers.dask_workers import connect
+
+            workers = stack.enter_context(connect(spec, log))
+        elif spec == AUTO and clusters:
+            from capsize.campaign.workers.clusters import ClusterWorkers
+
+            workers = stack.enter_context(closing(ClusterWorkers(clusters, Machine(), log)))
+        elif (number := _count_processes(spec)) > 1:
+            # A real run that waited in the queue would begin after the time limit of its hunt.
+            workers = stack.enter_context(closing(Processes(number, queued=0 if clusters else number)))
+        else:
+            workers = InProcess()
+        interrupts.forward.append(workers.end)
+        stack.callback(interrupts.forward.remove, workers.end)
+        yield workers
+
+
+def _count_processes(spec: str) -> int:
+    if spec == AUTO:
+        machine = Machine()
+        return min(round(machine.cores), machine.free_bytes() // WORKER_BYTES)
+    if not spec:
+        return 1
+    if spec.isdecimal() and int(spec) > 0:
+        return int(spec)
+    raise UsageError(
+        f"--workers: {spec!r} is neither a number nor a scheduler's address; use auto, 1 or more, or tcp://host:8786"
+    )
