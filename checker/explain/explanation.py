@@ -207,4 +207,4 @@ def _faults(case: Case, witness: Sequence[Operation]) -> list[str]:
     if active:
         more = f"; and {len(active) - MAX_FAULTS} more" if len(active) > MAX_FAULTS else ""
         return [f"Active faults: {'; '.join(active[:MAX_FAULTS])}{more}."]
-    return ["No fault was active between the first and the last of these operations."] if case.context.faults else []
+    return []

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 MARGIN_NS = 5_000_000
 """A role must hold this much longer than the operation, because the clocks of several hosts are aligned by messages."""
 ROLES = {"L": "leader", "F": "a follower", "C": "a candidate", "P": "a pre-candidate"}
+MAX_POLL_AGE_NS = 2_000_000_000
+"""An older report says nothing about a node's role: an election fits in between."""
 MOST = 4
 
 
@@ -95,6 +97,8 @@ class RoleHistory:
                 known = traced if (by or node) in self.traced else reported
                 known.append(f"{verb} as {ROLES[was[0]]} of term {was[1]}{self._led(by or node, op, was)}")
             elif polled := self.last_polled(node, op.call_ns, op.return_ns):
+                if op.call_ns - polled.time_ns > MAX_POLL_AGE_NS:
+                    continue
                 role = ROLES[LETTERS[str(polled.role)]] + ("" if polled.term is None else f" of term {polled.term}")
                 age = duration(op.call_ns - polled.time_ns)
                 claims.append(f"{node} reported being {role}, {age} before {number} was called.")

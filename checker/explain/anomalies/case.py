@@ -147,11 +147,9 @@ class Case:
         return sentences
 
     def before(self, first: Operation, *later: Operation) -> str:
-        """Return "#3 was answered at 1.000 s, before #5 was called at 1.200 s."."""
-        answered = self.at(first.return_ns)
-        called = f"was called{self.at(later[0].call_ns)}" if len(later) == 1 else "were called"
-        comma = "," if answered else ""
-        return f"{self.number(first)} was answered{answered}{comma} before {self.several(later)} {called}."
+        """Return "#3 was answered before #5 was called."."""
+        verb = "was" if len(later) == 1 else "were"
+        return f"{self.number(first)} was answered before {self.several(later)} {verb} called."
 
     def fate(self, op: Operation, until_ns: int | None) -> list[str]:
         """Return what the nodes' traces say about the log entry of a change, from its answer on."""
