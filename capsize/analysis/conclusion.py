@@ -86,11 +86,8 @@ def _with_assumptions(verdict: Verdict, results: CheckResults) -> Verdict:
         from capsize.checker.assumptions.fit import FIGURE
         from capsize.checker.assumptions.table import try_assumptions
 
-        is_twice = any(
-            anomaly.name == "request-applied-twice" for anomaly in verdict.anomalies
-        )  # by revisions or traces
-        known = "applied-twice" if is_twice else None
-        attempt = try_assumptions(results.history, results.model, refuted[0], known=known)
+        names = {anomaly.name for anomaly in verdict.anomalies}
+        attempt = try_assumptions(results.history, results.model, refuted[0], anomalies=names)
     except Exception:  # the verdict stands without an explanation
         import logging
 

@@ -102,7 +102,7 @@ class _Parts:
         if not self.root_cause.problems:
             return [self.stopped_nodes, self.preemptions, self.stuck, self.unavailability]
         return [
-            lambda: describe_cause(self.verdict, self.traces.history, self.logs),
+            lambda: describe_cause(self.verdict, self.traces.history),
             self.stopped_nodes,
             lambda: describe_members(self.verdict, self.traces.history, self.logs),
             lambda: cause_of_headline(self.root_cause, self.traces),
@@ -111,7 +111,6 @@ class _Parts:
             self.preemptions,
             self.circumstances,
             self.applied_entries,
-            self.responses,
             self.stuck,
             self.impact_and_other_problems,
             self.transfers,
@@ -151,15 +150,7 @@ class _Parts:
         first = self.root_cause.problems[0]
         of_data = next((problem for problem in self.root_cause.problems if problem.lead.name in OF_DATA), first)
         if of_data is first or first.lead.operations:  # wrong responses that no violated invariant explains
-            yield from what_was_applied(of_data, self.root_cause.effect or first.seen or first.lead, self.traces)
-
-    def responses(self) -> Iterator[Diagnosis]:
-        if self.traces.files:
-            from capsize.diagnosis.traces.write_outcomes import contradicted_response
-
-            yield line(
-                "response-contradicts-log", contradicted_response(main_anomalies(self.root_cause)[0], self.traces)
-            )
+            yield from what_was_applied(of_data, self.traces)
 
     def stuck(self) -> Iterator[Diagnosis]:
         if self.liveness_is_broken:

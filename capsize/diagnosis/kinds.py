@@ -9,8 +9,8 @@ from capsize.history.verdict import Diagnosis
 
 LABELS = {
     # what the checker proves about weaker assumptions, and nodes that stopped serving
-    "cause": "Explanation",
-    "other-cause": "Or",
+    "cause": "Possible cause",
+    "other-cause": "Fits the history",
     "no-cause": "No explanation",
     "cause-facts": "Facts",
     "cause-log": "Logged",
@@ -33,17 +33,13 @@ LABELS = {
     "lost-on-disk": "Lost on disk",
     # races
     "preempted": "Goroutine preempted",
-    # votes, commits, leases
+    # votes
     "vote-synced-late": "Vote persisted too late",
     "vote-not-synced": "Vote never persisted",
-    "commit-quorums": "Commit quorums",
-    "lease-duration": "Lease duration",
     # the state machine
     "nondeterministic-apply": "Not deterministic",
     "skipped-entries": "Skipped entries",
     "repeated-requests": "Repeated requests",
-    "entries-of-key": "Entries for this key",
-    "response-contradicts-log": "Response contradicts the log",
     "partial-transfers": "Transfers",
     # a rule that a simulated core reports
     "reported": "What the node saw",

@@ -65,14 +65,6 @@ class Traces:
         events = self.between(0, self.history.last_ns, words)
         return events if max(Counter(event.node for event in events).values(), default=0) < MAX_LINES else []
 
-    def leaderships(self, words: Iterable[str]) -> list[list[TraceEvent]]:
-        """Return the events of `whole_run` that leaders recorded, for each leader and term."""
-        led: dict[tuple[str, int, int], list[TraceEvent]] = {}
-        for event in self.whole_run(words):
-            if event.state.role == "L":
-                led.setdefault((event.node, event.inc, event.state.term), []).append(event)
-        return list(led.values())
-
     def other_end(self, mark: Mark) -> Mark | None:
         """Return the first arrival of a message that is sent, or the sending of one that arrives; None if unknown."""
         if not mark.message or mark.peer not in self.files:

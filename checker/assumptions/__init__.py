@@ -6,8 +6,12 @@ all wrong answers, not that it happened. docs/explanation/causes.md has the assu
 table        all assumptions, and the order in which they are tried
 recheck      the checker with a budget, and the searches for the smallest edit
 operations   assumptions about single writes, reads and comparisons
+unapplied    the answers of changes that never took effect
 nodes        assumptions about nodes with a state of their own
+split_brain  which groups of nodes kept their own writes
 returns      the assumption that the state went back
 vanished     the assumption that keys lost their values
+ranking      which fit is the likeliest, and whether it stands out
+occasions    which recorded faults speak for a fit
 fit          the result, as data; `diagnosis/cause` writes the sentences
 """

@@ -17,6 +17,11 @@ FAMILIES = {
 """Assumptions that are variants of each other."""
 
 
+def family_of(assumption: str) -> str:
+    """Return the kind of bug that an assumption stands for."""
+    return next((family for family, names in FAMILIES.items() if assumption in names), assumption)
+
+
 class Return(NamedTuple):
     """The state went back to that of `to_ns`, at some time from `after_ns` to `before_ns`."""
 
@@ -38,11 +43,11 @@ class Fit:
     minimal: bool = True
     """No operation can be left out. If the budget ran out, `operations` has only those of some keys."""
     unique: bool = True
-    """False if other operations were found that would do as well, as with equal additions to a counter."""
+    """False if other operations or nodes were found that would do as well, as with equal additions to a counter."""
     narrow: bool = False
-    """It changes single operations, and nothing after their answers."""
+    """It changes single operations, and nothing after their answers; or two groups each kept their own writes."""
     is_overtaken: bool = False
-    """Each key was read again after its last old read, and then showed the newer state."""
+    """Each key was read again after its last old read, with another answer than the old ones."""
     as_leader: bool = False
     """`nodes` stands for all operations while it led, whichever node got them."""
     contradicted: int | None = None
@@ -53,7 +58,7 @@ class Fit:
 
     @property
     def family(self) -> str:
-        return next((family for family, names in FAMILIES.items() if self.assumption in names), self.assumption)
+        return family_of(self.assumption)
 
     @classmethod
     def from_json(cls, stored: JsonObject) -> Fit:
@@ -78,7 +83,7 @@ class Attempt:
     """What all assumptions gave."""
 
     fits: tuple[Fit, ...] = ()
-    """The smallest first."""
+    """All that fit, the likeliest first."""
     undecided: tuple[str, ...] = ()
     """The assumptions for which the budget ran out."""
     keys: int = 0
@@ -88,6 +93,24 @@ class Attempt:
     steps: int = 0
     not_tried: str = ""
     """Why no assumption was tried."""
+    skipped: tuple[str, ...] = ()
+    """The assumptions that were not tried, because one that says more fits."""
+    stands_out: bool = False
+    """The first fit is clearly likelier than those of other families."""
+
+    @property
+    def cause(self) -> Fit | None:
+        """The fit that stands out."""
+        return self.fits[0] if self.fits and self.stands_out else None
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The assumptions that fit, each once, the likeliest first."""
+        return tuple(dict.fromkeys(fit.assumption for fit in self.fits))
+
+    def may_fit(self, assumption: str) -> bool:
+        """Return False if the search for this assumption ended without a fit."""
+        return bool(self.not_tried) or assumption in (*self.names, *self.undecided, *self.skipped)
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields, with lists for tuples."""
@@ -103,6 +126,8 @@ class Attempt:
             whole=stored.get("whole") is True,
             steps=stored.whole("steps") or 0,
             not_tried=stored.text("not_tried"),
+            skipped=tuple(stored.texts("skipped")),
+            stands_out=stored.get("stands_out") is True,
         )
 
 

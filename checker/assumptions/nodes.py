@@ -7,6 +7,7 @@ they count, and the other operations count only up to the moment at which both s
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from itertools import combinations, pairwise
 from typing import NamedTuple
 
@@ -14,6 +15,7 @@ import numpy as np
 
 from capsize.checker.assumptions.fit import Fit
 from capsize.checker.assumptions.recheck import Key, Mask, Recheck, first_true
+from capsize.checker.assumptions.split_brain import sightings_in, writes_kept_apart
 from capsize.checker.models.model import same
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import FAIL, History, Ints
@@ -37,6 +39,20 @@ class Group(NamedTuple):
 def own_state(recheck: Recheck) -> list[Fit]:
     """Try each node with the answers that it gave; if none fits, with all answers while it led."""
     return _fits(recheck, "own-state", _groups(recheck, 1)) or _fits(recheck, "own-state", _leaders(recheck))
+
+
+def split_brain(recheck: Recheck) -> Fit | None:
+    """Try the group that kept the most writes apart from the other nodes."""
+    servers = _servers(recheck)
+    if not 1 < len(servers) <= MAX_NODES:
+        return None
+    sightings = sightings_in(recheck.keys)
+    groups = [nodes for size in range(1, len(servers) // 2 + 1) for nodes in combinations(servers, size)]
+    nodes = max(groups, key=lambda nodes: writes_kept_apart(sightings, nodes))
+    if not writes_kept_apart(sightings, nodes):
+        return None
+    fit = _fit(recheck, "two-groups", _group(recheck, nodes))
+    return None if fit is None else replace(fit, size=1, narrow=True)
 
 
 def two_groups(recheck: Recheck) -> list[Fit]:
@@ -102,7 +118,11 @@ def _servers(recheck: Recheck) -> list[str]:
 def _groups(recheck: Recheck, size: int) -> Iterator[Group]:
     servers = _servers(recheck)
     for nodes in combinations(servers, size) if max(len(servers), len(recheck.history.nodes)) > size else ():
-        yield Group(nodes, {key: key.ok & np.isin(key.servers, nodes) for key in recheck.keys})
+        yield _group(recheck, nodes)
+
+
+def _group(recheck: Recheck, nodes: tuple[str, ...]) -> Group:
+    return Group(nodes, {key: key.ok & np.isin(key.servers, nodes) for key in recheck.keys})
 
 
 def _leaders(recheck: Recheck) -> Iterator[Group]:
@@ -121,6 +141,7 @@ def _leaders(recheck: Recheck) -> Iterator[Group]:
 def _fits(recheck: Recheck, name: str, groups: Iterator[Group]) -> list[Fit]:
     """Return the fits; first the one that begins last, as it doubts the fewest answers."""
     fits = [fit for group in groups if (fit := _fit(recheck, name, group)) is not None]
+    fits = [replace(fit, unique=len(fits) == 1) for fit in fits]
     return sorted(fits, key=lambda fit: -fit.operations[0])[:MAX_FITS]
 
 

@@ -11,14 +11,14 @@ import numpy as np
 
 from capsize.checker.assumptions.fit import Fit
 from capsize.checker.assumptions.recheck import Key, Mask, OutOfSteps, Recheck, enough, smallest
+from capsize.checker.assumptions.unapplied import answers_of
 from capsize.checker.explain.anomalies.ledger import register_ledger
-from capsize.checker.explain.effects import PLAIN_WRITES, reads_and_writes_only, written
+from capsize.checker.explain.effects import PLAIN_WRITES, observed, reads_and_writes_only, written
 from capsize.checker.explain.revisions import repeats_in
 from capsize.checker.models.model import typed
 from capsize.history.cluster.node_status import integer
 from capsize.history.columns import FAIL, History
 from capsize.history.edits import as_unknown, backdated, merged, with_cells, without
-from capsize.history.operation import Operation, Value
 from capsize.history.value_table import NONE
 
 Edit = Callable[[Key, list[int]], History]
@@ -82,7 +82,7 @@ class Search:
         return choice
 
     def _among(self, recheck: Recheck, key: Key, allowed: Mask) -> list[int] | None:
-        """Return candidates that help; those next to the contradiction are tried first."""
+        """Return operations whose edit makes the key linearizable; those next to the contradiction are tried first."""
         indexes = np.flatnonzero(self.candidates(key) & allowed)
         ends_ns = np.maximum(key.columns.call_ns, key.columns.return_ns)[indexes]
         nearest = indexes[np.argsort(np.abs(ends_ns - key.wrong_ns), kind="stable")]
@@ -179,33 +179,36 @@ def _as_applied(key: Key, chosen: list[int]) -> History:
 
 
 def never_applied(recheck: Recheck) -> Fit | None:
-    """Leave out acknowledged writes. The search gives them an unknown outcome, as leaving out more could harm."""
-    search = Search(_unseen_changes, lambda key, chosen: as_unknown(key.history, chosen))
+    """Drop the effect of acknowledged writes. The search only makes it optional, as dropping more could harm."""
+    search = Search(_unseen_changes, partial(_with_answers_kept, as_unknown))
     result = search.run(recheck, "never-applied")
     if result is None:
         return None
     fit, choice = result
     with recheck.within(STEPS_TO_REDUCE):
-        if all(recheck.holds(without(key.history, chosen)) for key, chosen in choice.items()):
+        if all(recheck.holds(_with_answers_kept(without, key, chosen)) for key, chosen in choice.items()):
             return fit
     recheck.was_undecided |= not fit.minimal
     return None
 
 
-def _unseen_changes(key: Key) -> Mask:
-    """Return the acknowledged changes, except those that alone can have made a value that an answer shows.
+def _with_answers_kept(edit: Callable[[History, list[int]], History], key: Key, chosen: list[int]) -> History:
+    """Return the edited history, in which the answers to the chosen changes remain as reads."""
+    edited, answers = edit(key.history, chosen), answers_of(key.history.take(chosen), key.model)
+    return merged(replace(edited, words=answers.words), answers) if len(answers) else edited
 
-    An increment that answered with its sum has shown its own effect. Leaving it out would only hide a wrong sum.
-    """
+
+def _unseen_changes(key: Key) -> Mask:
+    """Return the acknowledged changes, except those that alone can have made a value that an answer shows."""
     shown = key.shown
-    changes = (key.columns.outcome != FAIL) & ~key.observes
+    changes = (key.columns.outcome != FAIL) & ~key.observes & ~key.changed_nothing
     values = [typed(written(op)) if is_change else None for op, is_change in zip(key.operations, changes, strict=True)]
     is_seen = [
         isinstance(value, tuple) and len(value) == 1 and value[0] in shown and values.count(value) == 1
         for value in values
     ]
     unseen: Mask = key.ok & changes & (~np.array(is_seen, dtype=bool) | key.amounts | key.history.has_f(["delete"]))
-    return unseen & ~(key.history.has_f(["incr"]) & key.where(lambda op: integer(op.result) is not None))
+    return unseen
 
 
 # --- reads and comparisons used an old state ---
@@ -217,7 +220,12 @@ def old_reads(recheck: Recheck) -> Fit | None:
     if result is None:
         return None
     fit, choice = result
-    return replace(fit, is_overtaken=all(_is_read_again(key, chosen) for key, chosen in choice.items()))
+    return replace(fit, is_overtaken=all(_is_overtaken(key, chosen) for key, chosen in choice.items()))
+
+
+def _is_overtaken(key: Key, chosen: list[int]) -> bool:
+    later = key.ok & key.reads & (key.columns.call > key.columns.ret[chosen].max())
+    return bool((later & ~np.isin(key.columns.result, key.columns.result[chosen])).any())
 
 
 def old_final_reads(recheck: Recheck) -> Fit | None:
@@ -239,10 +247,6 @@ def _final(key: Key) -> Mask:
     return key.where(lambda op: op.meta.get("final"))
 
 
-def _is_read_again(key: Key, chosen: list[int]) -> bool:
-    return bool((key.ok & key.reads & (key.columns.call > key.columns.ret[chosen].max())).any())
-
-
 def old_comparisons(recheck: Recheck) -> Fit | None:
     """Let a cas compare before its call, and write within its interval."""
     result = Search(_comparisons, _with_old_answers, fewest_nodes=True).run(recheck, "old-comparisons")
@@ -250,10 +254,10 @@ def old_comparisons(recheck: Recheck) -> Fit | None:
 
 
 def old_answers(recheck: Recheck) -> Fit | None:
-    """Let both reads and comparisons use an old state."""
-    if not any(_comparisons(key).any() for key in recheck.keys):
+    """Let reads, comparisons and the previous values in the answers to writes come from an old state."""
+    if not any(_reading_changes(key).any() for key in recheck.keys):
         return None
-    search = Search(lambda key: _early_reads(key) | _comparisons(key), _with_old_answers, fewest_nodes=True)
+    search = Search(lambda key: _early_reads(key) | _reading_changes(key), _with_old_answers, fewest_nodes=True)
     result = search.run(recheck, "old-answers")
     return None if result is None else result[0]
 
@@ -272,30 +276,32 @@ def _lagging_reads(key: Key) -> Mask:
     known = np.where((indexes < 0) & ~key.observes, np.iinfo(np.int64).max, indexes)[answered]
     highest = np.maximum.accumulate(np.concatenate([[0], known]))
     may_lag: Mask = indexes < highest[np.searchsorted(key.columns.ret[answered], key.columns.call)]
-    return key.ok & key.reads & may_lag
+    return key.ok & (key.reads | key.changed_nothing) & may_lag
 
 
 def _comparisons(key: Key) -> Mask:
     return key.ok & key.history.has_f(["cas"] if key.model.name in PLAIN_WRITES else [])
 
 
+def _reading_changes(key: Key) -> Mask:
+    """Return the comparisons, and the writes that answered with the previous value."""
+    writes = key.history.has_f(["write", "put", "delete"] if key.model.name in PLAIN_WRITES else [])
+    return _comparisons(key) | (writes & key.where(lambda op: observed(op) and written(op)))
+
+
 def _with_old_answers(key: Key, chosen: list[int]) -> History:
     """Return the history in which these operations may observe any earlier state.
 
-    A cas that succeeded becomes two operations: an early read of its old value, and a plain write.
+    A change becomes two operations: an early read of its old value, and a plain write.
     """
     history = key.history
-    observing = [index for index in chosen if key.observes[index]]
-    swaps = [index for index in chosen if not key.observes[index]]
+    observing = [index for index in chosen if key.observes[index] or key.changed_nothing[index]]
+    swaps = sorted(set(chosen) - set(observing))
     early = history
     if swaps:
         history = replace(history, words=tuple(dict.fromkeys((*history.words, "read", "write"))))
-        old, new = (history.table.codes([_pair(key.operations[index])[side] for index in swaps]) for side in (0, 1))
+        old = history.table.codes([observed(key.operations[index])[0] for index in swaps])
+        new = history.table.codes([written(key.operations[index])[0] for index in swaps])
         early = with_cells(history, swaps, f=history.words.index("read"), value=NONE, result=old)
         history = with_cells(history, swaps, f=history.words.index("write"), value=new, result=NONE)
     return merged(without(history, observing), backdated(early.take(chosen)))
-
-
-def _pair(cas: Operation) -> tuple[Value, ...]:
-    assert isinstance(cas.value, tuple)
-    return cas.value

@@ -11,11 +11,13 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from capsize.checker.assumptions.unapplied import UNAPPLIED, WithUnapplied
 from capsize.checker.budget import Budget
-from capsize.checker.explain.effects import PLAIN_WRITES, asked, observed, written
+from capsize.checker.explain.effects import PLAIN_WRITES, asked, changed_nothing, observed, written
 from capsize.checker.linearizability.engines import FRONTIER, UNIQUE, check_keys
 from capsize.checker.linearizability.one_by_one import KeyOutcome
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
+from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, typed
 from capsize.checker.rollbacks.moments import SharedBudget
 from capsize.checker.rollbacks.objects import check_across_rollbacks
@@ -71,6 +73,11 @@ class Key:
     @cached_property
     def reads(self) -> Mask:
         return self.observes & ~self.history.has_f(["cas"])
+
+    @cached_property
+    def changed_nothing(self) -> Mask:
+        """The changes that only read, as their answers show: a dequeue or a delete that found nothing."""
+        return self.where(changed_nothing)
 
     @cached_property
     def amounts(self) -> Mask:
@@ -136,7 +143,10 @@ class Recheck:
     def outcomes(self, edited: History) -> list[KeyOutcome]:
         """Return the outcome of each key."""
         self._spend(STEPS_TO_BEGIN + len(edited) + self._elements(edited) // ELEMENTS_A_STEP)
-        outcomes = check_keys(edited, self.model, self._budget(edited)) if len(edited) else []
+        model = self.model
+        if any(f.startswith(UNAPPLIED) for f in edited.words):
+            model = WithUnapplied(as_delivered(model, edited))
+        outcomes = check_keys(edited, model, self._budget(edited)) if len(edited) else []
         for item in outcomes:
             if item.engine == FRONTIER:  # its first try counts no steps, and is slow with many unknown outcomes
                 self.spent += (
@@ -157,7 +167,7 @@ class Recheck:
         each = Budget(steps=2 * STEPS_EACH if history is self.history else STEPS_EACH)
         steps = (self.limit - self.spent) // ROLLBACK_STEP
         shared = SharedBudget(each, steps)
-        outcomes = check_across_rollbacks(history, self.model, rollbacks, each, shared)
+        outcomes = check_across_rollbacks(history, self.model, rollbacks, each, shared, may_repeat=False)
         self.spent += ROLLBACK_STEP * (steps - shared.left)
         if outcomes.anomalies or any(isinstance(item.outcome, Illegal) for item in outcomes.keys):
             return False

@@ -13,6 +13,7 @@ import numpy as np
 
 from capsize.checker.assumptions.fit import Fit, Return
 from capsize.checker.assumptions.recheck import Key, OutOfSteps, Recheck, first_true, until
+from capsize.checker.explain.effects import changed_nothing
 from capsize.checker.rollbacks.eras import surviving
 from capsize.history.cluster.rollbacks import Rollback
 from capsize.history.columns import OK, History
@@ -146,7 +147,11 @@ def _gone(recheck: Recheck, history: History, losses: Sequence[Loss]) -> list[in
         first = columns.return_ns == loss.latest_ns
         gone |= first | ((columns.call_ns > loss.latest_ns) & (columns.return_ns <= loss.after_ns))
     part = history.take(gone & (columns.outcome == OK))
-    return [row for row, op in zip(part.columns.row.tolist(), part, strict=True) if not recheck.model.observes(op)]
+    return [
+        row
+        for row, op in zip(part.columns.row.tolist(), part, strict=True)
+        if not (recheck.model.observes(op) or changed_nothing(op))
+    ]
 
 
 def _as_return(loss: Loss) -> Return:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, NamedTuple
 
 from capsize.checker.assumptions import nodes, operations, returns, vanished
 from capsize.checker.assumptions.fit import Attempt, Fit
+from capsize.checker.assumptions.ranking import rank
 from capsize.checker.assumptions.recheck import Key, OutOfSteps, Recheck
 from capsize.checker.checker import rollbacks_in
 from capsize.checker.models.model import Model, typed
@@ -30,6 +31,10 @@ class Assumption(NamedTuple):
     is_implied: Callable[[Sequence[Fit]], bool] = _never
     is_recorded: bool = False
     """The answers themselves show it. If it fits, no other one is tried."""
+    is_last_resort: bool = False
+    """An earlier row has decided this assumption, so it does not count as skipped."""
+    weaker: tuple[str, ...] = ()
+    """The assumptions that `search` falls back on."""
 
 
 def _any_narrow(fits: Sequence[Fit]) -> bool:
@@ -47,29 +52,30 @@ def _needs_no_further_states(fits: Sequence[Fit]) -> bool:
 
 ASSUMPTIONS = (
     Assumption("applied-twice", operations.twice_by_revisions, is_recorded=True),
+    Assumption("two-groups", nodes.split_brain),
     Assumption("old-reads", operations.old_reads),
     Assumption("never-applied", operations.never_applied),
     Assumption("applied-twice", operations.applied_twice),
     Assumption("failed-but-applied", operations.failed_but_applied),
     Assumption("old-comparisons", operations.old_comparisons),
     Assumption("old-answers", operations.old_answers, _any_narrow),
-    Assumption("state-went-back", returns.went_back),
+    Assumption("state-went-back", returns.went_back, weaker=("keys-went-back",)),
     Assumption("own-state", nodes.own_state),
     Assumption("two-groups", nodes.two_groups, _needs_no_further_states),
-    Assumption("old-final-reads", operations.old_final_reads, bool),
+    Assumption("old-reads", operations.old_final_reads, bool, is_last_resort=True),
     Assumption("wrong-node", nodes.wrong_node, bool),
     Assumption("own-states", nodes.own_states, _needs_no_further_states),
     Assumption("values-vanished", vanished.values_vanished, _any_old_reads),
 )
-"""Of two fits of the same size, the earlier one is named first."""
+"""Of two fits that bend equally, the earlier one is named first."""
 
 
 def try_assumptions(
-    history: History, model: Model[Any], verdict: Verdict, steps: int = STEPS, *, known: str | None = None
+    history: History, model: Model[Any], verdict: Verdict, steps: int = STEPS, *, anomalies: Collection[str] = ()
 ) -> Attempt:
     """Return the assumptions under which `history` is linearizable; `verdict` is that of `check_linearizable`.
 
-    `known` is an assumption that other evidence has shown to be true; it comes first if it fits.
+    `anomalies` are the names of what all checkers found in the run; some of them confirm an assumption.
     Each assumption may use half of the steps that are left.
     """
     if rollbacks_in(history):
@@ -77,9 +83,12 @@ def try_assumptions(
     keys = _illegal_keys(history, model, verdict)
     fits: list[Fit] = []
     undecided: list[str] = []
-    left = steps
+    skipped: list[str] = []
+    left, is_settled = steps, False
     for assumption in ASSUMPTIONS:
-        if assumption.is_implied(fits):
+        names = (assumption.name, *assumption.weaker)
+        if is_settled or assumption.is_implied(fits):
+            skipped += () if assumption.is_last_resort else names
             continue
         recheck = Recheck(history, model, keys, left // 2)
         try:
@@ -88,31 +97,23 @@ def try_assumptions(
             result, recheck.was_undecided = [], True
         left -= recheck.spent
         fits += result if isinstance(result, list) else [result]
-        if result and assumption.is_recorded:
-            break
-        if not result and recheck.was_undecided and not assumption.is_recorded:
-            undecided.append(assumption.name)
-    ranked = sorted(_smallest_first(fits), key=lambda fit: fit.assumption != known)
-    return Attempt(_rivals_first(ranked), tuple(undecided), len(keys), "unknown" not in verdict.figures, steps - left)
-
-
-def _smallest_first(fits: Sequence[Fit]) -> tuple[Fit, ...]:
-    """Return the fits by their size. A node's own state allows more than a narrow fit, so it comes after the first."""
-    ranked = sorted(
-        fits, key=lambda fit: (fit.size, not fit.narrow, fit.assumption == "keys-went-back", fit.family == "diverged")
+        is_settled = bool(result) and assumption.is_recorded
+        if result:
+            skipped += assumption.weaker
+        if recheck.was_undecided and not assumption.is_recorded:
+            undecided += [assumption.name] if result else names
+    fitting = {fit.assumption for fit in fits}
+    undecided = [name for name in dict.fromkeys(undecided) if name not in fitting]
+    ranked, stands_out = rank(fits, history, keys, undecided, anomalies)
+    return Attempt(
+        fits=ranked,
+        undecided=tuple(undecided),
+        keys=len(keys),
+        whole="unknown" not in verdict.figures,
+        steps=steps - left,
+        skipped=tuple(name for name in dict.fromkeys(skipped) if name not in (*fitting, *undecided)),
+        stands_out=stands_out,
     )
-    narrow = next((fit for fit in ranked if fit.narrow), None)
-    if narrow is None:
-        return tuple(ranked)
-    ranked = [fit for fit in ranked if fit.assumption != "keys-went-back"]
-    first = [fit for fit in ranked[: ranked.index(narrow) + 1] if fit.family != "diverged"]
-    return (*first, *(fit for fit in ranked if fit not in first))
-
-
-def _rivals_first(fits: Sequence[Fit]) -> tuple[Fit, ...]:
-    """Return the first fit of each family, then the others: a report names only a few."""
-    first = {fit.family: fit for fit in reversed(fits)}
-    return tuple(sorted(fits, key=lambda fit: fit is not first[fit.family]))
 
 
 def _illegal_keys(history: History, model: Model[Any], verdict: Verdict) -> list[Key]:

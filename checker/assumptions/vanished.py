@@ -7,9 +7,9 @@ from dataclasses import replace
 from capsize.checker.assumptions.fit import Fit
 from capsize.checker.assumptions.operations import Search
 from capsize.checker.assumptions.recheck import Key, Mask, Recheck
-from capsize.checker.explain.effects import PLAIN_WRITES, observed
+from capsize.checker.explain.effects import PLAIN_WRITES, asked, observed
 from capsize.history.columns import History
-from capsize.history.edits import merged, with_cells, without
+from capsize.history.edits import with_cells, without
 from capsize.history.operation import Operation
 from capsize.history.value_table import NONE
 
@@ -40,8 +40,9 @@ def _fits_an_empty_key(op: Operation) -> bool:
 
 
 def _with_empty_key(key: Key, chosen: list[int]) -> History:
-    """Return the history without the chosen reads, and with a deletion during each chosen change."""
+    """Return the history without the chosen reads, and with each chosen change as a write of its value."""
     history = replace(key.history, words=tuple(dict.fromkeys((*key.history.words, "write"))))
     changes = [index for index in chosen if not key.observes[index]]
-    deletions = with_cells(history, changes, f=history.words.index("write"), value=NONE, result=NONE)
-    return merged(without(history, [index for index in chosen if key.observes[index]]), deletions.take(changes))
+    values = history.table.codes([asked(key.operations[index])[0] for index in changes])
+    history = with_cells(history, changes, f=history.words.index("write"), value=values, result=NONE)
+    return without(history, [index for index in chosen if key.observes[index]])

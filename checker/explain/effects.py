@@ -32,6 +32,15 @@ def deleted_nothing(op: Operation) -> bool:
     return op.f == "delete" and previous_in(op) == Previous(None)
 
 
+def changed_nothing(op: Operation) -> bool:
+    """Return whether the answer to a change of a built-in model says that there was nothing to change."""
+    if op.outcome != "ok":
+        return False
+    if op.f == "dequeue":
+        return op.result is None
+    return deleted_nothing(op) or (op.f in ("add", "remove", "acquire", "release") and op.result is False)
+
+
 def observed(op: Operation) -> tuple[Value, ...]:
     """Return the value that `op` must have found, in a tuple; () if its answer does not say."""
     if op.f in READS:

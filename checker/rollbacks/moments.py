@@ -81,9 +81,15 @@ class KeyAcrossRollbacks:
     """One key, and what is known about the windows in which it allows the backups."""
 
     def __init__(
-        self, key: Value, history: History, model: Model[Any], rollbacks: Sequence[Rollback], budget: SharedBudget
+        self,
+        key: Value,
+        history: History,
+        model: Model[Any],
+        rollbacks: Sequence[Rollback],
+        budget: SharedBudget,
+        may_repeat: bool = True,
     ) -> None:
-        self.key, self.rollbacks, self.budget = key, rollbacks, budget
+        self.key, self.rollbacks, self.budget, self.may_repeat = key, rollbacks, budget, may_repeat
         self.operations = [
             op for op in history if op.outcome == "ok" or (op.outcome == "info" and not model.observes(op))
         ]
@@ -131,7 +137,7 @@ class KeyAcrossRollbacks:
             resumed = TICKS * self.rollbacks[number].resumed_ns
             added.append(Operation(-1 - len(added), BACKUP, None, number, *window, "ok"))
             added.append(Operation(-1 - len(added), RESTORE, None, number, resumed, resumed, "ok"))
-            for op in self._searched if self._is_used(number) else ():
+            for op in self._searched if self.may_repeat and self._is_used(number) else ():
                 if self._floats_over(op, number):
                     kind = (op.f, typed(op.key), typed(op.value)) if self.model.anonymous else op.identity
                     if numbers.setdefault(kind, len(attempted)) == len(attempted):

@@ -61,10 +61,13 @@ def check_across_rollbacks(
     rollbacks: Sequence[Rollback],
     budget: Budget,
     shared: SharedBudget | None = None,
+    *,
+    may_repeat: bool = True,
 ) -> Outcomes:
     """Check all keys. Cost: that of the fast engines, and some runs of the general one for each other key.
 
-    These runs take their steps from `shared`.
+    These runs take their steps from `shared`. With `may_repeat`, a request that is open at a rollback may take
+    effect both before and after it.
     """
     shared = shared or SharedBudget.of(budget, len(history))
     parts = list(model.partition(history))
@@ -79,7 +82,7 @@ def check_across_rollbacks(
         elif typed(key) in easy:
             outcomes.keys.append(easy[typed(key)])
         else:
-            across = KeyAcrossRollbacks(key, part, as_delivered(model, part), rollbacks, shared)
+            across = KeyAcrossRollbacks(key, part, as_delivered(model, part), rollbacks, shared, may_repeat)
             refuted = _refute_quickly(part, model, rollbacks, budget)
             if refuted is not None and len(outcomes.anomalies) >= MAX_NAMED:
                 outcomes.keys.append(refuted)

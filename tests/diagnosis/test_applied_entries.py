@@ -11,7 +11,7 @@ from capsize.trace.events import Entry
 
 def applied(client: str, *, changed: bool) -> Applied:
     entry = Entry(7, 1, client, cid=client, seq=1)
-    return Applied(0, 7, entry, "0x1", changed, 1)
+    return Applied(7, entry, "0x1", changed)
 
 
 def skipped(*entries: Applied) -> str:

@@ -49,8 +49,8 @@ def checked(words: str, *more: dict[str, Any], model: str = "cas-register") -> V
     ("model", "words", "expected"),
     [
         ("list", "x+1 x+2@n3 x:1,2,2", ["`append 2`", "#1, sent to n3", "twice"]),
-        ("set", "x+1! x+2! x+3! x:1,2,3", ["3 writes", "`leadership lost`", "took effect"]),
-        ("kv", "x=1 x=2 x:1@n2 x:2 x:1@n2 x:2", ["n2 answered 2 reads", "7.000 s and 11.000 s", "newer state again"]),
+        ("set", "x+1! x+2! x+3! x:1,2,3", ["3 writes", "leadership lost", "took effect"]),
+        ("kv", "x=1 x=2 x:1@n2 x:2 x:1@n2 x:2", ["n2 answered 2 reads", "7.000 s and 11.000 s"]),
         ("set", "x+1 x+2@n2 x+3 x:1,3", ["`add 2`", "n2 acknowledged at 5.000 s", "never"]),
         ("cas-register", "x=1 x=2 x:2 y=1 x~1>3 x:3 x=4 x~4>5/no x:4", ["2 compare-and-sets", "old state"]),
         (
@@ -58,20 +58,22 @@ def checked(words: str, *more: dict[str, Any], model: str = "cas-register") -> V
             "x+1 y+1 x+2 y+2 x:1,2 y:1,2 x+3 x:1,3 y:1",
             ["whole state", "before 7.000 s", "2 acknowledged writes"],
         ),
-        ("set", "x+1 x+2 y+1 x:1,2 x+3 x:1,3 y:1", ["key `x` alone went back", "1 acknowledged write"]),
+        ("set", "x+1 x+2 y+1 x:1,2 x+3 x:1,3 y:1", ["key `x` went back", "1 acknowledged write"]),
         ("kv", "x=1 x=2 x:2@n3 x:1@n2 x:2 x:1$@n2", ["n2 has a state", "`1` on n2", "`2` on n3", "not `put 2`"]),
         ("kv", "x=1@n3 x=2 x=3@n3 x:2@n2 x:3@n4 x:2$ x:3$@n5 x:2$@n2", ["n1 and n2 have one", "n3, n4 and n5 another"]),
-        ("kv", "x=1 x:9@n2 x:1", ["all answers of n2"]),
+        ("kv", "x=1 x:9@n2 x:1", ["only n2"]),
     ],
 )
 def test_the_first_line_names_the_assumption_with_its_operations(model: str, words: str, expected: list[str]) -> None:
-    kind, text = first_screen(checked(words, model=model))[0]
-    assert kind == "cause"
+    _, text = first_screen(checked(words, model=model))[0]
     assert [part for part in expected if part not in text] == [], text
 
 
-def test_a_second_assumption_is_named_too_and_none_is_said() -> None:
-    assert [kind for kind, _ in first_screen(checked("x=1 x=2 x:1"))] == ["cause", "other-cause", "other-cause"]
+def test_only_an_assumption_that_stands_out_is_a_cause() -> None:
+    first, *others = checked("x=1 x=2 x:1@n2 x:2").diagnosis or ()
+    assert (first.kind, first.details["brief"]) == ("cause", "n2 answered from an old state")
+    assert {line.kind for line in others} == {"other-cause"}
+    assert {kind for kind, _ in first_screen(checked("x=1 x=2 x:1"))} == {"other-cause"}
     assert [kind for kind, _ in first_screen(checked("x=1 x:9"))] == ["no-cause"]
 
 
@@ -99,18 +101,6 @@ def test_a_write_that_seems_lost_is_named_with_its_rival(words: str, rival: str)
 def test_a_valid_history_is_not_checked_again() -> None:
     verdict = checked("x=1 x:1")
     assert (verdict.valid, verdict.diagnosis, "assumptions" in verdict.figures) == (True, None, False)
-
-
-def test_faults_that_read_the_same_are_named_once() -> None:
-    twin = [event | {"value": event["value"] | {"id": 99}} for event in kill("n2", 3, 6)]
-    once, twice = (dict(first_screen(checked("x=1 x=2! x:2", *kill("n2", 3, 6), *more))) for more in ([], twin))
-    assert twice["cause-facts"] == once["cause-facts"]
-
-
-def test_only_the_faults_of_that_time_are_named() -> None:
-    facts = dict(first_screen(checked("x=1 x=2! x:2", *kill("n2", 3, 6), *kill("n3", 8, 9))))["cause-facts"]
-    assert "kill of n2" in facts
-    assert "n3" not in facts
 
 
 def stalled(words: str) -> list[tuple[str, str]]:

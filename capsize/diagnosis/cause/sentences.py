@@ -8,20 +8,70 @@ from collections.abc import Callable, Mapping, Sequence
 from capsize.checker.assumptions.fit import Attempt, Fit, Return
 from capsize.checker.explain.anomalies.phrases import short
 from capsize.checker.explain.effects import READS
-from capsize.diagnosis.cause.logged import quoted
 from capsize.diagnosis.root_cause.parts import short_key
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.text.formatting import count, seconds
+from capsize.text.formatting import count, seconds, value_text
 from capsize.text.joining import joined
 
 MAX_NAMED = 2
 """Operations, errors or returns that a sentence names."""
 LONGEST_ERROR = 80
+LONGEST_BRIEF = 60
+GENERAL_CLAUSES = {
+    "applied-twice": "a write was applied twice",
+    "failed-but-applied": "a write took effect although it failed",
+    "never-applied": "an acknowledged write never took effect",
+    "old-reads": "reads were answered from an old state",
+    "old-comparisons": "a compare-and-set compared with an old value",
+    "old-answers": "requests were answered from an old state",
+    "state-went-back": "the whole state went back to an earlier one",
+    "keys-went-back": "some keys went back to earlier values",
+    "values-vanished": "values vanished that no client deleted",
+    "own-state": "one node has a state of its own",
+    "own-states": "several nodes each have a state of their own",
+    "two-groups": "two groups of nodes each have their own state",
+    "wrong-node": "only one node answers wrongly",
+}
+
+
+def general_clause(assumption: str) -> str:
+    """Return an assumption in words that hold for any history; one of a later version by its name."""
+    return GENERAL_CLAUSES.get(assumption, assumption)
+
+
+def brief(fit: Fit, history: History) -> str:
+    """Return a fit as a clause for the first screen. It has no count, since the headline has one."""
+    clause = _specific_clause(fit, history)
+    return clause if clause is not None and len(clause) <= LONGEST_BRIEF else general_clause(fit.assumption)
+
+
+def _specific_clause(fit: Fit, history: History) -> str | None:
+    match fit.assumption:
+        case "applied-twice" if fit.size > 1:
+            return "writes were applied twice"
+        case "applied-twice" if _is_one(fit) and fit.unique and history[fit.operations[0]].node:
+            return f"a write sent to {history[fit.operations[0]].node} was applied twice"
+        case "failed-but-applied" if fit.size > 1:
+            return "writes took effect although they failed"
+        case "never-applied" if fit.size > 1:
+            return "acknowledged writes never took effect"
+        case "old-reads" if fit.nodes and fit.minimal:
+            return f"{_who(fit, history)} answered from an old state"
+        case "state-went-back" if history.timed and len(fit.returns) == 1:
+            return f"the whole state went back to before {seconds(fit.returns[0].to_ns)}"
+        case "keys-went-back" if fit.size == 1:
+            return "one key went back to an earlier value"
+        case "own-state" if fit.unique:
+            return f"{fit.nodes[0]} has a state of its own"
+        case "two-groups" if fit.narrow:
+            return f"split brain between {', '.join(fit.nodes)} and {', '.join(_other_nodes(fit, history))}"
+        case _:
+            return None
 
 
 def condition(fit: Fit, history: History) -> str:
-    """Return the words after "The history is linearizable if"."""
+    """Return the clause under which the keys with an anomaly are linearizable."""
     return CONDITIONS[fit.assumption](fit, history)
 
 
@@ -35,8 +85,6 @@ def consequence(fit: Fit, history: History) -> list[str]:
         return [f"Then at least {count(len(rows), 'acknowledged write')} {verb} gone{_such_as(rows, history)}."]
     if fit.assumption in ("own-state", "two-groups"):
         return [text for text in (_difference(fit, history), _parting(fit, history)) if text]
-    if fit.is_overtaken:
-        return ["Later reads show the newer state again."]
     if fit.minimal and not fit.unique and fit.assumption in ("applied-twice", "never-applied", "failed-but-applied"):
         return ["Other writes may fit as well."]
     return []
@@ -49,10 +97,7 @@ def without_fit(attempt: Attempt) -> str:
     if attempt.undecided:
         names = joined(attempt.undecided)
         return f"No weaker assumption was proved to explain all wrong answers; the budget ran out for {names}."
-    return (
-        "No single assumption explains all wrong answers: not old reads, not lost, repeated or failed writes, and not "
-        "a node with a state of its own."
-    )
+    return "capsize found no single assumption that explains all wrong answers."
 
 
 # --- single operations ---
@@ -79,7 +124,7 @@ def _failed_but_applied(fit: Fit, history: History) -> str:
 def _refusal(op: Operation) -> str:
     if op.outcome == "ok":
         return "false"
-    return quoted(op.error, LONGEST_ERROR) if op.error else ""
+    return value_text(op.error, LONGEST_ERROR) if op.error else ""
 
 
 def _never_applied(fit: Fit, history: History) -> str:
@@ -143,7 +188,7 @@ def request(row: int, history: History, *, with_node: bool = False) -> str:
     op = history[row]
     words = op.f if op.value is None else f"{op.f} {short(op.value)}"
     if op.f in READS:
-        words += f" -> {short(op.result)}"
+        words += f" → {short(op.result)}"
     sent = f", sent to {op.node}" if with_node and op.node else ""
     return f"`{words}`{_on_key(op)} (#{row}{sent})"
 
@@ -165,16 +210,10 @@ def _state_went_back(fit: Fit, history: History) -> str:
 
 
 def _keys_went_back(fit: Fit, history: History) -> str:
-    keys = len(set(history.columns.key[list(fit.operations)].tolist()))
     first = history[fit.operations[0]]
-    if keys == 1:
-        return (
-            f"{'the state' if first.key is None else f'{_key(first)} alone'} went back{_returns(fit.returns, history)}"
-        )
-    times = [_span(each) for each in fit.returns[:MAX_NAMED]]
-    if len(fit.returns) > MAX_NAMED:
-        times.append("later")
-    return f"{keys:,} keys went back to earlier values{f' {joined(times)}' if history.timed else ''}"
+    if fit.size > 1:  # each key was proved with times of its own
+        return f"keys went back to earlier values {fit.size:,} times"
+    return f"{'the state' if first.key is None else _key(first)} went back{_returns(fit.returns, history)}"
 
 
 def _returns(returns: Sequence[Return], history: History) -> str:
@@ -205,12 +244,18 @@ def _own_states(fit: Fit, history: History) -> str:
 
 
 def _two_groups(fit: Fit, history: History) -> str:
-    others = sorted(set(history.nodes) - set(fit.nodes))
-    return f"{joined(fit.nodes)} have one state{_since(fit, history)}, and {joined(others) or 'the others'} another"
+    have = "has" if len(fit.nodes) == 1 else "have"
+    return (
+        f"{joined(fit.nodes)} {have} one state{_since(fit, history)}, and {joined(_other_nodes(fit, history))} another"
+    )
+
+
+def _other_nodes(fit: Fit, history: History) -> list[str]:
+    return sorted(set(history.nodes) - set(fit.nodes)) or ["the others"]
 
 
 def _wrong_node(fit: Fit, history: History) -> str:
-    return f"all answers of {fit.nodes[0]}{_since(fit, history)} are disregarded"
+    return f"only {fit.nodes[0]} answers wrongly{_since(fit, history)}"
 
 
 def _since(fit: Fit, history: History) -> str:
@@ -253,7 +298,7 @@ CONDITIONS: Mapping[str, Callable[[Fit, History], str]] = {
     "never-applied": _never_applied,
     "old-reads": _from_old_state("read", "reads"),
     "old-comparisons": _from_old_state("compare-and-set", "compare-and-sets"),
-    "old-answers": _from_old_state("read or compare-and-set", "reads and compare-and-sets"),
+    "old-answers": _from_old_state("request", "requests"),
     "state-went-back": _state_went_back,
     "keys-went-back": _keys_went_back,
     "values-vanished": _values_vanished,

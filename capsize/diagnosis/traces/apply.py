@@ -1,28 +1,26 @@
-"""What the nodes applied, if their data is wrong: the entries for a key, repeated requests, equal inputs."""
+"""What the nodes applied, if their data is wrong: skipped entries, repeated requests, equal inputs."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache, cached_property
 from itertools import islice
 
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.root_cause import Problem
-from capsize.diagnosis.traces.circumstances import command_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
 from capsize.trace.events import STARTS, Entry, TraceEvent
 from capsize.trace.replica import changed_state
-from capsize.trace.requests import session_of
 from capsize.trace.seeking_reader import Traces
 from capsize.trace.single_event import read_event
 
 OF_DATA = frozenset({"state-machines-differ", "applied-out-of-order", "request-applied-twice"})
 RELOADS = (*STARTS, "snapshot_installed")
-MAX_ENTRIES, MAX_SKIPPED = 2, 8
+MAX_SKIPPED = 8
 Request = tuple[str, str]
 """A client's session, and the number of a request in it."""
 
@@ -31,14 +29,11 @@ Request = tuple[str, str]
 class Applied:
     """An entry that a node applied, with the hash of its data before; that is "" if the trace lacks it."""
 
-    at_ns: int
     index: int
     entry: Entry
     before: str
     changed: bool | None
     """Whether it changed the data; None if that is unknown."""
-    reloads: int
-    """How often a start or a snapshot has replaced the node's data so far."""
 
     @property
     def request(self) -> Request | None:
@@ -50,7 +45,7 @@ class Applied:
         return self.index, self.request, self.before
 
 
-def what_was_applied(problem: Problem, effect: Anomaly | None, traces: Traces) -> Iterator[Diagnosis]:
+def what_was_applied(problem: Problem, traces: Traces) -> Iterator[Diagnosis]:
     """Yield what tells the possible reasons for wrong data apart; nothing if the traces are too long to read."""
     cause = problem.lead
     if cause.name not in OF_DATA or not cause.events:
@@ -64,42 +59,35 @@ def what_was_applied(problem: Problem, effect: Anomaly | None, traces: Traces) -
     for repeat in islice(repeats, 1):
         node = JsonObject(repeat.details).text("node")
         yield line("repeated-requests", _repeats(node, applications))
-    if effect is not None and effect.operations:
-        yield line("entries-of-key", _of_the_key(effect, applications))
 
 
 class _Applications:
-    """Reads the applied entries of a run, and the keys of their requests."""
+    """Reads the applied entries of a run."""
 
     def __init__(self, traces: Traces) -> None:
         self.traces = traces
-        self._events = traces.whole_run(["apply", "client_submit", *RELOADS])
+        self._events = traces.whole_run(["apply", *RELOADS])
         self.of = cache(self._of)
 
     def _of(self, node: str) -> list[Applied]:
         """Return all that a node applied, in its order."""
         events = [event for event in self._events if event.node == node]
         applied: list[Applied] = []
-        digest, reloads = "", 0
+        digest = ""
         for event in events:
             if event.ev in RELOADS:
-                digest, reloads = event.h or "", reloads + 1
+                digest = event.h or ""
             elif event.ev == "apply":
                 hashes = [*[""] * len(event.e), *event.hashes]
                 for entry, after in zip(event.entries(), hashes[-len(event.e) :], strict=False):
                     changed = changed_state(event, digest, after)
-                    applied.append(Applied(event.at_ns, entry.index, entry, digest, changed, reloads))
+                    applied.append(Applied(entry.index, entry, digest, changed))
                     digest = after
         return applied
 
     @cached_property
     def everywhere(self) -> list[Applied]:
         return [entry for node in self.traces.files for entry in self.of(node)]
-
-    @cached_property
-    def keys(self) -> dict[Request | None, object]:
-        submits = (event.extra for event in self._events if event.ev == "client_submit")
-        return {session_of(asked): asked.get("key") for asked in submits if asked.get("cid")}
 
 
 def _repeats(node: str, applications: _Applications) -> str:
@@ -145,47 +133,3 @@ def _skipped(applications: _Applications) -> str:
         f"another time. That happened on {nodes}.",
         400,
     )
-
-
-def _of_the_key(anomaly: Anomaly, applications: _Applications) -> str:
-    """Return the unusual entries for the key that a node had applied when it gave the wrong answer.
-
-    Without unusual entries, list all entries for the key, from the write that the answer lacks.
-    """
-    logged = [(index, op) for op in anomaly.operations if isinstance(index := op.meta.get("log_index"), int)]
-    wrong_ns = JsonObject(anomaly.details).child("wrong").get("call_ns")
-    if len(logged) < 2 or len({op.key for _, op in logged}) != 1:
-        return ""
-    later = sorted(logged, key=lambda item: (item[0], item[1].call_ns))[1:]  # a lost write counts as wrong itself
-    last, wrong = next((item for item in later if item[1].call_ns == wrong_ns), later[-1])
-    node, traces = str(wrong.meta.get("served_by")), applications.traces
-    applied = applications.of(node)
-    reloads = next((entry.reloads for entry in reversed(applied) if entry.at_ns <= (wrong.return_ns or 0)), None)
-    current = [entry for entry in applied if entry.index <= last and entry.reloads == reloads]
-    if any(entry.request and entry.request not in applications.keys for entry in current):
-        return ""
-    its = [entry for entry in current if entry.request and applications.keys[entry.request] == wrong.key]
-    backwards = sorted((entry for entry in applications.everywhere if entry.changed), key=lambda entry: -entry.index)
-    first_at = {entry.request: entry.index for entry in backwards}
-    effective = {(entry.index, entry.request) for entry in applications.everywhere if entry.changed}
-
-    def remark(entry: Applied) -> str:
-        if entry.changed and first_at[entry.request] < entry.index:
-            return f", a repeat of entry {first_at[entry.request]} that took effect again"
-        skipped = entry.changed is False and (entry.index, entry.request) in effective
-        return ", with no effect, unlike on other nodes or before" if skipped else ""
-
-    def listed(entries: Sequence[Applied]) -> str:
-        texts = [f"{entry.index}, {command_of(entry.entry, entry.at_ns, traces)}{remark(entry)}" for entry in entries]
-        return "; ".join(f"entry {text}" for text in texts)
-
-    name = visible(node, 40)
-    if unusual := [entry for entry in its if remark(entry)]:
-        more = f" {count(len(unusual) - 1, 'earlier entry', 'earlier entries')} for this key went wrong, too."
-        return f"Before its answer, {name} applied {listed(unusual[-1:])}.{more if len(unusual) > 1 else ''}"
-    first = max((index for index, op in logged if op.value is not None and index < last), default=0)
-    since = [entry for entry in its if entry.index >= first]
-    complete = {entry.index for entry in current} >= set(range(first, last + 1))
-    if not first or not complete or not 0 < len(since) <= MAX_ENTRIES:
-        return ""
-    return f"{name} applied {listed(since)}. No other entry from {first} to {last} was for this key."

@@ -6,8 +6,6 @@ from collections.abc import Iterator, Sequence
 
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.recorded import landed_faults
-from capsize.diagnosis.traces.commits import commits_of, how_leaders_counted
-from capsize.diagnosis.traces.leases import lease_use
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Diagnosis, facts_of
@@ -50,10 +48,6 @@ def circumstances(anomaly: Anomaly, traces: Traces) -> Iterator[Diagnosis]:
         kind, vote = promise.message.get("type"), promise.state.vote
         if at_ns is not None and vote and (kind == "RVR" or (kind == "RV" and vote == promise.node)):
             yield from _sync_of_vote(promise, traces)
-    elif anomaly.name == "committed-without-a-majority":
-        yield line("commit-quorums", how_leaders_counted(commits_of(traces)))
-    elif anomaly.name == "lease-broken" and anomaly.events and anomaly.events[-1].get("ev") == "read_index":
-        yield line("lease-duration", lease_use(traces))
     elif anomaly.name in ("forgot-a-promise", "ran-backwards") and anomaly.events:
         restart = read_event(anomaly.events[-1], traces.time_ns(anomaly.events[-1]) or 0)
         if restart.ev in STARTS:

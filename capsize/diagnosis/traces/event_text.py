@@ -8,7 +8,7 @@ from capsize.history.json_object import JsonObject
 from capsize.text.formatting import name_text, value_text, visible
 from capsize.text.joining import joined
 from capsize.trace.events import STARTS, TraceEvent
-from capsize.trace.marks import ELECTIONS, mark_of, sent_entries
+from capsize.trace.marks import ELECTIONS, mark_of
 
 RELEVANT_FIELDS = {
     "recover": ("vote", "last"),
@@ -74,29 +74,6 @@ def entries_text(event: TraceEvent) -> str:
 
 def vote_text(vote: object) -> str:
     return f"its vote for {name_text(vote, 40)}" if vote else "no vote"
-
-
-def reaction(violation: TraceEvent, arrival: TraceEvent) -> str:
-    """Return how a violation handled the AppendEntries that had just arrived, if a reader could miss that."""
-    response, request = violation.message, arrival.message
-    if request.get("type") != "AE" or arrival.ev != "recv":
-        return ""
-    accepted = response.get("type") == "AER" and response.get("ok") and request.get("from") == response.get("to")
-    if accepted and 0 < (request.whole("term") or 0) < (response.whole("term") or 0):
-        return ": it accepts the message of an older term"
-    sent, appended = sent_entries(request), violation.indices
-    if sent is None or arrival.state.last is None:
-        return ""
-    last, appends = arrival.state.last[0], violation.ev == "append" and bool(appended)
-    if sent.start - 1 > last and (accepted or appends):
-        return f": it accepts the message, although it has no entry {sent.start - 1}"
-    if appends and appended[0] in sent[1:]:
-        return f": it keeps its own entries {sent[0]} to {appended[0] - 1} in place of the message's"
-    if appends and sent and sent[-1] < appended[-1] <= last:
-        return f": it keeps the end of its old log, although the message ends at entry {sent[-1]}"
-    if (accepted or violation.ev == "commit") and _lacks_term(request):
-        return f": it accepts the message, although term 0 cannot match its entry {sent.start - 1}"
-    return ""
 
 
 def _lacks_term(message: JsonObject) -> bool:

@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
-from capsize.diagnosis.traces.commits import commits_of, needed_before
 from capsize.diagnosis.traces.event_text import entry_text
 from capsize.text.formatting import count, visible
 from capsize.text.joining import joined
@@ -120,7 +119,6 @@ def _not_committed(leader: str, term: int, its: Sequence[TraceEvent], traces: Tr
             f"leader {leader} knew that {holders}, a majority of {joined(voters)}, had entry {index}{of_term}, "
             f"but its commit index stayed at {commit}."
         )
-        yield needed_before([voter for voter in voters if held.get(voter, 0) <= commit], commits_of(traces))
     elif its[0].state.last and not any(event.ev == "append" for event in its):
         requests = [event for event in its if event.ev == "client_submit" and event.extra.get("f") != "read"]
         if len(requests) >= OFTEN:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from capsize.diagnosis.root_cause.parts import hash_names
 from capsize.diagnosis.traces.apply import OF_DATA
 from capsize.diagnosis.traces.circumstances import command_of, is_replayed
-from capsize.diagnosis.traces.event_text import entries_text, reaction, state_text, went_back
+from capsize.diagnosis.traces.event_text import entries_text, state_text, went_back
 from capsize.diagnosis.traces.step import Step, step_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
@@ -43,10 +43,9 @@ def violation_steps(anomaly: Anomaly, events: Sequence[TraceEvent], trail: Trail
         number = (event.message or event.extra).whole("round")
         if name in OF_ROUNDS and number is not None:
             step = replace(step, text=f"{step.text}, round {number}")
-        if event is violation:
-            step = replace(step, text=step.text + "".join(reaction(violation, earlier) for earlier in context))
-            if name == "ran-backwards" and event.ev not in STARTS and (change := went_back(events[0], event)):
-                step = replace(step, text=change, facts=f"first seen when it {step.text}")
+        ran_backwards = event is violation and name == "ran-backwards" and event.ev not in STARTS
+        if ran_backwards and (change := went_back(events[0], event)):
+            step = replace(step, text=change, facts=f"first seen when it {step.text}")
         if name == "state-machines-differ" and event.h in letters:
             step = replace(step, facts="; ".join([f"state hash {letters[event.h]}", *_effect(event, trail)]))
         if event.ev == "apply" and len(event.entries()) == 1:

@@ -145,11 +145,6 @@ def test_a_wrong_sum_is_not_explained_by_leaving_its_increment_out() -> None:
     assert [fit.assumption for fit in fits] == ["applied-twice"]
 
 
-def test_each_family_is_named_before_a_second_variant_of_one() -> None:
-    families = [fit.family for fit in attempt(REGISTER, "x=1 x=2 x:1$@n2").fits]
-    assert len(families) > len(set(families)) == len(set(families[:3])) == 3
-
-
 @pytest.mark.parametrize(
     ("words", "rows"),
     [("x=1 x:1 x:-$", [(2,)]), ("x=1 x=2 x:1$", []), ("x=1 x:- x:1", []), ("x=1 x:- x:9", [])],

@@ -21,6 +21,6 @@ from .truth import invalid_run
 )
 def test_what_really_happened_is_named(mutant: str, false: str) -> None:
     run = next(filter(None, (invalid_run(mutant, seed) for seed in range(30))))
-    true = [fit for fit in run.named() if run.confirms(fit)]
+    true = [fit for fit in run.attempt().fits if run.confirms(fit)]
     assert true
     assert not run.confirms(replace(true[0], assumption=false))

@@ -16,13 +16,12 @@ from typing import Any
 from unittest.mock import patch
 
 from capsize.campaign.testbeds.simulated import simulated_testbed
-from capsize.checker.assumptions.fit import Fit
+from capsize.checker.assumptions.fit import Attempt, Fit
 from capsize.checker.assumptions.table import try_assumptions
 from capsize.checker.budget import Budget
 from capsize.checker.explain.effects import asked, observed
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models import KeyValue
-from capsize.diagnosis.cause import MAX_OTHERS
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Verdict
@@ -140,17 +139,17 @@ class Truth:
         )
         return _restored, stored
 
-    def named(self) -> tuple[Fit, ...]:
-        """Return the assumptions that a report names."""
-        return try_assumptions(self.history, KeyValue(), self.verdict).fits[: 1 + MAX_OTHERS]
+    def attempt(self) -> Attempt:
+        return try_assumptions(self.history, KeyValue(), self.verdict)
 
     def grade(self) -> tuple[str, str]:
-        """Return how the explanation agrees with what happened, and its first assumption."""
-        fits = self.named()
-        if not fits:
-            return "none", "-"
-        confirmed = list(map(self.confirms, fits))
-        return "right" if confirmed[0] else "also named" if any(confirmed) else "contradicted", fits[0].assumption
+        """Return how the cause on the first screen agrees with what happened, and the first assumption."""
+        attempt = self.attempt()
+        if not attempt.fits:
+            return "none fits", "-"
+        if attempt.cause is None:
+            return "none stands out", attempt.names[0]
+        return "right" if self.confirms(attempt.cause) else "wrong", attempt.names[0]
 
     def confirms(self, fit: Fit) -> bool:
         """Return whether what `fit` assumes has happened, to the very operations or nodes that it names."""
