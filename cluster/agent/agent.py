@@ -25,6 +25,7 @@ from capsize.cluster.agent.limits import ControlGroup
 from capsize.cluster.agent.links.firewall import Firewall, chain_of
 from capsize.cluster.agent.links.probes import LinkProbes
 from capsize.cluster.agent.log_times import LogTimes
+from capsize.cluster.agent.no_proxy import no_proxy_for
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.process_table import all_processes, boot_id, live_descendants
 from capsize.cluster.agent.protocol import request
@@ -149,15 +150,15 @@ class Agent:
         return time.monotonic_ns()
 
     @request(within_s=5.0, waits="timeout_s")
-    def run(self, argv: list[str], *, timeout_s: float) -> tuple[int, str, str]:
-        """Run a command; return its exit code, stdout and stderr."""
+    def run(self, argv: list[str], *, timeout_s: float, hosts: list[str] | None = None) -> tuple[int, str, str]:
+        """Run a command; return its exit code, stdout and stderr. `hosts` are the cluster's addresses."""
         try:
             done = subprocess.run(
                 argv,
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 timeout=timeout_s,
-                env={**TOOLS_ENV, "CAPSIZE_RUN": self.label},
+                env={**TOOLS_ENV, **no_proxy_for(hosts or (), os.environ), "CAPSIZE_RUN": self.label},
                 cwd="/",
                 check=False,
             )
@@ -169,10 +170,19 @@ class Agent:
 
     # -- the system ------------------------------------------------------------------------------------------
     @request("process")
-    def start(self, argv: list[str], env: dict[str, str], cwd: str | None, log: str, sent_ns: int | None = None) -> int:
+    def start(
+        self,
+        argv: list[str],
+        env: dict[str, str],
+        cwd: str | None,
+        log: str,
+        sent_ns: int | None = None,
+        hosts: list[str] | None = None,
+    ) -> int:
         """Start the system on its disk, with its clock and its limits, unless it is running; return its pid.
 
         With `sent_ns`, the time of this request on the controller's clock, the lines of its log get times.
+        `hosts` are the cluster's addresses.
         """
         if sent_ns is not None:
             self.log_times.watch(log, sent_ns)
@@ -187,7 +197,8 @@ class Agent:
         self.clock.before_start()
         if isinstance(self.disk, FuseDisk):
             self.disk.intercept_syncs()
-        pid = self.process.start(argv, {**env, **faked}, cwd, os.path.join(self.root, "log", log))
+        env = {**no_proxy_for(hosts or (), os.environ), **env, **faked}
+        pid = self.process.start(argv, env, cwd, os.path.join(self.root, "log", log))
         self.limits.started_as(pid)
         self.clock.started_as(pid)
         return pid

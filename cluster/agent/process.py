@@ -15,6 +15,7 @@ from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.cluster.agent.process_table import all_processes, live_descendants, live_state, stat_of, thread_states
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import ProcessState
+from capsize.cluster.agent.startable import why_not_startable
 
 EXIT_CODE_WITHIN_S = 0.5
 WHOLE_SYSTEM_SIGNALS = (signal.SIGKILL, signal.SIGSTOP, signal.SIGCONT)
@@ -80,6 +81,8 @@ class Process:
         self.paused = False
         if self.members():  # they still hold its ports and files
             self.kill(EXIT_CODE_WITHIN_S)
+        if problem := why_not_startable(argv[0], cwd or "/"):
+            raise RequestError(f"cannot start {argv[0]}: {problem}")
         os.makedirs(os.path.dirname(log), exist_ok=True)
         with open(log, "ab") as out:
             try:

@@ -19,6 +19,8 @@ class Program:
         self.name = name
         self.pid = pid
         self.log = log
+        self.log_start = os.fstat(log).st_size
+        """The size of the log before this start."""
         self.boot = boot
         self.ready = False
         self.greeted = False
