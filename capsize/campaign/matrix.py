@@ -6,7 +6,7 @@ import itertools
 import logging
 import sys
 import traceback
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
@@ -15,12 +15,14 @@ from typing import Any
 
 from capsize.analysis.ignoring import Ignored
 from capsize.campaign.family_table import count_families
+from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.workers import InProcess, Workers, in_order
+from capsize.campaign.workload_check import describe, find_unusable
 from capsize.cluster.backends.choose import backend_for_run, try_node_image
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.loading.find import load
-from capsize.config import DEFAULT, RunConfig
-from capsize.errors import CapsizeError, UsageError, in_words
+from capsize.config import DEFAULT, RunConfig, is_given
+from capsize.errors import CapsizeError, StoreError, UsageError, in_words
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly, interruptible
 from capsize.run.plan.defaults import choose_for_campaign
@@ -99,6 +101,25 @@ def matrix(
     return configs
 
 
+def replace_unusable_workloads(
+    configs: Sequence[RunConfig], base: RunConfig, log: Callable[[str], object]
+) -> list[RunConfig]:
+    """Return the runs; one whose default workload does not work with its system gets the workload of `base`."""
+    if is_given(base, "workload"):
+        return list(configs)
+    unusable: dict[str, Mapping[str, str]] = {}
+    for config in configs:
+        if config.system not in unusable:
+            workloads = dict.fromkeys(other.workload for other in configs if other.system == config.system)
+            unusable[config.system] = find_unusable(config, list(workloads))
+            for line in describe(unusable[config.system]):
+                log(line)
+    return [
+        replace(config, workload=base.workload) if config.workload in unusable[config.system] else config
+        for config in configs
+    ]
+
+
 def options_of(system: str, systems: Sequence[str], options: Mapping[str, str], flag: str = "--opt") -> dict[str, str]:
     """Return the options for one of `systems`: those given as `system.key` override those given for all.
 
@@ -154,6 +175,7 @@ def execute(
         return
     file = CampaignFile(root, configs[0].seed, argv, len(configs))
     task = OneRun(root, tuple(argv), file.name, listener, open_backend)
+    tried: dict[str, Tried] = {}
     with interruptible() as interruption:
         interruption.gentle = True
 
@@ -183,6 +205,9 @@ def execute(
                 folder = root / finished.folder.parent.name / finished.folder.name
                 report = finished.report and folder / finished.report.name
                 outcome = RunOutcome(config, replace(finished, folder=folder, report=report))
+                with suppress(StoreError):
+                    for sentence in tried.setdefault(config.system, Tried()).add_faults(folder):
+                        listener.log(f"warning   {sentence}")
             yield replace(outcome, page=file.add(outcome))
 
 

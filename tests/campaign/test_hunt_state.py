@@ -6,6 +6,7 @@ from pathlib import Path
 
 from capsize.campaign.hunt.folder import HUNT, HuntFolder
 from capsize.campaign.hunt.state import MAX_CURVE_POINTS, HuntState
+from capsize.campaign.hunt.tried import Tried
 from capsize.history import store
 
 STORED = {
@@ -28,6 +29,7 @@ STORED = {
     "fruitless": {"cas": None, "members": 2},
     "status": "35 runs",
     "missing": "no read saw a written value",
+    "tried": Tried(operations=9, left_out_faults={"kill": "why"}).to_json(),
 }
 
 
@@ -40,7 +42,7 @@ def test_the_state_is_written_as_it_was_read() -> None:
 
 
 def test_a_hunt_continues_from_a_file_that_lacks_newer_keys(tmp_path: Path) -> None:
-    older = {key: value for key, value in STORED.items() if key not in ("fruitless", "faults", "missing")}
+    older = {key: value for key, value in STORED.items() if key not in ("fruitless", "faults", "missing", "tried")}
     store.write_json(tmp_path / HUNT, older)
     state = HuntFolder(tmp_path).read_state(new_state())
     assert state is not None

@@ -1,7 +1,7 @@
 """The files of a hunt, and how a hunt gets its folder.
 
 store/<name>/hunt.json           options and progress (state.py)
-             generation.jsonl    results of the current generation, synced one by one
+             generation.jsonl    results of the unfinished generations
              learned.jsonl       situations seen in finished generations (search.py)
              findings/<name>/    one folder for each finding (finding.py)
              <time>-s<seed>/     its runs, like all others of the store
@@ -12,6 +12,7 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import json
+import math
 import os
 import shutil
 from collections.abc import Collection, Generator, Iterable, Mapping
@@ -67,24 +68,27 @@ class HuntFolder:
         store.write_text(self.path / LEARNED, "\n".join(lines) + "\n")
 
     def read_results(self, generation: int) -> list[TrialResult]:
-        """Return the stored results that belong to this generation."""
+        """Return the stored results of this generation and later ones."""
         results: list[TrialResult] = []
         for line in self._read_lines(GENERATION):
             with contextlib.suppress(ValueError, KeyError):  # the last line may be incomplete
                 results.append(TrialResult.from_json(json.loads(line)))
-        return [result for result in results if result.trial.generation == generation]
+        return [result for result in results if result.trial.generation >= generation]
 
-    def append_result(self, result: TrialResult) -> None:
-        """Add a result of the current generation, and sync it."""
+    def append_results(self, results: Iterable[TrialResult]) -> None:
+        """Add results, and sync them."""
         path = self.path / GENERATION
         with store.store_errors(path, "write a result"), path.open("a", encoding="utf-8") as file:
-            file.write(json.dumps(result.to_json()) + "\n")
+            file.write(_as_lines(results))
             file.flush()
             os.fsync(file.fileno())
 
-    def clear_results(self) -> None:
-        """Remove the results of a finished generation."""
-        (self.path / GENERATION).unlink(missing_ok=True)
+    def replace_results(self, results: Collection[TrialResult]) -> None:
+        """Keep only these results: a generation has finished, or the last line may be incomplete."""
+        if results:
+            store.write_text(self.path / GENERATION, _as_lines(results))
+        else:
+            (self.path / GENERATION).unlink(missing_ok=True)
 
     def read_findings(self) -> list[HuntFinding]:
         """Return the stored findings, ordered by name."""
@@ -101,12 +105,14 @@ class HuntFolder:
         """Remove the folder of a run."""
         shutil.rmtree(self.path / name, ignore_errors=True)
 
-    def remove_old_runs(self, max_bytes: int, *, keep: Collection[str]) -> None:
+    def remove_old_runs(self, max_bytes: int, *, keep: Collection[str], busy_since_s: float = math.inf) -> None:
         """Remove the oldest runs while all runs use more than `max_bytes`, or the disk is nearly full.
 
-        The runs named in `keep` stay. So does the newest run, because `latest` links to it.
+        The runs named in `keep` stay. So does the newest run, because `latest` links to it. Runs that were
+        written after the wall time `busy_since_s` do not count yet: they may still grow, or become a finding.
         """
         runs = sorted(path.parent for path in self.path.glob(f"*/{store.RUN}") if not path.parent.is_symlink())
+        runs = [run for run in runs if run in self._run_bytes or _written_s(run) < busy_since_s]
         self._run_bytes = {run: self._run_bytes.get(run) or _size(run) for run in runs}
         used = sum(self._run_bytes.values())
         allowed = min(max_bytes, used + shutil.disk_usage(self.path).free - FREE_BYTES)
@@ -169,6 +175,17 @@ def choose_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: floa
         if stored["asked"] == asked and not busy and not ended:
             return folder
     raise StoreError(f"{root}: there are already a thousand hunts named {name}; choose another --name")
+
+
+def _as_lines(results: Iterable[TrialResult]) -> str:
+    return "".join(json.dumps(result.to_json()) + "\n" for result in results)
+
+
+def _written_s(run: Path) -> float:
+    try:
+        return (run / store.RUN).stat().st_mtime
+    except FileNotFoundError:  # a worker has just removed a refused run
+        return math.inf
 
 
 def _size(folder: Path) -> int:

@@ -2,32 +2,35 @@
 
 `Search` generates the trials, `Scheduler` chooses the next job, `Triage` handles findings, and `HuntFolder` stores all.
 
-Results are processed in the order in which trials were generated, not in which they finished. So on the simulator the
-findings and their order depend on the seed alone. An interrupted hunt runs only the trials that have no result yet.
+Simulated results are processed in the order of their trials, so the findings depend on the seed alone. Those of real
+runs are processed at once. An interrupted hunt runs only the trials that have no result yet.
 """
 
 from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
 from capsize.campaign.hunt.finding import HuntFinding
+from capsize.campaign.hunt.focus import Focus
 from capsize.campaign.hunt.folder import HuntFolder
-from capsize.campaign.hunt.scheduler import Generation, Job, NewTrial, Scheduler
-from capsize.campaign.hunt.search import Search
+from capsize.campaign.hunt.scheduler import Job, NewTrial, Scheduler
+from capsize.campaign.hunt.search import Search, as_stored
 from capsize.campaign.hunt.state import HuntState
 from capsize.campaign.hunt.status import status_line
 from capsize.campaign.hunt.triage import Repetition, Triage
 from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import TrialResult
+from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess, Workers
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words
@@ -41,6 +44,8 @@ MAX_FAILURES = 5
 PAUSES_S = (5, 30, 120, 300)
 """The pause after each of these failures, if any trial ran before: an engine may restart, or a disk be full."""
 POLL_S = 0.5
+FILE_TIME_STEP_S = 2.0
+"""Some file systems round the times of files by this much."""
 SAVE_EVERY_S = 1.0
 """Minimum time between two writes of hunt.json, except at the end of a generation."""
 
@@ -57,7 +62,7 @@ class Limits:
 class Hunt:
     """One hunt in its folder of the store. `run` starts or continues it.
 
-    `log` gets lines of progress, `show` the status line.
+    `log` gets lines of progress, `show` the status line. `focus` chooses the trials on real nodes.
     """
 
     def __init__(
@@ -67,6 +72,7 @@ class Hunt:
         *,
         seed: int,
         asked: Mapping[str, Any],
+        focus: Focus | None = None,
         ignore: Iterable[str] = (),
         argv: Sequence[str] = (),
         log: Callable[[str], object] = lambda line: None,
@@ -83,13 +89,23 @@ class Hunt:
         self.search = Search(self.state.seed, testbed)
         self.search.restore(self.folder.read_learned())
         self.triage = Triage(self.folder, testbed, self.state, ignore=ignore, log=log)
-        self._scheduler = Scheduler(testbed, self.triage)
+        self._focus = focus
         self._log = log
         self._show = show
         self._finished = {result.trial_name: result for result in self.folder.read_results(self.search.learned)}
-        """Processed results of the current generation, by the names of their trials."""
+        """Processed results of unfinished generations, by the names of their trials."""
+        self.folder.replace_results(self._finished.values())
+        self._scheduler = Scheduler(self.search, self.triage, self._finished.values(), self._refine)
+        self._unprocessed = 0
+        """New trials that run, or whose result waits for earlier ones."""
         self._running: dict[Future[TrialResult | None], Job] = {}
+        self._started_s: dict[Future[TrialResult | None], float] = {}
+        """The wall time at which each running job began."""
+        self._beside_failure: set[Future[TrialResult | None]] = set()
+        """The jobs that ran when the latest one failed. One cause fails them all, so they count as one."""
         self._failures_in_a_row = 0
+        self._has_new_run = True
+        self._shown_at_s = 0.0
         self._pause_s = 0
         self._saved_at_s = 0.0
         for result in self._finished.values():
@@ -113,10 +129,10 @@ class Hunt:
 
     @property
     def exit_code(self) -> int:
-        """1 if there are confirmed findings, 2 if no trial ran, else 0."""
+        """1 if there are confirmed findings, 2 if no trial ran or most proved nothing, else 0."""
         if self.confirmed:
             return 1
-        return 0 if self.runs else 2
+        return 0 if self.runs and not self.state.proved_little else 2
 
     def status(self) -> str:
         """Return the progress in one line."""
@@ -150,22 +166,23 @@ class Hunt:
             if interruption.by and not ended_workers:
                 ended_workers = True
                 workers.end(interruption.by)
-            if not end_reason and self._scheduler.generation is None:
-                with contextlib.suppress(EndedEarly):  # the first generations play scripts
-                    trials = self.search.generation(self.search.learned)
-                    self._scheduler.generation = Generation(trials, self._finished)
             if not announced_end and (notice := self._end_notice(end_reason, limits)):
                 announced_end = True
                 self._log(f"ending    {notice}")
-            if self._pause_s and not end_reason:
+            if self._pause_s and not end_reason and not self._running:
                 interruption.wait(min(self._pause_s, limits.seconds - self.state.seconds))
                 self._pause_s = 0
-            self._start_jobs(limits, workers, interruption)
+            if not self._pause_s or end_reason:
+                with contextlib.suppress(EndedEarly):  # the first generations play scripts
+                    self._start_jobs(limits, workers, interruption)
             if end_reason and not self._running:
                 return end_reason
             self._collect_jobs(interruption)
             self._process_results(interruption)
-            self.folder.remove_old_runs(limits.disk_bytes, keep=self.triage.evidence)
+            if self._has_new_run:
+                self._has_new_run = False
+                busy_since_s = min(self._started_s.values(), default=math.inf) - FILE_TIME_STEP_S
+                self.folder.remove_old_runs(limits.disk_bytes, keep=self.triage.evidence, busy_since_s=busy_since_s)
             self._show_status()
             if time.monotonic() - self._saved_at_s > SAVE_EVERY_S:
                 try:
@@ -177,9 +194,7 @@ class Hunt:
         """Return the limit that was reached, if any."""
         if self.state.seconds >= limits.seconds:
             return "time limit reached"
-        generation = self._scheduler.generation
-        started = 0 if generation is None else generation.started
-        if limits.runs is not None and self.state.learned_runs + started >= limits.runs:
+        if limits.runs is not None and self.runs + self._unprocessed >= limits.runs:
             return "all runs done"
         return None
 
@@ -203,23 +218,44 @@ class Hunt:
             job = self._scheduler.next_job(self._running.values(), ending=self._reached_limit(limits) is not None)
             if job is None:
                 return
+            started_s = time.time()
             future: Future[TrialResult | None] = workers.submit(job.task, job.trial)
-            self._running[future] = job
+            self._running[future], self._started_s[future] = job, started_s
+            if isinstance(job, NewTrial):
+                self._unprocessed += 1
+            if future.done():  # it ran in this process, so the time may be over
+                return
+
+    def _refine(self, trial: Trial, position: int) -> Trial:
+        if self._focus is None:
+            return trial
+        return as_stored(self._focus.refine(trial, position, self.state.seed, self.state.tried))
 
     def _collect_jobs(self, interruption: Interruption) -> None:
         """Wait up to `POLL_S` for jobs to finish, and hand their results to the generation or the triage."""
         for future in wait(self._running, timeout=POLL_S, return_when=FIRST_COMPLETED).done:
             result = self._result_of(future)
             job = self._running.pop(future)
+            del self._started_s[future]
+            self._has_new_run |= result is None or not result.exact
             if isinstance(job, NewTrial):
-                generation = self._scheduler.generation
-                if generation is not None and (result is not None or not interruption.by):
-                    generation.record(job.index, result)
+                self._collect_trial(job, result, interruption)
             elif job.shrinks_completely:
                 if not interruption.by:
                     self.triage.record_smallest(job.finding, result)
             elif result is not None:
                 self.triage.record_try(job.finding, result)
+
+    def _collect_trial(self, job: NewTrial, result: TrialResult | None, interruption: Interruption) -> None:
+        if result is None:
+            self._unprocessed -= 1
+            if not interruption.by:
+                job.generation.record(job.index, None)
+        elif result.exact:
+            job.generation.record(job.index, result)
+        else:
+            self._record([result])
+            job.generation.record(job.index, None)
 
     def _result_of(self, future: Future[TrialResult | None]) -> TrialResult | None:
         """Return the result of a job; None if it could not run."""
@@ -228,7 +264,11 @@ class Hunt:
         except EndedEarly:
             return None
         except CapsizeError as error:
-            self._handle_failure(error)
+            if future in self._beside_failure:
+                self.state.failed += 1
+            else:
+                self._beside_failure = set(self._running)
+                self._handle_failure(error)
             return None
         except Exception as error:  # a bug of capsize or of an adapter ends this trial, not the hunt
             logger.exception("a trial ended with an unexpected error")
@@ -251,40 +291,52 @@ class Hunt:
             self._log(f"pause     {self._pause_s} s, then the hunt goes on")
 
     def _process_results(self, interruption: Interruption) -> None:
-        """Process the results of the generation in order.
+        """Process the simulated results in order, and end the generations that are complete.
 
         After a signal, no more reports are written: the next session repeats the simulated trials that need one.
         """
-        generation = self._scheduler.generation
-        if generation is None:
-            return
-        for result in generation.ready_results():
-            if interruption.by and result.valid is not True and result.exact:
-                self._scheduler.generation = None
+        generations = self._scheduler.generations
+        while generations:
+            ready = list(generations[0].ready_results())
+            usable = list(takewhile(lambda result: result.valid is True or not interruption.by, ready))
+            self._record(usable)
+            if len(usable) < len(ready):
+                generations.clear()
+            elif generations[0].complete:
+                self._end_generation(generations.popleft().number)
+            else:
                 return
-            if result.trial_name not in self._finished:
-                self._record(result)
-        if generation.complete:
-            self._end_generation(generation.results)
-            self._scheduler.generation = None
 
-    def _record(self, result: TrialResult) -> None:
-        self.folder.append_result(result)
-        self._finished[result.trial_name] = result
-        self.state.count(result)
-        invalid = result if result.alarms else self.state.never_succeeded.as_invalid(result)
-        if invalid is not None:
-            self.triage.add(invalid, self.runs)
+    def _record(self, results: Sequence[TrialResult]) -> None:
+        if results:
+            self.folder.append_results(results)
+        for result in results:
+            self._unprocessed -= 1
+            self._finished[result.trial_name] = result
+            self.state.count(result)
+            invalid = result if result.alarms else self.state.never_succeeded.as_invalid(result)
+            if invalid is not None:
+                self.triage.add(invalid, self.runs)
+            if self._focus is not None and not result.exact:
+                self._count_tried(result)
 
-    def _end_generation(self, results: Sequence[TrialResult]) -> None:
-        self.search.learn(results)
+    def _count_tried(self, result: TrialResult) -> None:
+        with contextlib.suppress(StoreError):  # the user may have removed the run
+            for sentence in self.state.tried.add(self.folder.path / result.evidence, result.trial.options["workload"]):
+                self._log(f"left out  {sentence}")
+
+    def _end_generation(self, number: int) -> None:
+        names = [name for name, result in self._finished.items() if result.trial.generation <= number]
+        self.search.learn([self._finished.pop(name) for name in names])
         self.folder.write_learned(self.search.lines())
-        self.state.end_generation(self.runs, len(self.search.situations))
-        self._finished.clear()
+        self.state.end_generation(self.state.learned_runs + len(names), len(self.search.situations))
         self._save()
-        self.folder.clear_results()
+        self.folder.replace_results(self._finished.values())
 
     def _show_status(self) -> None:
+        if time.monotonic() - self._shown_at_s < POLL_S:
+            return
+        self._shown_at_s = time.monotonic()
         line = self.status()
         repeated = sorted({job.finding.name for job in self._running.values() if isinstance(job, Repetition)})
         if repeated:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 
+from capsize.campaign.hunt.search import GENERATION_SIZE, Search
 from capsize.campaign.hunt.triage import Repetition, Triage
 from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.trial import LibraryTrial, Trial, TrialResult
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,28 +18,30 @@ class NewTrial:
 
     task: Testbed
     trial: Trial
+    generation: Generation
     index: int
 
 
 Job = NewTrial | Repetition
+Refine = Callable[[Trial, int], Trial]
+"""Returns what runs in place of a generated trial, given its position in the hunt; see `Focus.refine`."""
 
 
 class Generation:
-    """The trials of one generation. They may finish in any order, but their results are processed in order.
+    """The trials of one generation, which may finish in any order. `finished` has its results of an earlier session."""
 
-    `finished` has the results of an earlier session, by the names of their trials.
-    """
-
-    def __init__(self, trials: Sequence[Trial], finished: Mapping[str, TrialResult]) -> None:
-        self.started = len(finished)  # some may belong to other trials, if an earlier capsize generated them
+    def __init__(self, number: int, trials: Sequence[Trial], finished: Collection[TrialResult]) -> None:
+        self.number = number
         self._trials = trials
         self._results: dict[int, TrialResult | None] = {}
-        """The result of each trial by its index; None if it could not run."""
+        """The result of each trial by its index; None if there is none to process."""
         self._waiting = deque[int]()
         self._processed = 0
+        names = {result.trial_name for result in finished}
+        seeds = {result.trial.seed for result in finished if not result.exact}  # a refined trial keeps only its seed
         for index, trial in enumerate(trials):
-            if trial.name in finished:
-                self._results[index] = finished[trial.name]
+            if finished and (trial.seed in seeds or trial.name in names):
+                self._results[index] = None
             else:
                 self._waiting.append(index)
 
@@ -52,23 +55,18 @@ class Generation:
         """Whether all results have been processed."""
         return self._processed == len(self._trials)
 
-    @property
-    def results(self) -> list[TrialResult]:
-        """The results of the trials that ran."""
-        return [result for result in self._results.values() if result is not None]
-
-    def start_next(self, testbed: Testbed) -> NewTrial:
+    def start_next(self, testbed: Testbed, refine: Refine) -> NewTrial:
         """Return the job for the next waiting trial."""
-        self.started += 1
         index = self._waiting.popleft()
         trial = self._trials[index]
-        return NewTrial(testbed.testbed_for(trial), trial, index)
+        if not isinstance(trial, LibraryTrial):
+            earlier = sum(not isinstance(other, LibraryTrial) for other in self._trials[:index])
+            trial = refine(trial, self.number * GENERATION_SIZE + earlier)
+        return NewTrial(testbed.testbed_for(trial), trial, self, index)
 
     def record(self, index: int, result: TrialResult | None) -> None:
-        """Record the result of a trial. A trial that could not run does not count as started."""
+        """Record the result of a trial."""
         self._results[index] = result
-        if result is None:
-            self.started -= 1
 
     def ready_results(self) -> Iterator[TrialResult]:
         """Yield each result once, as soon as all earlier ones are known."""
@@ -80,23 +78,27 @@ class Generation:
 
 
 class Scheduler:
-    """Shares the workers between the current generation and the findings."""
+    """Shares the workers between new trials and the findings. Generations overlap, so that no worker waits."""
 
-    def __init__(self, testbed: Testbed, triage: Triage) -> None:
-        self.generation: Generation | None = None
-        self._testbed = testbed
+    def __init__(self, search: Search, triage: Triage, finished: Collection[TrialResult], refine: Refine) -> None:
+        self.generations = deque[Generation]()
+        """Those that have begun and not ended, the oldest first."""
+        self._search = search
         self._triage = triage
+        self._finished = finished
+        self._refine = refine
         self._findings_first = False
 
     def next_job(self, running: Collection[Job], *, ending: bool) -> Job | None:
-        """Return the job to start next; None if there is none. A hunt that is `ending` starts no new trials."""
-        generation = self.generation
-        if ending or generation is None or not generation.has_waiting:
-            generation = None
+        """Return the job to start next. A hunt that is `ending` starts no new trials, so there may be none."""
         self._findings_first = not self._findings_first
-        if generation is None or self._findings_first:
+        if ending or self._findings_first:
             busy = {job.finding.folder for job in running if isinstance(job, Repetition)}
             repetition = self._triage.next_repetition(busy, ending=ending)
-            if repetition is not None:
+            if repetition is not None or ending:
                 return repetition
-        return None if generation is None else generation.start_next(self._testbed)
+        while not self.generations or not self.generations[-1].has_waiting:
+            number = self._search.learned + len(self.generations)
+            finished = [result for result in self._finished if result.trial.generation == number]
+            self.generations.append(Generation(number, self._search.generation(number), finished))
+        return self.generations[-1].start_next(self._search.testbed, self._refine)

@@ -27,6 +27,11 @@ FIRST_TRIALS = 16
 """How many trials of a generation come from the testbed's `first_trials`, until these are used up."""
 
 
+def as_stored(trial: Trial) -> Trial:
+    """Return a trial as it will be read from a file. There 1377 becomes 1377.0, which would change the trial's name."""
+    return Trial.from_json(json.loads(json.dumps(trial.to_json())))
+
+
 class Search:
     """Generates the trials of each generation, and counts the situations that their runs reached.
 
@@ -43,16 +48,13 @@ class Search:
         """Every situation seen so far, with the number of trials that were in it."""
 
     def generation(self, number: int) -> list[Trial]:
-        """Return the trials of a generation, counted from 0, as they will be read from a file.
-
-        Otherwise 1377 in a generated trial is 1377.0 after an interruption, and the trial looks like another one.
-        """
+        """Return the trials of a generation, counted from 0."""
         first = self._first_trials[number * FIRST_TRIALS : (number + 1) * FIRST_TRIALS]
         seeds = (
             stream(self.seed, "trial", number, index).getrandbits(48) for index in range(GENERATION_SIZE - len(first))
         )
         trials = (replace(trial, generation=number) for trial in (*first, *map(self.testbed.generate, seeds)))
-        return [Trial.from_json(json.loads(json.dumps(trial.to_json()))) for trial in trials]
+        return list(map(as_stored, trials))
 
     @cached_property
     def _first_trials(self) -> Sequence[Trial]:

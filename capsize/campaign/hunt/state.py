@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from capsize.campaign.hunt.never_succeeded import NeverSucceeded
+from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.trial import TrialResult
 
 VERSION = 1
@@ -59,6 +60,14 @@ class HuntState:
     """Why the latest run with an unknown verdict proved nothing."""
     status: str = ""
     """The status line, for `capsize serve`."""
+    tried: Tried = field(default_factory=Tried)
+
+    @property
+    def proved_little(self) -> bool:
+        """Whether most runs proved nothing. Simulated runs of a library do not make up for real ones."""
+        if self.tried.runs:
+            return 2 * self.tried.unknown_runs > self.tried.runs.total()
+        return 2 * self.verdicts["unknown"] > self.verdicts.total()
 
     def count(self, result: TrialResult) -> None:
         """Count the result of a new trial."""
@@ -95,6 +104,7 @@ class HuntState:
             "fruitless": dict(self.never_succeeded.runs),
             "status": self.status,
             "missing": self.why_unknown or "",
+            "tried": self.tried.to_json(),
         }
 
     @classmethod
@@ -119,4 +129,5 @@ class HuntState:
             never_succeeded=NeverSucceeded(dict(data["fruitless"])),
             why_unknown=data["missing"] or None,
             status=data["status"],
+            tried=Tried.from_json(data["tried"]),
         )

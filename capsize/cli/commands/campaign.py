@@ -17,7 +17,7 @@ import click
 
 from capsize.analysis.coverage_gaps import Note, find_common_gaps
 from capsize.campaign.family_table import FamilyRow, count_families
-from capsize.campaign.matrix import RunOutcome, execute, matrix, where
+from capsize.campaign.matrix import RunOutcome, execute, matrix, replace_unusable_workloads, where
 from capsize.campaign.workers import open_workers
 from capsize.cli import ci_output, options
 from capsize.cli.commands.run import as_data
@@ -93,6 +93,8 @@ def campaign(
     several = len({config.system for config in configs}) > 1
     with Progress(quiet=quiet) as progress, open_workers(workers, progress.log, clusters=configs) as pool:
         progress.log(f"backend   {where(configs)}")
+        if "://" not in workers:
+            configs = replace_unusable_workloads(configs, base, progress.log)
         outcomes: list[RunOutcome] = []
         results: list[Result] = []
         began = time.monotonic()

@@ -6,6 +6,7 @@ import json
 import re
 import shlex
 import sys
+import textwrap
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import fields, replace
@@ -15,6 +16,7 @@ from typing import Any
 
 import click
 
+from capsize.campaign.hunt.focus import Focus, list_outages
 from capsize.campaign.hunt.folder import claim_folder
 from capsize.campaign.hunt.issue import preemptions_of
 from capsize.campaign.hunt.loop import Hunt, Limits
@@ -23,12 +25,13 @@ from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.workers import open_workers
+from capsize.campaign.workload_check import describe, find_unusable
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.choose import backend_for, backend_for_run
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.cluster.loading.find import load, make
-from capsize.config import RunConfig, flag_of
+from capsize.config import DEFAULT, RunConfig, flag_of
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
 from capsize.run.plan.planner import prepare_system
@@ -89,7 +92,7 @@ def hunt(
     core: str | None,
     **settings: Any,
 ) -> int:
-    """Search for bugs for hours, and write them up.
+    """Search for bugs for minutes or hours, and write them up.
 
     Each run generates its own faults, workload, sizes and settings, except those that you fix with options. A finding
     is repeated to confirm it, reduced to the fewest faults, and written up as an issue.
@@ -112,8 +115,10 @@ def hunt(
             testbed, why = _real(replace(config, name=name), given, store, progress.log)
         progress.log(f"backend   {why}")
         folder = claim_folder(store, name, asked, seconds, runs)
+        focus = None
         if isinstance(testbed, RealNodes):
             testbed = replace(testbed, base=replace(testbed.base, name=folder.name))
+            focus = _focus(testbed, has_default_faults=config.faults == (DEFAULT,))
             if "://" in workers:
                 progress.log("library   not simulated: the machines of --workers do not have its driver")
             else:
@@ -123,6 +128,7 @@ def hunt(
             testbed,
             seed=config.seed,
             asked=asked,
+            focus=focus,
             ignore=ignore,
             argv=sys.argv,
             log=progress.log,
@@ -132,6 +138,11 @@ def hunt(
         if session.resumed:
             _clean_up_crashed_runs(folder)
         began = time.monotonic()
+        if focus is not None and "://" not in workers:
+            unusable = find_unusable(focus.nodes.base, focus.nodes.choices["workload"])
+            session.state.tried.left_out_workloads = unusable
+            for line in describe(unusable):
+                progress.log(line)
         try:
             ended = session.run(Limits(seconds, runs, int(disk_bytes)), pool)
         except CapsizeError as error:
@@ -170,6 +181,15 @@ def _real(
     for reason in testbed.left_out:
         log(f"left out  {reason}")
     return testbed, why
+
+
+def _focus(nodes: RealNodes, *, has_default_faults: bool) -> Focus:
+    if not has_default_faults:
+        return Focus(nodes)
+    base = nodes.base
+    name = backend_for(make(base.system, base.options), base.backend)
+    backend, _ = backend_for_run(replace(base, backend=name), "hunt")
+    return Focus(nodes, list_outages(nodes, backend))
 
 
 def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) -> tuple[Testbed, str]:
@@ -216,7 +236,7 @@ def _clean_up_crashed_runs(folder: Path) -> None:
 
 def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = False) -> str:
     """Return the text for stdout. If the hunt is `over`, the command `repeat` starts a new one."""
-    word = "FOUND" if hunt.confirmed else "NOTHING"
+    word = ("NOTHING", "FOUND", "UNKNOWN")[hunt.exit_code]
     lines = [f"{word:<8} {hunt.status()} · ended after {timedelta(seconds=round(took_s))}: {ended}"]
     for finding in hunt.confirmed:
         steps = count(len(finding.best.trial.schedule.steps), "fault")
@@ -233,6 +253,9 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
             lines.append(f"  note    {finding.name} is {finding.gone}")
         elif not finding.is_confirmed:
             lines.append(f"  note    {finding.name} {finding.status}; not counted: a busy machine can cause it")
+    if not hunt.confirmed:
+        for label, text in hunt.state.tried.summary():
+            lines += textwrap.wrap(text, 120, initial_indent=f"  {label:<8}", subsequent_indent=" " * 10)
     if note := note_on_unknown_runs(hunt):
         lines.append(f"  note    {note}")
     return "\n".join([*lines, f"  {'repeat' if over else 'continue'}  {repeat}"])
@@ -258,6 +281,7 @@ def as_data(hunt: Hunt, ended: str, repeat: str) -> dict[str, Any]:
         "seconds": round(hunt.state.seconds, 1),
         "situations": len(hunt.search.situations),
         "ended": ended,
+        "tried": hunt.state.tried.to_json(),
         "repeat": repeat,
         "findings": [
             {

@@ -1,0 +1,146 @@
+"""Gives each run of a hunt on real nodes a few kinds of faults, and many chances for each.
+
+Ten minutes have room for only a few dozen runs, and independent samples would miss whole families of faults. So faults,
+workloads and rhythms are dealt like cards: none comes again before all have come.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, TypeVar
+
+from capsize.campaign.hunt.rhythm import RHYTHMS, generate_focused, time_needed_s
+from capsize.campaign.hunt.tried import Tried
+from capsize.campaign.testbeds.real_nodes import RealNodes
+from capsize.campaign.trial import Trial
+from capsize.cluster.backends.backend import Backend
+from capsize.cluster.loading.find import make
+from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES
+from capsize.history.cluster import rollbacks
+from capsize.nemesis.families import TYPICAL_FAULTS, family_of
+from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults import choose
+from capsize.run.plan.planner import explain_left_out, explain_unfair, plan_run, takes_rollbacks
+from capsize.seed import stream
+
+T = TypeVar("T")
+LOADS: Mapping[str, tuple[Any, ...]] = {
+    "nodes": (3, 3, 3, 4, 5, 5, 5),
+    "time_limit_s": (15.0, 20.0),
+    "concurrency": (1, 2, 3, 3, 4, 4),
+    "rate": (100.0, 300.0, 300.0, 600.0),
+    "timeout_s": (0.3, 1.0, 1.0, 2.0),
+}
+"""Fields of a run's config that are dealt unless the user chose them."""
+PARTNERS = ("kills", "partitions", "power losses", "membership changes")
+"""Each run has a fault of these families: what other faults break often shows only after a restart or an election."""
+BESIDE = {"snapshot": (True, False), "transfer-leader": (True, False, False)}
+"""Requests that cost little, and the runs that send them. They also hide bugs: a new leader ends many a stall."""
+SWARM_EVERY = 4
+"""After the first generation, every n-th run has many kinds of faults, once or twice each."""
+RETRY_EVERY = 4
+"""Every n-th generation also tries what was left out, because that may have failed by bad luck."""
+PROVEN = frozenset(
+    group[0]
+    for run in DEFAULT_RUNS.values()
+    for groups in (run.faults, run.brisk_faults, *run.brisk_extras, OUTAGES)
+    for group in groups
+)
+"""The faults of default runs. They come twice as often as their variants."""
+
+
+def deal(cards: Sequence[T], position: int, seed: int, deck: str) -> T:
+    """Return the card at `position` of a deck that is shuffled anew whenever it is used up.
+
+    >>> sorted(deal("abc", position, 7, "letters") for position in range(3, 6))
+    ['a', 'b', 'c']
+    """
+    rounds, index = divmod(position, len(cards))
+    return stream(seed, "deck", deck, rounds).sample(cards, len(cards))[index]
+
+
+def list_outages(nodes: RealNodes, backend: Backend) -> tuple[str, ...]:
+    """Return the long outages that are possible in all runs of a hunt, and fair to its system."""
+    fewest = min(nodes.choices.get("nodes", (nodes.base.nodes,)))
+    plan = plan_run(replace(nodes.base, faults=(DEFAULT,), nodes=fewest))
+    return tuple(name for name in OUTAGES[0] if not explain_left_out(name, plan, backend))
+
+
+@dataclass(frozen=True, slots=True)
+class Focus:
+    """Chooses the trials for `nodes`; `outages` are faults beside those of that testbed."""
+
+    nodes: RealNodes
+    outages: tuple[str, ...] = ()
+
+    def refine(self, trial: Trial, position: int, seed: int, tried: Tried) -> Trial:
+        """Return what runs in place of a generated trial, at this `position` of the hunt with this `seed`."""
+        if trial.generation % RETRY_EVERY == RETRY_EVERY - 1:
+            tried = Tried()
+        base = self.nodes.base
+        faults = _without(base.faults, tried.left_out_faults)
+        workloads = _without(self.nodes.choices["workload"], tried.left_out_workloads)
+        nodes = replace(self.nodes, base=replace(base, faults=faults))
+        if not faults or base.then or (trial.generation and position % SWARM_EVERY == 0):  # upgrades have own stages
+            swarm = replace(nodes, choices={**nodes.choices, "workload": workloads}).generate(trial.seed)
+            return replace(swarm, generation=trial.generation)
+
+        kinds = _deal_faults(_without((*faults, *self.outages), tried.left_out_faults), position, seed)
+        if any(map(_rolls_back, kinds)):
+            if fitting := tuple(name for name in workloads if takes_rollbacks(replace(base, workload=name))):
+                workloads = fitting
+            else:
+                kinds = [kind for kind in kinds if not _rolls_back(kind)]
+        dealt = {name: (deal(LOADS[name], position, seed, name),) for name in LOADS if name in nodes.choices}
+        dealt["workload"] = (_deal_workload(workloads, position, seed),)
+        options = dict(replace(nodes, choices={**nodes.choices, **dealt}).generate(trial.seed).options)
+        settings = {**options.get("options", {}), **base.options}
+        system = make(base.system, settings)
+        if "time_limit_s" in options:
+            options["time_limit_s"] = max(options["time_limit_s"], time_needed_s(kinds, system))
+        config = replace(base, **{**options, "seed": trial.seed, "options": settings})
+        schedule = generate_focused(config, system, kinds, deal(RHYTHMS, position, seed, "rhythm"))
+        if nodes.left_out:  # the user named no faults, and some are unfair in one variant only
+            schedule = schedule.only([step for step in schedule.steps if not explain_unfair(step.fault, system)])
+        return Trial(trial.seed, options, schedule, trial.generation)
+
+
+def _without(names: Sequence[str], left_out: Collection[str]) -> tuple[str, ...]:
+    """Return the names that are not left out; all of them if none would remain."""
+    return tuple(name for name in names if name not in left_out) or tuple(names)
+
+
+def _deal_workload(workloads: Sequence[str], position: int, seed: int) -> str:
+    """Every second run has the first workload: many others are built on its operations, and show less of them."""
+    first, *others = workloads
+    return deal(others, position // 2, seed, "workload") if others and position % 2 else first
+
+
+def _deal_faults(names: Sequence[str], position: int, seed: int) -> list[type[Fault]]:
+    """Return a partner, two further faults, and the requests beside them."""
+    families: dict[str, list[str]] = {}
+    for name in names:
+        families.setdefault(family_of(name) or name, []).append(name)
+    for family, members in families.items():
+        families[family] = [name for name in members if name in {*PROVEN, *TYPICAL_FAULTS.get(family, ())}] or members
+    chosen: list[str] = []
+    if partners := [family for family in PARTNERS if family in families]:
+        family = deal(partners, position, seed, "partner")
+        chosen.append(deal(families[family], position // len(partners), seed, family))
+    opening = [family for family in families if family not in PARTNERS]
+    for card in (2 * position, 2 * position + 1):
+        if card < len(opening):
+            chosen.append(deal(families[deal(opening, card, seed, "family")], 0, seed, f"opening {card}"))
+        else:
+            deck = [*names, *(name for name in names if name in PROVEN)]
+            chosen.append(deal(deck, card - len(opening), seed, "fault"))
+    chosen += [name for name, cards in BESIDE.items() if name in names and deal(cards, position, seed, name)]
+    kinds = list(choose(tuple(dict.fromkeys(chosen))))
+    if any("monotonic" in kind.needs for kind in kinds):  # a process decides at its start which clocks are shifted
+        return [kind for kind in kinds if "clock" not in kind.needs or "monotonic" in kind.needs]
+    return kinds
+
+
+def _rolls_back(kind: type[Fault]) -> bool:
+    return any(fault.word in rollbacks.FAULTS for fault in kind.drawn or (kind,))

@@ -1,0 +1,103 @@
+"""A short hunt meets every family of faults, gives few kinds many chances, and leaves out what cannot work."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from capsize.campaign.hunt.focus import RETRY_EVERY, Focus, list_outages
+from capsize.campaign.hunt.search import as_stored
+from capsize.campaign.hunt.tried import MAX_MISSES, Tried
+from capsize.campaign.testbeds.real_nodes import real_nodes
+from capsize.campaign.trial import Trial
+from capsize.cluster.backends.local import LocalBackend
+from capsize.cluster.loading.find import installed_systems
+from capsize.config import RunConfig
+from capsize.history import store
+from capsize.nemesis.families import family_of
+from capsize.nemesis.schedule import Schedule
+from capsize.run.plan.planner import explain_unfair, plan_for_backend, plan_run
+
+
+def focus_of(system: str = "raft", **given: object) -> Focus:
+    options = {"bin": "echo"} if system == "maelstrom" else {}
+    nodes, _ = real_nodes(RunConfig(seed=1, system=system, backend="local", options=options, **given), given, Path())
+    return Focus(nodes, () if "faults" in given else list_outages(nodes, LocalBackend("test-focus")))
+
+
+def trials(focus: Focus, number: int, tried: Tried | None = None, generation: int = 0) -> list[Trial]:
+    blank = Trial(0, {}, Schedule((), 0), generation)
+    return [as_stored(focus.refine(replace(blank, seed=n), n, 7, tried or Tried())) for n in range(number)]
+
+
+def kinds_of(*trials: Trial) -> Counter[str]:
+    return Counter(step.kind for trial in trials for step in trial.schedule.steps)
+
+
+@pytest.mark.slow
+def test_six_runs_meet_every_family_with_few_kinds_each() -> None:
+    focus = focus_of()
+    first = trials(focus, 6)
+    assert set(map(family_of, kinds_of(*first))) == {"long outages", *map(family_of, focus.nodes.faults)}
+    for kinds in map(kinds_of, first):
+        assert len(kinds) <= 6
+        assert kinds.total() >= 2 * len(kinds)
+    assert all(len({trial.options[name] for trial in first}) > 1 for name in ("workload", "nodes", "rate"))
+
+
+def test_what_does_not_work_is_left_out_and_tried_again_much_later() -> None:
+    focus = focus_of(faults=("halves", "snapshot"), workload="register,lock", nodes=3)
+    tried = Tried(left_out_faults={"snapshot": "why"}, left_out_workloads={"lock": "why"})
+    for generation in (0, 1):
+        early = trials(focus, 4, tried, generation)
+        assert set(kinds_of(*early)) == {"halves"}
+        assert {(trial.options["workload"], trial.options.get("nodes")) for trial in early} == {("register", None)}
+    assert "snapshot" in kinds_of(*trials(focus, 4, tried, RETRY_EVERY - 1))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("system", sorted(installed_systems()))
+def test_a_run_refuses_none_of_these_trials(system: str, tmp_path: Path) -> None:
+    focus, backend, path = focus_of(system), LocalBackend("test-focus"), tmp_path / "schedule.json"
+    for trial in trials(focus, 12):
+        path.write_text(trial.schedule.to_text())
+        plan = plan_for_backend(plan_run(focus.nodes.config(trial, path)), backend)
+        assert plan.schedule.steps
+        assert not [step for step in plan.schedule.steps if explain_unfair(step.fault, plan.system)]
+
+
+def stored_run(folder: Path, landed: list[bool], outcomes: dict[str, dict[str, int]]) -> Path:
+    values = [
+        {"id": number, "kind": "snapshot", "targets": ["n1"], "phase": phase, "landed": has_landed}
+        for number, has_landed in enumerate(landed, start=1)
+        for phase in ("intend", "probe")
+    ]
+    events = [{"time_ns": 1, "process": "nemesis", "type": "info", "f": "snapshot", "value": each} for each in values]
+    (folder / store.HISTORY).write_text("".join(json.dumps(event) + "\n" for event in events))
+    store.write_json(folder / store.VERDICT, {"figures": {"health": {"operations": 50, "outcomes": outcomes}}})
+    return folder
+
+
+def test_a_fault_that_never_lands_is_named_once_and_one_that_did_stays(tmp_path: Path) -> None:
+    tried, misses = Tried(), [False] * MAX_MISSES
+    (sentence,) = tried.add(stored_run(tmp_path, misses, {}), "register")
+    assert sentence.startswith("snapshot: ")
+    assert not tried.add(tmp_path, "register")
+    assert not tried.add(stored_run(tmp_path, [True, *misses], {}), "register")
+    assert not tried.left_out_faults
+    assert tried.summary() == [
+        ("load", "150 operations; runs: register 3"),
+        ("faults", "1 landed, of 1 kind: snapshots 1"),
+    ]
+
+
+def test_a_workload_is_left_out_only_if_it_never_worked(tmp_path: Path) -> None:
+    tried = Tried()
+    tried.add(stored_run(tmp_path, [], {"add": {"ok": 1, "fail": 49}}), "set")
+    for workload in ("set", "queue", "set", "queue"):
+        tried.add(stored_run(tmp_path, [], {"add": {"fail": 50}}), workload)
+    assert list(tried.left_out_workloads) == ["queue"]

@@ -1,0 +1,54 @@
+"""A few requests show which workloads cannot work with a system."""
+
+from __future__ import annotations
+
+import pytest
+from fake_cluster import FakeClient, World, cluster_of
+
+from capsize.campaign import matrix
+from capsize.campaign.workload_check import NEEDS_CREATE, find_unusable
+from capsize.config import RunConfig
+from capsize.history.operation import Invocation, Value
+from capsize.run.plan.planner import CreatedCluster
+
+CONFIG = RunConfig(seed=1, system="fake_cluster:FakeSystem", nodes=3)
+APPLY = FakeClient._apply
+
+
+def unusable(*workloads: str) -> dict[str, str]:
+    world = World(3)
+    found = find_unusable(CONFIG, workloads, lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "a fake"))
+    assert world.destroyed
+    return found
+
+
+def test_only_a_workload_with_an_unknown_operation_is_left_out() -> None:
+    ((name, reason),) = unusable("register", "set", "append", "lock", "queue").items()
+    assert name == "append"
+    assert "no command is called append" in reason
+
+
+def test_workloads_on_a_cas_that_creates_no_key_are_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    def apply(client: FakeClient, op: Invocation) -> Value:
+        return False if op.f == "cas" and op.key not in client.world.values else APPLY(client, op)
+
+    monkeypatch.setattr(FakeClient, "_apply", apply)
+    assert unusable("lock", "queue", "set") == dict.fromkeys(("lock", "queue", "set"), NEEDS_CREATE)
+
+
+def test_a_workload_that_crashes_a_node_stays(monkeypatch: pytest.MonkeyPatch) -> None:
+    def apply(client: FakeClient, op: Invocation) -> Value:
+        client.world.alive[client.name] = op.f != "append"
+        return APPLY(client, op)
+
+    monkeypatch.setattr(FakeClient, "_apply", apply)
+    assert unusable("append") == {}
+
+
+def test_a_campaign_keeps_the_faults_of_a_run_whose_workload_cannot_work(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(matrix, "find_unusable", lambda *_: {"lock": "why"})
+    planned = matrix.matrix(CONFIG, systems=[CONFIG.system], workloads=["register"], faults=[CONFIG.faults], runs=3)
+    lines: list[str] = []
+    *_, third = matrix.replace_unusable_workloads(planned, CONFIG, lines.append)
+    assert (planned[2].workload, third.workload, third.faults) == ("lock", "register", planned[2].faults)
+    assert lines == ["left out  lock: why"]
