@@ -19,7 +19,6 @@ from capsize.cli.scaffold.discover_processes import running
 from capsize.cli.scaffold.discover_programs import find_programs
 from capsize.cli.scaffold.driver import CORES, init_core
 from capsize.errors import UsageError
-from capsize.version import __version__
 
 FILL_IN = "https://WHERE-CAPSIZE-IS/capsize"
 """Placeholder in the workflow if this capsize was installed from a folder."""
@@ -204,16 +203,14 @@ def _listed(words: Iterable[str]) -> str:
 
 
 def _source() -> str:
-    """Return what pip can install this capsize from: its repository, its release, or `FILL_IN` if unknown."""
+    """Return what pip can install this capsize from: its repository, or `FILL_IN` if unknown."""
     from importlib.metadata import distribution
     from urllib.parse import unquote
 
     from capsize.run.checkout import ask_git
 
     source = distribution("capsize").read_text("direct_url.json")
-    if source is None:
-        return f"capsize=={__version__}"
-    url = str(json.loads(source)["url"])
+    url = str(json.loads(source or "{}").get("url", ""))
     if url.startswith("file://"):
         url = ask_git(Path(unquote(url.removeprefix("file://"))), "config", "remote.origin.url") or ""
     url = re.sub(r"^git@([^:]+):", r"https://\1/", url)

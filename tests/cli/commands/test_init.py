@@ -303,11 +303,12 @@ def test_a_compose_file_without_containers_asks_for_them_before_anything_is_writ
     assert invoke(["init"]) == 0, "the server of this folder may have nothing to do with Compose"
 
 
-def test_a_workflow_never_installs_by_name_what_came_from_a_folder(
-    folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("has_origin", [True, False])
+def test_a_workflow_never_installs_capsize_by_name(
+    has_origin: bool, folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    told = json.dumps({"url": f"file://{folder}"})
-    monkeypatch.setattr("importlib.metadata.distribution", lambda name: SimpleNamespace(read_text=lambda file: told))
+    origin = json.dumps({"url": f"file://{folder}"}) if has_origin else None
+    monkeypatch.setattr("importlib.metadata.distribution", lambda name: SimpleNamespace(read_text=lambda file: origin))
     assert invoke(["init"]) == 0
     assert f"replace {FILL_IN} with" in capsys.readouterr().out
     assert f'pip install "capsize @ git+{FILL_IN}"' in Path(".github/workflows/capsize.yml").read_text()
