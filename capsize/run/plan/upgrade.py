@@ -37,9 +37,9 @@ def make_upgraded(config: RunConfig, system: System) -> System | None:
 
 
 def _check_direction(system: System, upgraded: System) -> None:
-    """Refuse an older release if the system cannot go back to it: its servers would stop, which counts as a crash."""
+    """Refuse an older release that `downgrades` rules out: the servers would stop, which counts as a crash."""
     first, then = _version_of(system), _version_of(upgraded)
-    if not is_older(then, first):
+    if not system.downgrades or not is_older(then, first):
         return
     if first.startswith(f"{then}."):
         raise UsageError(f"--then version={then}: the nodes start with {first} of this series; name a release")

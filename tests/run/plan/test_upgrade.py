@@ -76,6 +76,14 @@ def test_a_newer_release_a_binary_and_an_allowed_downgrade_are_planned(first: st
     assert rollout(plan.schedule) == ["upgrade"] * 3
 
 
+def test_an_adapter_that_says_nothing_about_downgrades_may_get_an_older_release(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(type(plan_run(config()).system), "downgrades", "")
+    plan = plan_run(config(options={"version": "2.0.0"}, faults=("upgrade",)))
+    assert rollout(plan.schedule) == ["upgrade"] * 3
+
+
 def test_an_upgrade_declares_no_election_time_that_the_adapter_left_open() -> None:
     assert "election_s" not in vars(plan_run(config(system="nats", then={"history": "2"})).system)
     assert plan_run(config(system="etcd", then={"election_ms": "2000"})).system.election_s == 6
