@@ -12,11 +12,12 @@ from typing import Any
 from capsize.errors import StoreError
 from capsize.history.cluster.fault_table import faults_where
 from capsize.history.json_object import JsonObject
-from capsize.history.operation import NEMESIS
+from capsize.history.operation import NEMESIS, freeze
+from capsize.history.previous import CHANGES, previous_of
 
 FIRST = 1
 """The version of a file that states none, and of every file that uses nothing below."""
-NEWEST = {"history.jsonl": 2, "run.json": 2, "trial.json": 2}
+NEWEST = {"history.jsonl": 3, "run.json": 2, "trial.json": 3}
 """By the name of a file, the latest version that this capsize reads, unless that is the first."""
 
 SIMULATED_RUN = 2
@@ -26,11 +27,17 @@ NEMESIS_LINES = {
     **dict.fromkeys(faults_where(lambda facts: facts.rolls_back_to is not None), 2),
     "liveness-mode": 2,
     "key-probe": 2,
+    "shortage": 3,
+    "unserved": 3,
 }
 """By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
 capsize may be killed before the rollback is recorded."""
 OPERATIONS = {("cas-register", "delete"): 2}
 """By the workload's model and `f`, the version of a history with such an operation."""
+ANSWERS_OF_WRITES = 2
+"""Of a history in which a write says what it found. Readers of version 1 do not check that answer."""
+MOVING_VOTES = 2
+"""Of a history whose system declares `moves_votes`. Readers of version 1 take a moved vote for a bug."""
 TRIAL_OPTIONS = {
     "waits_for_checks": 2,
     "exact_faults": 2,
@@ -38,8 +45,9 @@ TRIAL_OPTIONS = {
     "deadlines": 2,
     "whole_configurations": 2,
     "counts_voters": 2,
+    "revision": 3,
 }
-"""By option, the version of a trial that sets it. Readers of version 1 ignore it, and simulate another run."""
+"""By option, the version of a trial that sets it. Earlier readers ignore it, and simulate another run."""
 
 
 def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
@@ -50,10 +58,15 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
     (2, 1)
     """
     if event.get("process") != NEMESIS:
+        result = event.get("result")
+        if result is not None and event["f"] in CHANGES and previous_of(freeze(result)):
+            return ANSWERS_OF_WRITES
         return OPERATIONS.get((model or "", event["f"]), FIRST)
     value = JsonObject.of(event.get("value"))
     if value.text("phase") == "skip":
         return FIRST
+    if value.get("moves_votes") is True:
+        return MOVING_VOTES
     names = str(event.get("f")), value.child("fault").text("fault")  # a schedule may rename a fault
     return max(NEMESIS_LINES.get(name, FIRST) for name in names)
 

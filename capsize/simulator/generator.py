@@ -12,7 +12,7 @@ from dataclasses import fields, replace
 from typing import Any
 
 from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
-from capsize.errors import no_such
+from capsize.errors import UsageError, no_such
 from capsize.nemesis.faults import FAULTS as FAULT_CLASSES
 from capsize.nemesis.faults.clock import RateTime
 from capsize.nemesis.faults.messages import Messages
@@ -30,7 +30,7 @@ from capsize.simulator.checks.liveness import CUT_OFF, DOWN
 from capsize.simulator.drivers.core import About
 from capsize.simulator.nemesis.supported import FAULTS
 from capsize.simulator.node import FAILPOINTS, RARE_WRITE
-from capsize.simulator.settings import Load, Settings
+from capsize.simulator.settings import REVISION, Load, Settings
 
 BEGIN_S, END_S = 0.4, 0.2
 """Without faults at the beginning and at the end of the load."""
@@ -121,6 +121,8 @@ def generate_run(
             **({} if operations is None else {"most": operations, "rate": max(1.0, 1.5 * operations / limit_s)}),
         },
     }
+    if REVISION:
+        options["revision"] = REVISION
     options |= opt_ins.varied_settings(seed, about, fixed, size)
     options |= opt_ins.member_options(stream(seed, "members"), about, words)
     has_learners = options.get("learners") or any(quirk.name.startswith("members.") for quirk in quirks)
@@ -222,7 +224,9 @@ def _retry_options(rng: random.Random, words: Sequence[str]) -> dict[str, Any]:
 
 
 def settings_from(seed: int, options: Mapping[str, Any], schedule: Schedule) -> Settings:
-    """Return the settings of a run from its stored options. Raises UsageError for an unknown drill."""
+    """Return the settings of a run from its stored options. Raises UsageError for an unknown drill or revision."""
+    if (revision := options.get("revision", 0)) not in range(REVISION + 1):
+        raise UsageError(f"the trial needs revision {revision!r} of the simulator; install a newer capsize")
     for name, _ in options.get("drills", ()):
         if name not in DRILLS:
             raise no_such("drill", name, DRILLS)

@@ -9,6 +9,10 @@ from typing import Any
 from capsize.nemesis.schedule import Schedule
 from capsize.simulator.network import Disturbance
 
+REVISION = 0
+"""The revision of the simulator that new trials get. Stored trials must repeat byte for byte, so a correction that
+changes runs raises this number, and applies only if `Settings.revision` has reached it. Add no further switch."""
+
 
 @dataclass(frozen=True, slots=True)
 class Load:
@@ -92,6 +96,8 @@ class Settings:
     """Whether nodes have addresses, and may get new ones."""
     counts_voters: bool = False
     """Whether bit flips are limited to a minority of the voters, not of all nodes."""
+    revision: int = 0
+    """The `REVISION` with which the trial was generated."""
 
     def core_at(self, node: int, incarnation: int) -> Mapping[str, Any]:
         """Return the settings for one boot of a node. Both count from 1."""

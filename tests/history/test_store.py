@@ -164,11 +164,11 @@ def test_a_file_without_a_version_is_of_version_1(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["run.json", "verdict.json", "hunt.json", "trial.json"])
 def test_a_file_of_a_newer_capsize_is_refused_with_its_version(name: str, tmp_path: Path) -> None:
-    (tmp_path / name).write_text('{"version": 3, "more": []}')
+    (tmp_path / name).write_text('{"version": 9, "more": []}')
     with pytest.raises(StoreError) as refused:
         read_json(tmp_path / name)
-    newest = "2" if name in ("run.json", "trial.json") else "1"
-    assert mentions_only(str(refused.value), f"{tmp_path / name}:", "version 3", "newer", newest, "install")
+    newest = {"run.json": "2", "trial.json": "3"}.get(name, "1")
+    assert mentions_only(str(refused.value), f"{tmp_path / name}:", "version 9", "newer", newest, "install")
 
 
 @pytest.mark.parametrize("version", ["0", "-1", '"1"', "true", "1.5", "null"])
