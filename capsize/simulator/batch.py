@@ -83,11 +83,21 @@ class SideBySide:
                 del events[index], answered[index]
                 yield run
 
+    def execute_apart(self, starts: Iterable[Start]) -> Iterator[Run]:
+        """Execute each run in a new process, where its nodes always get the same ids. A process never reuses one."""
+        for start in starts:
+            if self._handle:
+                self.reopen()
+            yield from self.execute([start])
+
     def _begin(self, start: Start) -> Run:
         self._handle += MAX_NODES
         return start(self._handle)
 
     def reopen(self) -> None:
         """Start the core anew."""
+        shows_messages = isinstance(self.core, Driver) and self.core.shows_messages
         self.core.close()
         self._start()
+        if isinstance(self.core, Driver):
+            self.core.shows_messages = shows_messages

@@ -1,8 +1,7 @@
 """Checks that a core is deterministic: the same events must give the same answers, in every process.
 
 Runs are executed side by side in one process, and then each alone in a new one. So a core fails that reads a clock
-or generates its own random numbers, and also one whose nodes share something that they should not. The nodes have other
-ids the second time, as they have alone and in a batch, so a core also fails if its answers depend on them.
+or generates its own random numbers, and also one whose nodes share something that they should not.
 """
 
 from __future__ import annotations
@@ -21,17 +20,22 @@ LATE_HANDLE = 15_625 * MAX_NODES
 
 
 def execute_twice(
-    open_core: Callable[[], Core], starts: Sequence[Start], on_finished: Callable[[Run], object] = lambda run: None
-) -> str:
-    """Execute these runs twice; describe the first difference, or return "". `on_finished` gets each run once.
+    open_core: Callable[[], Core],
+    starts: Sequence[Start],
+    on_finished: Callable[[Run], object] = lambda run: None,
+    *,
+    other_ids: bool = True,
+) -> str | None:
+    """Execute these runs twice; describe the first difference, or return None. `on_finished` gets each run once.
 
+    With `other_ids`, the nodes have other ids each time, as they have alone and in a batch.
     If the core's process ends, nothing can be compared: the runs that follow report the crash.
     """
     first = open_core()
     try:
-        journals = _side_by_side(first, starts, on_finished)
+        journals = _side_by_side(first, starts, on_finished, LATE_HANDLE if other_ids else 0)
     except CoreDied:
-        return ""
+        return None
     finally:
         first.close()
     second = open_core()
@@ -40,14 +44,16 @@ def execute_twice(
             if difference := _compare(second, start(number * MAX_NODES), journal):
                 return difference
     except CoreDied:
-        return ""
+        return None
     finally:
         second.close()
-    return ""
+    return None
 
 
-def _side_by_side(core: Core, starts: Sequence[Start], on_finished: Callable[[Run], object]) -> list[list[Exchange]]:
-    runs = [start(LATE_HANDLE + number * MAX_NODES) for number, start in enumerate(starts, 1)]
+def _side_by_side(
+    core: Core, starts: Sequence[Start], on_finished: Callable[[Run], object], handle: int
+) -> list[list[Exchange]]:
+    runs = [start(handle + number * MAX_NODES) for number, start in enumerate(starts, 1)]
     journals: list[list[Exchange]] = [[] for _ in runs]
     active: list[Any] = []
     for run, journal in zip(runs, journals, strict=True):
@@ -66,7 +72,7 @@ def _side_by_side(core: Core, starts: Sequence[Start], on_finished: Callable[[Ru
     return journals
 
 
-def _compare(core: Core, run: Run, journal: Sequence[Exchange]) -> str:
+def _compare(core: Core, run: Run, journal: Sequence[Exchange]) -> str | None:
     """Execute a run again; return the first answer that differs from the journal."""
     events = run.events()
     event = next(events)
@@ -82,4 +88,4 @@ def _compare(core: Core, run: Run, journal: Sequence[Exchange]) -> str:
             event = events.send(answer)
         except StopIteration:
             break
-    return ""
+    return None

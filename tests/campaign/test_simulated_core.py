@@ -66,6 +66,33 @@ def test_a_shrunk_trial_has_every_setting_that_the_driver_named() -> None:
     assert small.trial.options["options"] == {"mistake": "no-sync", "idle": "first"}
 
 
+SEEDED_BY_ID = f"""
+import json, random, sys
+sys.path.insert(0, {str(Path(__file__).parents[1] / "fakes")!r})
+from primary_core import Primary
+core, generators = Primary(), {{}}
+def answer(event):
+    if event[2] == "message" and generators.setdefault(event[0], random.Random(event[0])).random() < 0.2:
+        return {{}}
+    return core.exchange([event])[0]
+for line in sys.stdin:
+    print(json.dumps([answer(event) for event in json.loads(line)]), flush=True)
+"""
+
+
+@pytest.mark.slow
+def test_a_core_that_seeds_itself_from_its_ids_repeats_alone_and_in_a_batch() -> None:
+    command = shlex.join([sys.executable, "-S", "-c", SEEDED_BY_ID])
+    try:
+        seeded = simulated_testbed(command, fixed={"mistake": ""}, nodes=3, faults=[], operations=80)
+        assert seeded.depends_on_ids
+        trial = seeded.generate(7)
+        in_batch = {result.figures["events"] for result in seeded.execute_all([trial] * 3)}
+        assert in_batch == {seeded.run_unchecked(trial).asked}
+    finally:
+        close(command)
+
+
 def test_a_core_that_is_not_deterministic_is_refused() -> None:
     with pytest.raises(AdapterError, match="not deterministic, so nothing can be checked"):
         simulated_testbed(PROGRAM, fixed={"mistake": "clock"})

@@ -43,14 +43,14 @@ def test_a_program_that_dies_ends_only_the_run_that_killed_it() -> None:
 
 @pytest.mark.slow
 def test_a_core_that_reads_a_clock_is_refused_with_the_first_difference() -> None:
-    assert execute_twice(partial(Driver, PROGRAM), starts(["", ""])) == ""
+    assert execute_twice(partial(Driver, PROGRAM), starts(["", ""])) is None
     difference = execute_twice(partial(Driver, PROGRAM), starts(["", "clock"]))
     assert difference.startswith("seed 1 gives two different runs. At 0.")
     assert '"time" was ' in difference
 
 
 def test_a_program_that_dies_is_left_to_the_runs_that_follow() -> None:
-    assert execute_twice(partial(Driver, PROGRAM), starts(["", "exit"])) == ""
+    assert execute_twice(partial(Driver, PROGRAM), starts(["", "exit"])) is None
 
 
 @pytest.mark.parametrize(

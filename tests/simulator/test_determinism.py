@@ -20,11 +20,12 @@ class ByLengthOfId(Primary):
         return answer | {"wake": 10**9 + len(str(number))} if word == "boot" else answer
 
 
-def difference(core: type[Primary]) -> str:
+def difference(core: type[Primary], *, other_ids: bool = True) -> str | None:
     settings = Settings(1, 3, 0.5, load=Load(2, 20.0))
-    return execute_twice(core, [lambda handle: Run(settings, about_from(HELLO), handle=handle)])
+    return execute_twice(core, [lambda handle: Run(settings, about_from(HELLO), handle=handle)], other_ids=other_ids)
 
 
-def test_a_core_whose_answers_depend_on_its_ids_is_not_deterministic() -> None:
-    assert difference(Primary) == ""
+def test_a_core_whose_answers_depend_on_its_ids_repeats_only_with_the_same_ids() -> None:
+    assert difference(Primary) is None
+    assert difference(ByLengthOfId, other_ids=False) is None
     assert "wake" in difference(ByLengthOfId)

@@ -62,7 +62,7 @@ def test_it_survives_faults_and_all_of_rafts_invariants_are_checked() -> None:
 @pytest.mark.slow
 def test_the_same_events_give_the_same_answers() -> None:
     faults = [{"at_s": 0.7, "duration_s": 0.3, "fault": LEADER_CUT}]
-    assert execute_twice(ReferenceRaft, [start(faults), start([], seed=2)]) == ""
+    assert execute_twice(ReferenceRaft, [start(faults), start([], seed=2)]) is None
 
 
 @pytest.mark.parametrize(

@@ -58,6 +58,10 @@ CHECKED_SEEDS = (1, 2)
 """The seeds of the determinism check. They never change, because these runs also show the kinds of messages."""
 CHECKED_S = 2.5
 MAX_REASONS = 5
+DEPENDS_ON_IDS = (
+    "the driver's answers depend on the id in `node`, so each run gets a new process, which is slower; "
+    "take `name` and `seed` from `boot` instead"
+)
 
 _drivers: dict[tuple[int, str], SideBySide] = {}
 """The drivers, by process and command line: a forked process must not use those of its parent."""
@@ -101,6 +105,7 @@ def show_driver_stderr(command: str) -> Generator[None, None, None]:
     try:
         yield
     finally:
+        core = driver(command).core  # it may have been started anew
         if isinstance(core, Driver):
             core.show_messages()
             core.shows_messages = False
@@ -123,6 +128,8 @@ class SimulatedCore(Testbed):
     """How many requests all clients send in a run."""
     named: tuple[str, ...] = ()
     """The arguments of `capsize simulate` that name the core; () for `--core`."""
+    depends_on_ids: bool = False
+    """Whether the answers of the core depend on the ids of its nodes. Then each run gets a process of its own."""
 
     @property
     def about(self) -> str:
@@ -174,9 +181,13 @@ class SimulatedCore(Testbed):
         script, faults = parse(trial.script_text, trial.script_name), trial.injected
         return lambda handle: Scripted(settings, self.hello, script, faults, handle=handle, record=record)
 
+    def _simulate(self, starts: Iterable[Start]) -> Iterator[Run]:
+        side = driver(self.core)
+        return side.execute_apart(starts) if self.depends_on_ids else side.execute(starts)
+
     def run_unchecked(self, trial: Trial, *, record: bool = False) -> Run:
         """Simulate a trial, and return the finished run."""
-        (run,) = driver(self.core).execute([self.start(trial, record=record)])
+        (run,) = self._simulate([self.start(trial, record=record)])
         return run
 
     def execute(self, trial: Trial) -> TrialResult:
@@ -205,7 +216,7 @@ class SimulatedCore(Testbed):
             return run
 
         starts = [partial(begin, index, self.start(trial)) for index, trial in enumerate(trials)]
-        for run in driver(self.core).execute(starts):
+        for run in self._simulate(starts):
             index = indexes[id(run)]
             results[index] = _result(trials[index], run, (time.monotonic() - began) / len(trials))
             run.facts.clear()  # no garbage is collected here
@@ -242,8 +253,8 @@ class SimulatedCore(Testbed):
         run = shrinker.failing.run
         return _result(with_all_settings(shrinker.best), run, time.monotonic() - began)
 
-    def check_determinism(self, trials: Sequence[Trial]) -> tuple[str, ...]:
-        """Run these trials twice; return the kinds of messages that the core sent.
+    def check_determinism(self, trials: Sequence[Trial]) -> SimulatedCore:
+        """Run these trials twice; return the testbed in which they repeat, with the kinds of messages that were sent.
 
         Raises AdapterError with the first difference between two equal runs.
         """
@@ -253,10 +264,13 @@ class SimulatedCore(Testbed):
             kinds.update(str(fact.msg["type"]) for fact in run.facts if fact.ev == "send")
 
         starts = [self.start(trial, record=True) for trial in trials]
-        if difference := execute_twice(partial(open_core, self.core), starts, note):
+        difference = execute_twice(partial(open_core, self.core), starts, note, other_ids=not self.depends_on_ids)
+        if difference is not None and not self.depends_on_ids:
+            return replace(self, depends_on_ids=True).check_determinism(trials)
+        if difference is not None:
             problem = "the core is not deterministic, so nothing can be checked (docs/how-to/simulate-a-library.md)"
             raise AdapterError(f"--core: {problem}: {difference}")
-        return tuple(sorted(kinds))
+        return replace(self, kinds=self.kinds or tuple(sorted(kinds)))
 
     @property
     def simulate(self) -> tuple[str, ...]:
@@ -341,8 +355,7 @@ def simulated_testbed(
     if core == WORD:
         check_settings(settings)
         return testbed
-    seen = testbed.check_determinism([_shorten(testbed.generate(seed)) for seed in CHECKED_SEEDS])
-    return replace(testbed, kinds=hello.kinds or seen)
+    return testbed.check_determinism([_shorten(testbed.generate(seed)) for seed in CHECKED_SEEDS])
 
 
 def _shorten(trial: Trial) -> Trial:
