@@ -21,7 +21,7 @@ from capsize.history.operation import NEMESIS
 
 Line = Mapping[str, Any]
 
-BY_THEMSELVES: dict[str, tuple[str, ...]] = {
+FAULTS_ENDED_BY: dict[str, tuple[str, ...]] = {
     "start": ("kill", "crash", "stop-node"),
     "restart": ("kill", "crash", "stop-node"),
     "resume": ("pause", "suspend"),
@@ -133,10 +133,19 @@ def _ended_by(word: str) -> tuple[str, ...]:
 
     >>> _ended_by("stop-partition"), _ended_by("partition-heal"), _ended_by("read")
     (('start-partition',), ('partition-inject', 'partition'), ())
+    >>> _ended_by("leader-resume"), _ended_by("thaw_node")
+    (('leader-pause', 'leader-suspend'), ('freeze_node',))
     """
     parts = word.split("-")
     begun = "-".join(BEGINS.get(part, part) for part in parts), "-".join(part for part in parts if part != "heal")
-    return *BY_THEMSELVES.get(word, ()), *(other for other in begun if other not in ("", word))
+    qualified = (
+        word[: part.start()] + fault + word[part.end() :]
+        for part in re.finditer(r"[a-z]+", word)
+        if part[0] not in BEGINS
+        for fault in FAULTS_ENDED_BY.get(part[0], ())
+    )
+    names = dict.fromkeys([*FAULTS_ENDED_BY.get(word, ()), *begun, *qualified])
+    return tuple(name for name in names if name not in ("", word))
 
 
 def _targets(lines: Sequence[Line]) -> list[str]:
