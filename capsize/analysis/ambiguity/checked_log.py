@@ -12,6 +12,7 @@ from capsize.checker.budget import Budget
 from capsize.errors import CapsizeError
 from capsize.history.columns import History
 from capsize.history.formats import read_history
+from capsize.history.formats.append_answers import with_reads_for_appends
 from capsize.history.formats.mapping.options import Chosen, parse_chosen
 
 
@@ -27,6 +28,7 @@ class CheckedLog:
     budget: Budget
     format_is_named: bool
     model_is_named: bool
+    reads_appends: bool
 
     def may_be_valid(self, history: History | None) -> bool:
         """Return whether no checker finds an anomaly in another reading of the log."""
@@ -49,6 +51,7 @@ class CheckedLog:
             field_paths[part] = [*more, *field_paths.get(part, ())]
         other = replace(self.chosen, fields=field_paths, answers={**words, **self.chosen.answers}, unmatched={})
         try:
-            return read_history(self.path, self.format if self.format_is_named else None, chosen=other)
+            history = read_history(self.path, self.format if self.format_is_named else None, chosen=other)
         except CapsizeError:
             return None
+        return with_reads_for_appends(history) if self.reads_appends else history

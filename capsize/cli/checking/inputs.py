@@ -7,12 +7,23 @@ import stat
 import sys
 from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from pathlib import Path, PosixPath
 from typing import Any
 
 from capsize.errors import UsageError, in_words, line_of
 
 STDIN = "-"
+
+
+@dataclass(frozen=True, slots=True)
+class Input:
+    """A history to check, with notes for its verdict; or the `refusal` to check it."""
+
+    path: Path
+    notes: tuple[str, ...] = ()
+    notes_if_invalid: tuple[str, ...] = ()
+    refusal: str | None = None
 
 
 class Piped(PosixPath):

@@ -17,8 +17,9 @@ from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_
 from capsize.gc_pause import uncollected
 from capsize.history.columns import History
 from capsize.history.formats import read_history, recognise
+from capsize.history.formats.append_answers import with_reads_for_appends
 from capsize.history.formats.folders import is_run
-from capsize.history.formats.joined import Joined
+from capsize.history.formats.joined import Joined, files_of
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, validity_name
 from capsize.report.text import ANOMALIES_SHOWN, first_line, problems, unchecked, untested_lines
@@ -33,6 +34,9 @@ if TYPE_CHECKING:
     from capsize.report.ci_result import Result
 
 Progress = Callable[[int, int], None]
+REQUIRED_PARTS = ("client", "op", "key", "scope", "value", "result", "start", "end", "duration")
+"""A log that lacks the field that --field names for one of these would be misread. Other fields and words, such as
+those of errors, occur only in some logs of a program, and one command must serve them all."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,13 +122,15 @@ class PathResult:
         from capsize.report.ci_result import Result
 
         known = (("model", self.model), ("operations", f"{self.operations:,}"))
+        is_joined = isinstance(self.path, Joined) and self.verdict is not None
+        arguments = [*files_of(self.path), "--join"] if is_joined else [self.path]
         return Result(
             suite=f"check.{self.model or 'history'}",
             name=str(self.path),
             verdict=self.verdict,
             error=self.error,
             seconds=self.read_s + self.check_s,
-            repeat=f"capsize check {self.path}",
+            repeat=shlex.join(["capsize", "check", *map(str, arguments)]),
             facts=() if self.verdict is None else known,
         )
 
@@ -141,6 +147,12 @@ class Request:
     budget: Budget | None
     time_limit_s: float | None
     alone: bool
+
+    @property
+    def reads_appends(self) -> bool:
+        """Whether the answers of appends may count as reads. A user's own model or checker gets them as they are."""
+        is_built_in = not (self.checker or self.level) and self.model.partition("=")[0] in ("", "kv", "list")
+        return is_built_in and not (self.chosen and self.chosen.ignores("previous"))
 
     def run_check(
         self,
@@ -170,6 +182,10 @@ OnVerdict = Callable[[PathResult], None]
 """Called with the verdict before its explanation is known."""
 
 
+class _Unexplained(Exception):
+    """Ends the check of an invalid history before its explanation."""
+
+
 def analyze_path(
     path: Path,
     *,
@@ -181,19 +197,23 @@ def analyze_path(
     budget: Budget | None = None,
     time_limit_s: float | None = None,
     alone: bool = True,
+    explains: bool = True,
     on_verdict: OnVerdict | None = None,
     progress: Progress | None = None,
 ) -> PathResult:
     """Check one file or run. Errors are returned in the result, not raised.
 
     The history of a run is checked as the whole run, unless `model`, `level` or `checker` ask for something else.
-    If the file is checked `alone`, each option in `chosen` must match something in it.
+    If the file is checked `alone`, it must have the fields that `chosen` names.
+    Without `explains`, the result of an invalid history has only its verdict.
     """
     request = Request(model, level, checker, format, chosen, budget, time_limit_s, alone)
     first: list[PathResult] = []  # it has the times when the verdict was first known
 
     def take(result: PathResult) -> None:
         first.append(result)
+        if result.word == "INVALID" and not explains:
+            raise _Unexplained
         if on_verdict is not None:
             on_verdict(result)
 
@@ -210,6 +230,8 @@ def analyze_path(
             whole = shlex.join(["capsize", "check", str(run)])
             notes.append(f"only the history was checked; {whole} checks the whole run")
         return replace(first[0], verdict=verdict, notes=tuple(notes))
+    except _Unexplained:
+        return first[0]
     except CapsizeError as error:
         refusal = _refusal(path, request, error)
         line = " ".join((str(error) if refusal is None else refusal.headline(error)).split())
@@ -233,11 +255,18 @@ def _refusal(path: Path, request: Request, error: CapsizeError) -> Refusal | Non
     return refusal_of(path, error, request.chosen, by_name=bool(request.model or request.checker))
 
 
-def unmatched_options(chosen: Chosen | None, where: str) -> UsageError | None:
-    """Return the error for options that have matched nothing; None if all have."""
+def misspelled_options(chosen: Chosen | None, where: str) -> UsageError | None:
+    """Return the error for options that matched nothing and name one of the `REQUIRED_PARTS`, or an unknown meaning."""
     if chosen is None or not chosen.unmatched:
         return None
-    options = ", ".join(chosen.unmatched)
+    from capsize.cli.checking.refusal import OPERATIONS
+    from capsize.history.formats.mapping.options import word_option
+
+    groups = [[path.option for path in paths] for part, paths in chosen.fields.items() if part in REQUIRED_PARTS]
+    groups += [[word_option(word, f)] for word, f in chosen.operations.items() if f not in (*OPERATIONS, "ignore")]
+    options = ", ".join(option for group in groups if chosen.unmatched.keys() >= set(group) for option in group)
+    if not options:
+        return None
     return UsageError(f"{options}: matched nothing in {where}; check the spelling and the meaning, or leave it out")
 
 
@@ -297,8 +326,10 @@ def _check_file(
     format = "operations" if chosen and chosen.function else request.format or recognise(path, chosen)
     if chosen is not None:
         chosen.match_values(history.table)
-    if request.alone and (unmatched := unmatched_options(chosen, str(path))):
-        raise unmatched
+    if request.alone and (misspelled := misspelled_options(chosen, str(path))):
+        raise misspelled
+    if request.reads_appends:
+        history = with_reads_for_appends(history)
     if isinstance(path, Joined):
         history.options = (*history.options, "--join")
     if request.level == "sequential":  # its witness names the processes of this history
@@ -368,6 +399,7 @@ def _refuse_if_in_doubt(
         request.budget or Budget(),
         format_is_named=bool(request.format),
         model_is_named=bool(request.model),
+        reads_appends=request.reads_appends,
     )
     refuse_if_in_doubt(log, valid=valid)
 

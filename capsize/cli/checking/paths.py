@@ -20,8 +20,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capsize.cli import ci_output
-from capsize.cli.checking.inputs import load_function, with_pipes_copied
-from capsize.errors import CapsizeError, UsageError, in_words
+from capsize.cli.checking.inputs import Input, load_function, with_pipes_copied
+from capsize.errors import CapsizeError, HistoryError, UsageError, in_words
+from capsize.history.formats.joined import files_of
 from capsize.history.store import HISTORY, RUN, read_json
 
 if TYPE_CHECKING:
@@ -57,40 +58,13 @@ def check_histories(
     """Check and print; return the exit code. The arguments are the options of `capsize check`."""
     if not checker:  # numpy's library for matrices starts threads, which wait busily; capsize has no matrices
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    from capsize.cli.checking.path_result import analyze_path, unmatched_options
+    from capsize.cli.checking.path_result import analyze_path, misspelled_options
+    from capsize.history.formats.folders import histories_in
     from capsize.history.verdict import most_severe_code
 
     limit, limit_s = parse_budget(budget), _parse_time_limit(time_limit)
     _refuse_unknown_names(model, level, checker)
     chosen = _chosen(fields, words, read)
-    results: list[PathResult] = []
-    with with_pipes_copied(paths) as readable:
-        histories, hints = _histories(readable, chosen, join=join)
-        _refuse_options_for_runs(histories, model, level, format, [*fields, *words], read)
-        if write:
-            _refuse_incomplete_verdicts(histories, checker, time_limit)
-        _refuse_reports(histories, report, write=write)
-        alone = len(histories) == 1
-        analyze = partial(
-            analyze_path,
-            model=model,
-            level=level,
-            checker=checker,
-            format=format,
-            chosen=chosen,
-            budget=limit,
-            time_limit_s=limit_s,
-            alone=alone,
-        )
-        for number, path in enumerate(histories, 1):
-            progress = FileProgress(path, number, len(histories), quiet=quiet or as_json)
-            with_hint = partial(_with_note, analyze, hints[path]) if path in hints else analyze
-            results.append(_check(path, with_hint, progress, report, alone=alone, write=write, as_json=as_json))
-    codes = [result.exit_code for result in results]
-    if not any(result.error for result in results) and (unmatched := unmatched_options(chosen, "any file")):
-        print(f"capsize: {unmatched}", file=sys.stderr)
-        codes.append(unmatched.exit_code)
-    code = most_severe_code(codes)
     given_options = [
         ("--model", model),
         ("--level", level),
@@ -104,6 +78,44 @@ def check_histories(
         ("--report", str(report or "")),
     ]
     given = [text for flag, value in given_options if value for text in (flag, value)]
+    analyze = partial(
+        analyze_path,
+        model=model,
+        level=level,
+        checker=checker,
+        format=format,
+        chosen=chosen,
+        budget=limit,
+        time_limit_s=limit_s,
+    )
+    analyzer = Analyzer(analyze, quiet=quiet or as_json, keeps_results=report is None)
+    results: list[PathResult] = []
+    with with_pipes_copied(paths) as readable:
+        histories = [path for named in readable for path in histories_in(named, chosen)]
+        _refuse_options_for_runs(histories, model, level, format, [*fields, *words], read)
+        if write:
+            _refuse_incomplete_verdicts(histories, checker, time_limit)
+        inputs = [Input(path) for path in histories]
+        if join or histories != readable[:1]:  # a single file starts faster without these modules
+            from capsize.cli.checking.joining import Joiner
+            from capsize.history.formats.mapping.options import NOTHING_CHOSEN
+
+            joiner = Joiner(readable, chosen or NOTHING_CHOSEN, given, analyzer.verdict_of)
+            with redirect_stdout(sys.stderr):  # the user's function may print
+                inputs = joiner.inputs(histories, join=join)
+        _refuse_reports([each.path for each in inputs], report, write=write)
+        alone = len(inputs) == 1
+        for number, each in enumerate(inputs, 1):
+            progress = FileProgress(each.path, number, len(inputs), quiet=quiet or as_json)
+            results.append(_check(each, analyzer, progress, report, alone=alone, write=write, as_json=as_json))
+    codes = [result.exit_code for result in results]
+    if chosen is not None and chosen.unmatched and not any(result.error for result in results):
+        if misspelled := misspelled_options(chosen, "any file"):
+            print(f"capsize: {misspelled}", file=sys.stderr)
+            codes.append(misspelled.exit_code)
+        else:
+            print(f"capsize: warning: {', '.join(chosen.unmatched)}: matched nothing in any file", file=sys.stderr)
+    code = most_severe_code(codes)
     flags = [flag for flag, is_given in (("--join", join), ("--write", write)) if is_given]
     repeat = shlex.join(["capsize", "check", *map(str, paths), *given, *flags])
     if ci_output.wanted(junit, summary):
@@ -119,44 +131,40 @@ def check_histories(
     return code
 
 
-def _histories(paths: Sequence[Path], chosen: Chosen | None, *, join: bool) -> tuple[list[Path], dict[Path, str]]:
-    """Return the histories to check, and a note for those that may be only a part of one. Raises UsageError.
+class Analyzer:
+    """Checks histories with the options of one command. A valid one that was tried before is not checked again."""
 
-    The files of a folder are joined if it is certain that each has other clients; named files only with `join`.
-    """
-    from capsize.history.formats.folders import histories_in
-    from capsize.history.formats.joined import joined
+    def __init__(self, analyze: Callable[..., PathResult], *, quiet: bool, keeps_results: bool) -> None:
+        """`keeps_results` is false if reports are wanted: kept results lack their histories, to save memory."""
+        self._analyze, self._quiet, self._keeps_results = analyze, quiet, keeps_results
+        self._tried: dict[tuple[Path, ...], PathResult] = {}
 
-    histories = [path for given in paths for path in histories_in(given, chosen)]
-    if join:
-        if run := next((path for path in histories if path.is_dir()), None):
-            raise UsageError(f"--join: {run} is a run in the store, which is a whole history; name only files")
-        return [joined(list(dict.fromkeys(histories)))], {}
-    if len(histories) == 1:
-        return histories, {}
-    from capsize.history.formats.client_files import groups_of_clients
-    from capsize.history.formats.mapping.options import NOTHING_CHOSEN
+    def verdict_of(self, path: Path) -> str:
+        """Try a history without explaining it; return VALID, INVALID, UNKNOWN or ERROR."""
+        files = tuple(files_of(path))
+        if files not in self._tried:
+            progress = FileProgress(path, 1, 1, quiet=self._quiet)
+            with progress:
+                result = self._analyze(path, alone=False, explains=False, progress=progress.keys)
+            self._tried[files] = replace(result, history=None)
+        return self._tried[files].word
 
-    notes: dict[Path, str] = {}
-    with redirect_stdout(sys.stderr):  # the user's function may print
-        groups = list(groups_of_clients(histories, chosen or NOTHING_CHOSEN))
-    for group, certainty in groups:
-        if certainty == "certain" and set(group).isdisjoint(paths):
-            histories = [joined(group) if path == group[0] else path for path in histories if path not in group[1:]]
-        else:
-            note = f"checked alone; if these {len(group)} files are clients of one run, check them together with --join"
-            notes |= dict.fromkeys(group, note)
-    return histories, notes
+    def result_of(self, history: Input, **options: Any) -> PathResult:
+        """Return the explained verdict on a history with its notes, or its refusal."""
+        from capsize.cli.checking.path_result import PathResult
 
-
-def _with_note(analyze: Callable[..., PathResult], note: str, path: Path, **options: Any) -> PathResult:
-    result = analyze(path, **options)
-    return replace(result, notes=(*result.notes, note))
+        if history.refusal is not None:
+            return PathResult(history.path, error=history.refusal, exit_code=HistoryError.exit_code)
+        result = self._tried.get(tuple(files_of(history.path)))
+        if result is None or result.word == "INVALID" or not self._keeps_results:
+            result = self._analyze(history.path, **options)
+        further = history.notes_if_invalid if result.word == "INVALID" else ()
+        return replace(result, notes=(*result.notes, *history.notes, *further))
 
 
 def _check(
-    path: Path,
-    analyze: Callable[..., PathResult],
+    history: Input,
+    analyzer: Analyzer,
     progress: FileProgress,
     report: Path | None,
     *,
@@ -176,7 +184,7 @@ def _check(
             _print(headline)
 
     with progress:
-        result = analyze(path, on_verdict=print_headline, progress=progress.keys)
+        result = analyzer.result_of(history, alone=alone, on_verdict=print_headline, progress=progress.keys)
     if result.traceback is not None:
         print(result.traceback, end="", file=sys.stderr)
     result = _with_report(result, report, write=write, alone=alone)

@@ -49,6 +49,7 @@ def rearranged(history: AnyRecording, rows: Ints) -> AnyRecording:
     numbers = np.arange(len(rows))
     new_row = np.empty_like(history.columns.row)
     new_row[rows[::-1]] = numbers[::-1]
+    own_fields = history.own_fields
     return replace(
         history.take(rows).with_columns(row=numbers),
         extras=history.extras.renumbered(new_row),
@@ -56,6 +57,7 @@ def rearranged(history: AnyRecording, rows: Ints) -> AnyRecording:
         first_lines=history.first_lines[rows],
         last_lines=history.last_lines[rows],
         files=[history.files[row] for row in rows.tolist()] if history.files else (),
+        own_fields=None if own_fields is None else lambda row: own_fields(int(rows[row])),
     )
 
 

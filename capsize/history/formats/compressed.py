@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import io
 import re
 import sys
+from collections.abc import Callable
 from functools import lru_cache
 from importlib import import_module
 from pathlib import Path
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 from capsize.errors import HistoryError
 
@@ -33,7 +35,7 @@ def open_bytes(path: Path) -> BinaryIO:
         return path.open("rb")
     size_of(path)
     packed = path.open("rb")  # not by its name: that may be the name of a pipe
-    file: BinaryIO = import_module(module).open(packed)
+    file = _unpacking(packed, module)
     close = file.close
 
     def close_both() -> None:
@@ -67,13 +69,66 @@ def _module_of(path: Path) -> str | None:
     return next((module for magic, module in _MODULES.items() if magic.match(head)), None)
 
 
+def _unpacking(packed: BinaryIO, module: str) -> BinaryIO:
+    """Return a file with the unpacked bytes of all streams in `packed`."""
+    library = import_module(module)
+    file: BinaryIO
+    if module == "gzip":
+        file = library.open(packed)
+    elif module == "lzma":
+        file = io.BufferedReader(_Streams(packed, lambda: library.LZMADecompressor(library.FORMAT_XZ)))
+    elif module == "bz2":
+        file = io.BufferedReader(_Streams(packed, library.BZ2Decompressor))
+    else:
+        window = library.DecompressionParameter.window_log_max  # `zstd --long` exceeds the default
+        file = library.open(packed, options={window: window.bounds()[1]})
+    return file
+
+
+class _Streams(io.RawIOBase):
+    """The unpacked bytes of xz or bzip2 streams that follow each other, with or without zeros as padding.
+
+    `lzma.open` and `bz2.open` end silently at padding or at a damaged later stream, which would hide the rest.
+    """
+
+    def __init__(self, packed: BinaryIO, new_decompressor: Callable[[], Any]) -> None:
+        self._packed, self._new_decompressor = packed, new_decompressor
+        self._decompressor = new_decompressor()
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any, /) -> int:
+        """Fill the beginning of `buffer`. Raises EOFError for a cut stream, or the error of the decompressor."""
+        while (packed := self._next_input()) is not None:
+            if unpacked := self._decompressor.decompress(packed, len(buffer)):
+                buffer[: len(unpacked)] = unpacked
+                return len(unpacked)
+        return 0
+
+    def _next_input(self) -> bytes | None:
+        """Return the next bytes for the decompressor, which is new at each stream; None after the last stream."""
+        if self._decompressor.eof:
+            packed: bytes = self._decompressor.unused_data
+            while not (packed := packed.lstrip(b"\0")):
+                if not (packed := self._packed.read(io.DEFAULT_BUFFER_SIZE)):
+                    return None
+            self._decompressor = self._new_decompressor()
+            return packed
+        if not self._decompressor.needs_input:
+            return b""
+        if not (packed := self._packed.read(io.DEFAULT_BUFFER_SIZE)):
+            raise EOFError
+        return packed
+
+
 @lru_cache(64)
 def _unpacked_size(path: Path, module: str, packed_bytes: int, _version: tuple[int, int]) -> int:
     """Unpack a file without keeping it. If its beginning shows that it is far too large, the rest is not unpacked."""
-    size, decompressor = 0, import_module(module)
+    size = 0
     with path.open("rb") as packed:
         try:
-            with decompressor.open(packed) as file:
+            with _unpacking(packed, module) as file:
                 while block := file.read(_BLOCK_BYTES):
                     size += len(block)
                     estimate = size * packed_bytes // packed.tell() if size >= _ESTIMATE_FROM_BYTES else 0

@@ -32,7 +32,6 @@ class Joined(PosixPath):
 
 def joined(files: Sequence[Path]) -> Path:
     """Return the path that stands for these files as one history."""
-    files = [file for file in files if not file.is_file() or file.stat().st_size] or files  # of idle clients
     if len(files) == 1:
         return files[0]
     folders = [file.parent for file in files]

@@ -160,12 +160,12 @@ def test_the_functions_of_the_manual_read_its_logs() -> None:
     assert read(versions[0] + again, versions[1]) == 1
 
 
-def test_an_option_must_match_in_one_of_several_files(capsys: Capture) -> None:
+def test_a_word_that_no_file_has_gets_a_warning(capsys: Capture) -> None:
     head = "op,value,start,end,status\nwrite,1,1,2,ok\nread,1,3,4,"
     Path("one").write_text(f"{head}ok\n")
     Path("two").write_text(f"{head}HIT\n")
     assert invoke(["check", "one", "two", "--word", "HIT=ok"]) == 0
-    assert invoke(["check", "one", "two", "--word", "HIT=ok", "--word", "MISS=nothing"]) == 254
+    assert invoke(["check", "one", "two", "--word", "HIT=ok", "--word", "MISS=nothing"]) == 0
     assert "--word MISS=nothing: matched nothing in any file" in capsys.readouterr().err
 
 

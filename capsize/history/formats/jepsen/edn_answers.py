@@ -13,6 +13,7 @@ import numpy as np
 
 from capsize.errors import HistoryError
 from capsize.history.columns import History
+from capsize.history.formats.append_answers import OWN_FIELD, rows_with_whole_value
 from capsize.history.formats.jepsen.edn_values import is_pair
 from capsize.history.formats.mapping.write_answers import entries_of
 from capsize.history.operation import OK
@@ -47,6 +48,7 @@ def with_answers_separated(history: History) -> History:
     columns, table = history.columns, history.table
     value, result = columns.value.copy(), columns.result.copy()
     unclear = (columns.outcome == OK) & ~history.has_f(ANSWERS)
+    unclear[rows_with_whole_value(history)] = False
     repeats = ~history.has_f(COMPARED) & ((result == value) | (result == NONE))
     confirmed = unclear & (repeats | history.has_f(SILENT))
     result[confirmed] = NONE
@@ -88,6 +90,11 @@ def meaning(f: str, asked: Any, answered: Any, *, counted: bool = False) -> tupl
     >>> meaning("contains", (5, None), (5, True)), meaning("add", 5, False), meaning("incr", 1, 7)
     ((5, True), (5, False), (1, 7))
     """
+    match answered:
+        case ((mark, answer),) if mark == OWN_FIELD:
+            return asked, answer
+        case _:
+            pass
     if entries_of(answered) and (f == "cas" or f in CHANGES):
         return asked, answered
     if f == "delete" and answered in YES:

@@ -256,7 +256,7 @@ def _first_unordered(events: Events) -> int:
                 [step[2] for step in value if step[0] == "r"]
                 if is_transaction(value)
                 else [value]
-                if f in READS
+                if f in READS and f != "dequeue"  # its answer is one element, which may be a map
                 else []
             )
             if any(type(answer) is Unordered and answer for answer in answers):

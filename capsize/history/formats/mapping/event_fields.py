@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capsize.errors import HistoryError, UsageError
+from capsize.history.formats.append_answers import OWN_FIELD
 from capsize.history.formats.mapping.event_errors import DENIED_LOOKUPS, LOOKUPS, answer_to_no_key
 from capsize.history.formats.mapping.field_names import is_further_name, part_of
 from capsize.history.formats.mapping.omissions import Omissions, shown
@@ -26,7 +27,7 @@ from capsize.history.formats.mapping.vocabulary import (
     plain,
 )
 from capsize.history.formats.mapping.write_answers import NO_FIELD, fields_result
-from capsize.history.operation import OUTCOME_CODES
+from capsize.history.operation import OUTCOME_CODES, freeze
 from capsize.history.previous import CHANGES
 
 OWN = frozenset({
@@ -295,9 +296,11 @@ class EventNames:
         return None
 
     def _keep_or_note(self, named: dict[str, Any], f: str, answer: Any) -> None:
-        """Keep the answer of a delete, whose meaning the whole log decides; note those of other operations."""
+        """Keep the answer of a delete or an append, whose meaning the whole log decides; note other answers."""
         if f == "delete" and answer is not None and (isinstance(answer, bool) or not _confirms(answer, None)):
             named["result"] = Settled(answer)
+        elif f == "append" and isinstance(answer, str | list | tuple) and not _confirms(answer, None):
+            named["result"] = Settled(((OWN_FIELD, freeze(answer)),))
         elif not _confirms(answer, named.get("value")):
             self.omitted.add_answer(f, answer)
         else:

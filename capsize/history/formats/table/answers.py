@@ -58,7 +58,7 @@ class Answers:
         self._keep_unchecked()
         self._drop_answers_of_writes()
         if {"add", "append", "enqueue"} & set(self.f.words):
-            rows = np.flatnonzero(ends.reads).tolist()
+            rows = np.flatnonzero(ends.reads & ~self.f.are({"dequeue"})).tolist()  # an element may be an object
             self.unordered = next((row for row in rows if is_unordered(self.result[row])), None)
         old, previous = self._give_types()
         done = ends.outcome == OK
@@ -146,6 +146,8 @@ class Answers:
             texts.difference_update(scalars(self.value))
             pieces = tuple({str(item) for item in self.value[self.f.are({"append"})].tolist()})
             texts = {text for text in texts if not text.endswith(pieces) and not means_absent(text)}
+            if pieces:  # an append may answer with the whole list
+                texts = {text for text in texts if not _is_list_with(text, pieces)}
         if (rows := rows & among(answers, texts)).any():
             self._did_it_happen(first(rows), answers)
 
@@ -289,6 +291,11 @@ class Answers:
             f"{int(rows.sum()):,} cas without an answer count as swapped; if a field has it, add --field found={_NAME}"
         )
         return True
+
+
+def _is_list_with(text: str, items: tuple[str, ...]) -> bool:
+    """Return whether a cell is a list that is empty, or ends with one of the items."""
+    return text == "[]" or (text.startswith("[") and text.endswith("]") and text.rstrip("]\"' ").endswith(items))
 
 
 def _has_denials(answers: Sequence[Any]) -> bool:
