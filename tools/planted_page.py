@@ -80,7 +80,7 @@ def _control(server: Server, figures: Mapping[str, Any]) -> str:
     text = f" The unchanged server was called invalid in {invalid} of {len(runs)} runs{shows}."
     if server.known:
         names = ", ".join(f"`{name}`" for name in server.known)
-        text += f" In [further runs](results.md#real-clusters) it showed {names}."
+        text += f" In further runs it showed {names}."
     return text
 
 

@@ -46,7 +46,7 @@ transactions, an upgrade or a recovery.
 
 On containers, a mutant began with the profile that is known to catch it, so the median flatters. Most mutants without
 such a profile, the controls and the clean Raft had only three runs. One run of `member.snapshot_uncommitted` gave a
-[false alarm](results.md#real-clusters), and does not count.
+[false alarm](results.md#false-alarms), and does not count.
 
 {table}
 
