@@ -28,7 +28,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         "FINDING --versions 1,2,3 --workers 2": "two runs at a time",
     },
     "list": {
-        "": "all names that other commands accept",
+        "": "the names that other commands accept",
         "faults --backend local": "the faults, and which need Docker",
         "runs": "the runs in the store",
     },
@@ -94,6 +94,11 @@ GROUPS: Mapping[str, str] = {
     "--json --quiet --verbose",
 }
 """Heading -> its options, in the order of the help."""
+COMMON: Mapping[str, str] = {
+    "run": "--system --opt --seed --time-limit --stop-at-anomaly --workload --timeout --faults --nodes --backend "
+    "--ignore --junit",
+}
+"""Command -> the options that its --help shows, if not all. Its --help-all shows the rest, too."""
 OTHER = "Options"
 MIN_GROUPED = 7
 """A command with fewer options lists them under one heading."""
@@ -104,13 +109,18 @@ def examples_of(name: str) -> list[tuple[str, str]]:
     return [(f"capsize {name} {arguments}".rstrip(), does) for arguments, does in EXAMPLES[name].items()]
 
 
-def option_groups(command: click.Command, context: click.Context) -> dict[str, list[tuple[str, str]]]:
-    """Return the flags and the help of a command's options, by heading. Options of no group come first."""
-    records = {
+def _help_records(command: click.Command, context: click.Context) -> dict[str, tuple[str, str]]:
+    """Return the flags and the help of each visible option, by its long flag."""
+    return {
         max(option.opts, key=len): record
         for option in command.params
         if isinstance(option, click.Option) and (record := option.get_help_record(context))
     }
+
+
+def option_groups(command: click.Command, context: click.Context) -> dict[str, list[tuple[str, str]]]:
+    """Return the flags and the help of a command's options, by heading. Options of no group come first."""
+    records = _help_records(command, context)
     groups: dict[str, list[tuple[str, str]]] = {}
     if len(records) >= MIN_GROUPED:
         for heading, flags in GROUPS.items():
@@ -124,6 +134,17 @@ class CommandWithExamples(click.Command):
     def __init__(self, name: str, command: click.Command) -> None:
         super().__init__(name, command.context_settings, command.callback, command.params, command.help, command.epilog)
         self._examples = examples_of(name)
+        self._common = COMMON[name].split() if name in COMMON else None
+        help_all = click.Option(
+            ["--help-all"], is_flag=True, is_eager=True, expose_value=False, hidden=True, callback=self._show_all
+        )
+        self.params = [*self.params, help_all]
+
+    def _show_all(self, context: click.Context, _: click.Parameter, is_given: bool) -> None:
+        if is_given:
+            self._common = None
+            click.echo(context.get_help())
+            context.exit()
 
     def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the examples, and then the usual help."""
@@ -134,7 +155,14 @@ class CommandWithExamples(click.Command):
         super().format_help(ctx, formatter)
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write each group of options under its heading."""
-        for heading, rows in option_groups(self, ctx).items():
-            with formatter.section(heading):
-                formatter.write_dl(rows)
+        """Write each group of options under its heading, or only the common options and where the rest is."""
+        if self._common is None:
+            for heading, rows in option_groups(self, ctx).items():
+                with formatter.section(heading):
+                    formatter.write_dl(rows)
+            return
+        records = _help_records(self, ctx)
+        with formatter.section("Common options"):
+            formatter.write_dl([records[flag] for flag in self._common])
+        formatter.write_paragraph()
+        formatter.write_text(f"`{ctx.command_path} --help-all` shows all {len(records)} options.")

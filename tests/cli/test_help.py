@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 
 import click
@@ -10,6 +11,7 @@ import pytest
 from capsize.cli import invoke
 from capsize.cli.commands import COMMANDS, command_line
 from capsize.cli.help import GROUPS, MIN_GROUPED, OTHER, examples_of, option_groups
+from capsize.nemesis.faults import FAULTS
 
 
 def context_of(name):
@@ -51,3 +53,20 @@ def test_the_groups_name_only_options_that_exist():
 def test_an_unknown_option_gets_the_one_that_was_meant(words, meant, capsys):
     assert invoke(words.split()) == 254
     assert f"did you mean {meant}?" in capsys.readouterr().err
+
+
+def test_run_shows_a_dozen_options_and_the_rest_on_request(capsys):
+    assert invoke(["run", "--help"]) == 0
+    short = capsys.readouterr().out
+    assert (len(re.findall(r"^  -", short, re.MULTILINE)), "run --help-all" in short) == (12, True)
+    assert invoke(["run", "--help-all"]) == 0
+    shown = set(re.findall(r"^  (?:-\w, )?(--[\w-]+)", capsys.readouterr().out, re.MULTILINE))
+    assert shown == {max(option.opts, key=len) for option in context_of("run").command.params if not option.hidden}
+
+
+def test_the_list_has_every_fault_within_two_screens(capsys):
+    assert invoke(["list"]) == 0
+    text = capsys.readouterr().out
+    assert set(FAULTS) <= set(re.split(r"[,\s]+", text))
+    assert len(text.splitlines()) <= 2 * 25
+    assert max(map(len, text.splitlines())) <= 80

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
+import textwrap
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ from capsize.history.store import runs
 from capsize.text.formatting import terminal_line
 
 SHELVES = ("systems", "workloads", "faults", "models", "mutants", "quirks", "runs")
+WIDTH = 80
 
 
 @click.command("list")
@@ -27,7 +29,7 @@ SHELVES = ("systems", "workloads", "faults", "models", "mutants", "quirks", "run
 def listing(shelf: str, backend: str | None, store: Path, as_json: bool) -> int:
     """List systems, workloads, faults and models.
 
-    Also lists mutants, quirks, and the runs in the store. Without an argument, lists everything but the runs.
+    An argument gives the details of one list, or lists mutants, quirks, or the runs in the store.
     """
     if shelf and shelf not in SHELVES:
         raise no_such("list", shelf, SHELVES)
@@ -36,34 +38,62 @@ def listing(shelf: str, backend: str | None, store: Path, as_json: bool) -> int:
         raise no_such("backend", backend, BACKENDS, flag="--backend")
     if backend is not None and "faults" not in wanted:
         raise UsageError(f"--backend: {shelf} do not depend on it; only `capsize list faults` takes it")
-    shelves = {name: _shelf(name, store, backend) for name in wanted}
     if as_json:
-        print(json.dumps({"version": 1, "command": "list", **shelves}))
+        print(json.dumps({"version": 1, "command": "list", **{name: _shelf(name, store, backend) for name in wanted}}))
         return 0
-    for number, (name, rows) in enumerate(shelves.items()):
-        if not shelf:
-            print(f"{'' if number == 0 else chr(10)}{name}")
-        indent = "" if shelf else "  "
-        width = max((len(str(row["name"])) for row in rows), default=0)
-        reasons = _reasons(rows)
-        for row in rows:
-            more = f"  ({row['more']})" if row.get("more") else ""
-            print(terminal_line(f"{indent}{row['name']!s:<{width}}  {row['says']}{more}".rstrip()))
-            refused = row.get("refused", {}).items()
-            if backends := [
-                backend_name for backend_name, why in refused if len(reasons[backend_name, why]) < len(rows)
-            ]:
-                print(f"{indent}{'':<{width}}    not on {', '.join(backends)}")
-            for key, text in row.get("options", {}).items():
-                print(f"{indent}{'':<{width}}    --opt {key}=…  {text}")
-        if reasons:
-            print()
-        for (backend_name, why), refusing in reasons.items():
-            what = "any fault" if len(refusing) == len(rows) else ", ".join(refusing)
-            print(f"{indent}{backend_name} cannot inject {what}: {why}")
-        if not rows:
-            print(f"{indent}no {name}" + (f" in {store}" if name == "runs" else ""))
+    if shelf:
+        lines = list(_details(_shelf(shelf, store, backend))) or [f"no {shelf} in {store}"]
+    else:
+        lines = list(_overview(backend))
+    print("\n".join(map(terminal_line, lines)))
     return 0
+
+
+def _overview(backend: str | None) -> Iterator[str]:
+    """Yield the names of systems, workloads, faults and models, and the faults that `backend` lacks."""
+    from capsize.checker.models import MODELS
+    from capsize.cluster.loading.find import installed_systems
+    from capsize.nemesis.families import TYPICAL_FAULTS, family_of
+    from capsize.nemesis.faults import FAULTS
+    from capsize.workloads import WORKLOADS
+
+    yield from ("systems", *_wrapped("  ", installed_systems()), "")
+    yield from ("workloads", *_wrapped("  ", WORKLOADS), "")
+    yield "faults"
+    width = max(map(len, TYPICAL_FAULTS))
+    for family in (*TYPICAL_FAULTS, None):
+        yield from _wrapped(f"  {family or 'others':{width}}  ", (name for name in FAULTS if family_of(name) == family))
+    if backend is not None:
+        yield from (f"  {line}" for line in _impossible(_faults(backend)))
+    yield from ("", "models", *_wrapped("  ", MODELS), "")
+    yield "For details:  capsize list systems|workloads|faults|models"
+    yield "Other lists:  capsize list mutants|quirks|runs"
+
+
+def _wrapped(label: str, names: Iterable[str]) -> list[str]:
+    return textwrap.wrap(
+        ", ".join(names), WIDTH, initial_indent=label, subsequent_indent=" " * len(label), break_on_hyphens=False
+    )
+
+
+def _details(rows: Sequence[dict[str, Any]]) -> Iterator[str]:
+    """Yield each name of one list with its description, its options and the backends that lack it."""
+    width = max((len(str(row["name"])) for row in rows), default=0)
+    reasons = _reasons(rows)
+    for row in rows:
+        more = f"  ({row['more']})" if row.get("more") else ""
+        yield f"{row['name']!s:<{width}}  {row['says']}{more}".rstrip()
+        if backends := [name for name, why in row.get("refused", {}).items() if len(reasons[name, why]) < len(rows)]:
+            yield f"{'':<{width}}    not on {', '.join(backends)}"
+        for key, text in row.get("options", {}).items():
+            yield f"{'':<{width}}    --opt {key}=…  {text}"
+    if reasons:
+        yield from ("", *_impossible(rows))
+
+
+def _impossible(faults: Sequence[dict[str, Any]]) -> Iterator[str]:
+    for (backend, why), names in _reasons(faults).items():
+        yield f"{backend} cannot inject {'any fault' if len(names) == len(faults) else ', '.join(names)}: {why}"
 
 
 def _reasons(rows: Iterable[dict[str, Any]]) -> dict[tuple[str, str], list[str]]:
