@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import logging
+import os
 import re
 import threading
 import time
@@ -15,6 +16,8 @@ from itertools import pairwise
 from pathlib import Path
 from typing import TypeVar
 
+from capsize.cluster.agent.no_proxy import no_proxy_for
+from capsize.cluster.agent.startable import NOEXEC, is_noexec
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.node import SIGTERM, Command, Node
@@ -134,6 +137,7 @@ class Cluster:
         if self.system.same_ports:
             for node in self.nodes:
                 node.keep_ports()
+        self._exempt_from_proxy()
         if self.then is None:
             self._on_all("install", self._install)
         else:
@@ -143,6 +147,13 @@ class Cluster:
         else:
             self._on_all("start", lambda node: node.start(self.command(node)))
         self._set_up.begin()
+
+    def _exempt_from_proxy(self) -> None:
+        """Keep the nodes away from `http_proxy`: for the nodes, for this process, and for programs that it starts."""
+        hosts = tuple(host for node in self.nodes for host in (node.name, node.address, node.advertised_host))
+        os.environ.update(no_proxy_for(hosts, os.environ))
+        for node in self.nodes:
+            node.cluster_hosts = hosts
 
     def _start_in_order(self) -> None:
         """Start the first node, and each further one when the one before is a member: a leader adds one at a time."""
@@ -303,6 +314,8 @@ class Cluster:
         states = self.at_once(lambda node: node.process())
         if all(not isinstance(state, Exception) and not state.alive for state in states.values()):
             advice = f"; {self.system.if_ended}" if self.system.if_ended else ""
+            if self.backend.name == "local" and is_noexec(self.nodes[0].install_dir):  # a script may start the server
+                advice += f"; no copy of a program can run in {self.nodes[0].install_dir}: {NOEXEC}"
             raise AdapterError(f"{self.system.name}: every node's process has ended; {self._processes()}{advice}")
 
     def _processes(self) -> str:

@@ -102,6 +102,8 @@ class Node:
     """The folder for logs and traces, not on the data disk. capsize collects it after the run."""
     python: str = "python3"
     """The path of Python on this node."""
+    cluster_hosts: tuple[str, ...] = ()
+    """The names and addresses of all nodes. Programs on this node reach them without a web proxy."""
 
     def __init__(
         self,
@@ -152,7 +154,7 @@ class Node:
     # -- files and commands ------------------------------------------------------------------------------------
     def run(self, argv: Sequence[str], *, timeout_s: float = 30.0) -> Completed:
         """Run a command and wait for its end; it is killed after `timeout_s`."""
-        return Completed(*self.agent.run(list(argv), timeout_s=timeout_s))
+        return Completed(*self.agent.run(list(argv), timeout_s=timeout_s, hosts=list(self.cluster_hosts)))
 
     def upload(self, source: Path | bytes, target: str, *, mode: int = 0o644) -> None:
         """Copy a file or folder of the controller, or these bytes, to `target` on this node."""
@@ -177,7 +179,14 @@ class Node:
     # -- the system's process --------------------------------------------------------------------------------
     def start(self, command: Command) -> int:
         """Start the system unless it is running; return the pid of its main process."""
-        return self.agent.start(list(command.argv), dict(command.env), command.cwd, command.log, time.monotonic_ns())
+        return self.agent.start(
+            list(command.argv),
+            dict(command.env),
+            command.cwd,
+            command.log,
+            time.monotonic_ns(),
+            list(self.cluster_hosts),
+        )
 
     def signal(self, number: int) -> None:
         """Send a signal, such as `signal.SIGSTOP`, to the system's processes, if it is running.

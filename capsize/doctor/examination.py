@@ -19,6 +19,7 @@ from capsize.doctor.gains import gains
 from capsize.doctor.reading import COMPARE, misread
 from capsize.errors import CapsizeError, in_words
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
+from capsize.run.machine_watch import raise_file_limit
 from capsize.run.plan.requirements import refused_while_running
 from capsize.run.teardown import collect_logs_for_error, remove_cluster
 from capsize.text.formatting import count
@@ -127,6 +128,7 @@ def _examine(
                 for problem in remove_cluster(backend):
                     report(note("clean-up", problem))
 
+    raise_file_limit()
     label = f"doctor-{secrets.token_hex(3)}"
     wanted = [name for name in NAMES[1:] if not only or name in only]
     with new_hosts(label) as backend, ExitStack() as stack:

@@ -41,7 +41,7 @@ class Recorder:
         self._index = 0
         self._time_ns = -1
         with store_errors(path, "write the history"):
-            self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND, 0o644)
+            self._file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o644)
         self._size = 0
         self._model, self._version = model, FIRST
         self._write(_header(FIRST))
@@ -119,8 +119,7 @@ class Recorder:
     def _raise_version(self, version: int) -> None:
         """Overwrite the header. This comes before the line that needs it, so capsize may be killed at any time."""
         try:
-            with self.path.open("r+b") as file:  # the other descriptor only appends
-                file.write(_header(version))
+            os.pwrite(self._file, _header(version), 0)  # no new descriptor: there may be none left
         except OSError as error:
             self._fail(error)
         self._version = version

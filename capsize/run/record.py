@@ -19,6 +19,7 @@ from capsize.history import store
 from capsize.history.clock import wall_offset_ns
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
+from capsize.run.machine_watch import is_full
 from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
 from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.possible_faults import build_simulate_command, explain_families, list_possible_faults
@@ -120,8 +121,26 @@ class RunRecord:
         problems = cluster.collect(self.nodes_folder)
         if not problems:
             values["unreached"] = find_unreached(list_reachable_states(plan, cluster.backend), self.folder)
-        self.update(**values, not_collected=problems)
+        elif is_full(self.folder):
+            problems += self._make_room()
+        try:
+            self.update(**values, not_collected=problems)
+        except StoreError:  # the logs have just fitted, or a quota is used up
+            problems += self._make_room()
+            self.update(not_collected=problems)
         return [*problems, *dump_logs(cluster, self.nodes_folder)]
+
+    def _make_room(self) -> list[str]:
+        """Delete the largest of the collected files until the verdict has room; return a sentence for each."""
+        files = [path for path in self.nodes_folder.rglob("*") if path.is_file()]
+        deleted: list[str] = []
+        with store.store_errors(self.nodes_folder, "make room for the verdict"):
+            for path in sorted(files, key=lambda path: -path.stat().st_size):
+                path.unlink()
+                deleted.append(f"{path.relative_to(self.folder)} was left out, because the store's disk is full")
+                if not is_full(self.folder):
+                    break
+        return deleted
 
     def abandon(self, error: BaseException) -> None:
         """Record why the run could not start. If it was refused, remove its folder instead: nothing has run."""

@@ -93,7 +93,8 @@ def run(
                 if plan.default_faults is not None:
                     _excuse_faults_without_turn(session)
             session.finish(remove=True)
-            verdict = check_run(record.folder, plan.workload, session.log)
+            with session.advise_on_errors():
+                verdict = check_run(record.folder, plan.workload, session.log)
             report = write_reports(record.folder, session.log)
             finished = Finished(
                 plan.config,

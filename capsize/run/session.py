@@ -313,9 +313,9 @@ class ClusterSession:
                 raise self.recorder.failure
             for trouble in find_troubles(Timeline(self.recorder.nemesis_lines)):
                 self._warn(trouble.reason)
-        library_ended = in_background("library", self._finish_library)
-        for problem in self.record.collect(self.plan, self.cluster):
-            self.log(f"warning   {problem}")
+            library_ended = in_background("library", self._finish_library)
+            for problem in self.record.collect(self.plan, self.cluster):
+                self.log(f"warning   {problem}")
         if remove:
             self._removal = in_background("removal", lambda: remove_cluster(self.cluster))
         library_ended.result()

@@ -179,6 +179,13 @@ def _built_image(client: DockerClient, base: str) -> str:
     return tag
 
 
+def pull(client: DockerClient, image: str, platform: str | None = None) -> None:
+    """Pull an image. Raises APIError, also for an error during the download, which `images.pull` would drop."""
+    for progress in client.api.pull(image, platform=platform, stream=True, decode=True):
+        if error := progress.get("errorDetail", {}).get("message") or progress.get("error"):
+            raise docker.errors.APIError(error, explanation=error)
+
+
 def _pull_if_missing(client: DockerClient, base: str) -> None:
     """Raise BackendError with one short line if the engine neither has the image `base` nor may get it."""
     with contextlib.suppress(docker.errors.ImageNotFound):
@@ -188,7 +195,7 @@ def _pull_if_missing(client: DockerClient, base: str) -> None:
     if not makers_are_off():
         try:
             with announced(f"pulling the image {base}, this time only"):
-                client.images.pull(base)
+                pull(client, base)
             return
         except docker.errors.APIError as error:
             logger.info("cannot pull %s: %s", base, explanation(error))

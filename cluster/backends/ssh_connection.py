@@ -206,12 +206,24 @@ def _way_to(settings: HostSettings, user: str, port: int, through: Connection | 
 def _private_key(path: Path) -> paramiko.PKey:
     try:
         return paramiko.PKey.from_path(path)
-    except paramiko.PasswordRequiredException:
-        raise BackendError(f"ssh: the key {path} has a passphrase; add it to ssh-agent and name no key") from None
     except OSError as error:
         raise BackendError(f"ssh: cannot read the key {path}: {error.strerror}") from None
     except (paramiko.SSHException, UnknownKeyType, ValueError, TypeError) as error:
+        if _has_passphrase(path):
+            raise BackendError(f"ssh: the key {path} has a passphrase; add it to ssh-agent and name no key") from None
         raise BackendError(f"ssh: {path} is not a usable private key: {error}") from None
+
+
+def _has_passphrase(path: Path) -> bool:
+    """Return whether a key file is encrypted. The error of `PKey.from_path` depends on the release of cryptography."""
+    try:
+        paramiko.Ed25519Key.from_private_key_file(str(path))  # OpenSSH's format has the cipher before the type of key
+    except paramiko.PasswordRequiredException:
+        return True
+    except (paramiko.SSHException, ValueError, OSError):
+        with contextlib.suppress(OSError):
+            return b"ENCRYPTED" in path.read_bytes()  # the PEM formats
+    return False
 
 
 def channel_for(client: paramiko.SSHClient, command: str, *, silent_s: float = COMMAND_S) -> paramiko.Channel:

@@ -14,7 +14,7 @@ from typing import Any
 import docker.errors
 import requests.exceptions
 
-from capsize.cluster.backends.docker_engine import BASE, BASE_GLIBC, OWNER_LABEL, RUN_LABEL, connect, node_image
+from capsize.cluster.backends.docker_engine import BASE, BASE_GLIBC, OWNER_LABEL, RUN_LABEL, connect, node_image, pull
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.fetch.cache import FETCH_TIMEOUT_S, FetchError, find_member, first_error, once
@@ -54,7 +54,8 @@ def _image(client: Any, name: str) -> Any:
         reason = f"the engine does not have it, and capsize pulls no image while {MIRROR} is set"
         raise FetchError(f"the image {name}", reason, f"; run `docker pull {name}` first")
     with announced(f"pulling the image {name}, this time only"):
-        return client.images.pull(name, platform=f"linux/{nodes_platform().arch}").attrs
+        pull(client, name, f"linux/{nodes_platform().arch}")
+    return client.api.inspect_image(name)
 
 
 def _candidates(config: dict[str, Any], member: str) -> list[str]:

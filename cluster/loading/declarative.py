@@ -20,12 +20,14 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 from capsize.cluster.agent.clock import why_not_preloaded
+from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.client import Client
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.loading.declarations import REQUESTS
 from capsize.cluster.loading.requested_hooks import HookRequests
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.json_lines import JsonLinesClient, LineClient, ProgramClient
+from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
 from capsize.cluster.system import OPTIONAL, System
 from capsize.errors import AdapterError
@@ -275,6 +277,8 @@ class DescribedSystem(System):
     def run_setup(self, node: Node) -> None:
         """Run the command `setup`; raises AdapterError with the end of its output if it fails."""
         argv = self._on_controller(self.description["setup"], node)
+        if problem := why_not_startable(argv[0], self.folder):
+            raise AdapterError(f"`setup`: {argv[0]} could not be started: {problem}")
         try:
             process = subprocess.Popen(
                 argv,
@@ -286,15 +290,15 @@ class DescribedSystem(System):
             )
         except OSError as error:
             raise AdapterError(f"`setup`: {argv[0]} could not be started: {error.strerror}") from None
-        atexit.register(process.kill)  # this thread does not outlive an interrupted run
+        kill = atexit.register(lambda: kill_tree(process))  # this thread does not outlive an interrupted run
         try:
             output, _ = process.communicate(timeout=SETUP_S)
         except subprocess.TimeoutExpired:
-            process.kill()
+            kill()
             process.wait()
             raise AdapterError(f"`{shlex.join(argv)}` did not end within {SETUP_S:g} s") from None
         finally:
-            atexit.unregister(process.kill)
+            atexit.unregister(kill)
         if process.returncode:
             last = (output.decode(errors="replace").strip().splitlines() or ["it printed nothing"])[-1]
             raise AdapterError(f"`{shlex.join(argv)}` ended with code {process.returncode}: {last[:300]}")

@@ -10,6 +10,7 @@ It works over a TCP connection, or over stdin and stdout of a program. See docs/
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import json
 import os
@@ -22,13 +23,29 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO, Any
 
+from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.client import Client
+from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.cluster.protocols.stream import Stream
 from capsize.errors import AdapterError, DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, freeze
+from capsize.trace.logs.last_error import last_error
 
 MAX_POLL_MS = 2**31 - 1
 MAX_LINE = 1 << 24
+STDERR_END = 4096
+"""How many bytes at the end of stderr are searched for the reason why a program ended."""
+
+_programs: set[subprocess.Popen[bytes]] = set()
+"""The client programs that were not closed yet."""
+os.register_at_fork(after_in_child=_programs.clear)
+
+
+@atexit.register
+def _kill_programs() -> None:
+    """End the programs that pools keep. One that hangs notices neither its closed stdin nor the terminal's signals."""
+    for process in tuple(_programs):
+        kill_tree(process)
 
 
 class NotKnown(Exception):
@@ -155,7 +172,7 @@ class ProgramClient(LineClient):
     """The protocol over stdin and stdout of the program `argv`, which runs in the folder `cwd` on this machine.
 
     Each logical process starts its own program. The first request is {"f": "open"}: the program answers `ok` when it is
-    connected, or `fail`. So its start does not count as time of an operation. If it ends, the last line of its stderr
+    connected, or `fail`. So its start does not count as time of an operation. If it ends, the last error on its stderr
     becomes part of the error.
     """
 
@@ -189,6 +206,8 @@ class ProgramClient(LineClient):
             raise TimeoutError(f"the client program did not answer `open` within {limit_s:g} s") from None
 
     def _start(self) -> None:
+        if problem := why_not_startable(self.argv[0], self.cwd):
+            raise AdapterError(f"the client program {self.argv[0]} could not be started: {problem}")
         self._buffer = b""
         self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 (lives as long as the program)
         environment = {**os.environ, **self.env, "CAPSIZE_TIMEOUT_S": f"{self.timeout_s:g}", "PYTHONUNBUFFERED": "1"}
@@ -201,20 +220,23 @@ class ProgramClient(LineClient):
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=self._stderr,
+                process_group=0,
             )
         except OSError as error:
             self._stderr.close()
             raise AdapterError(f"the client program {self.argv[0]} could not be started: {error.strerror}") from error
+        _programs.add(self._process)
 
     def close(self) -> None:
         process, self._process = self._process, None
         if process is None:
             return
+        kill_tree(process)  # first: a script that sees the end of its input would leave orphans
+        _programs.discard(process)
         for stream in (process.stdin, process.stdout, self._stderr):
             if stream is not None:
                 with contextlib.suppress(OSError):
                     stream.close()
-        process.kill()
         with contextlib.suppress(subprocess.TimeoutExpired):
             process.wait(2.0)
 
@@ -246,11 +268,11 @@ class ProgramClient(LineClient):
         return line
 
     def _crash_output(self) -> str:
-        """Return the exit code and the last line of stderr."""
+        """Return the exit code and the last error on stderr."""
         if self._process is None or self._stderr is None:
             return ""
         with contextlib.suppress(subprocess.TimeoutExpired):
             self._process.wait(0.2)
         self._stderr.seek(0)
-        lines = self._stderr.read().decode(errors="replace").strip().splitlines()
-        return f" (code {self._process.returncode}{': ' + lines[-1] if lines else ''})"
+        error = last_error(self._stderr.read()[-STDERR_END:].decode(errors="replace"))
+        return f" (code {self._process.returncode}{': ' + error if error else ''})"

@@ -18,7 +18,7 @@ from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply
 
 IDLE_S = 30.0
-"""A program that no client has used for this long is ended. All of them also end with capsize, when stdin closes."""
+"""A program that no client has used for this long is ended. All of them also end with capsize."""
 
 
 class ProgramPool:

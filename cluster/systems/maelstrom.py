@@ -15,6 +15,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
+from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
 from capsize.cluster.link_quality import LinkQuality
@@ -59,9 +60,7 @@ class Maelstrom(System):
         **{hook: f"--opt hooks does not name {hook}" for hook in HOOKS},
         "status": "no message of the program shows a leader (docs/how-to/maelstrom.md)",
     }
-    if_ended = (
-        "a program may end at a request that it does not know: name its workload with -w (docs/how-to/maelstrom.md)"
-    )
+    if_ended = "if it ended at a request that it does not know, name its workload with -w (docs/how-to/maelstrom.md)"
     election_s = 8.0  # Maelstrom's own Raft takes up to 4 s
 
     # The program answers these hooks; `capabilities` has those that --opt hooks names.
@@ -77,7 +76,7 @@ class Maelstrom(System):
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
-        self.argv = [_absolute(argument) for argument in shlex.split(str(options.get("bin", "")))]
+        self.argv = [_absolute(argument) for argument in _split_command(str(options.get("bin", "")))]
         self.isolation = str(options.get("isolation", "strict-serializable"))
         self.routes: dict[str, tuple[str, tuple[str, int]]] = {}
         """Node -> the socket for its program, and the address for its clients."""
@@ -91,9 +90,10 @@ class Maelstrom(System):
         """Check that `bin` names a program."""
         if not self.argv:
             raise UsageError("--bin is missing: the program to test, e.g. --bin ./my-raft or --bin 'python3 raft.py'")
-        if shutil.which(self.argv[0]) is None:
-            exists = Path(self.argv[0]).exists()
-            problem = "the file is not executable (chmod +x)" if exists else "there is no such program"
+        problem = why_not_startable(self.argv[0])
+        if problem is None and shutil.which(self.argv[0]) is None:
+            problem = "there is no such program"
+        if problem is not None:
             raise UsageError(f"--bin {shlex.join(self.argv)}: {problem}")
 
     def refuses(self, backend: str) -> Mapping[str, str]:
@@ -153,6 +153,23 @@ class Maelstrom(System):
         neighbours = {name: sorted({ring[at - 1], ring[(at + 1) % len(ring)]} - {name}) for at, name in enumerate(ring)}
         topology = {"type": "topology", "msg_id": 2, "topology": neighbours} if workload == "broadcast" else None
         return MaelstromClient(address, node.name, workload, topology)
+
+
+def _split_command(command: str) -> list[str]:
+    """Split `bin` as a shell would, but keep an existing path with spaces whole: the user's shell took its quotes."""
+    if os.path.isfile(_absolute(command)):  # noqa: PTH113 (as below)
+        return [command]
+    try:
+        words = shlex.split(command)
+    except ValueError as error:
+        raise UsageError(f"--bin {command}: {str(error).lower()}; quote its words as in a shell") from None
+    argv: list[str] = []
+    while words:
+        paths = (_absolute(" ".join(words[:count])) for count in range(1, len(words) + 1))
+        length = next((count for count, path in enumerate(paths, 1) if os.path.isfile(path)), 1)  # noqa: PTH113
+        argv.append(" ".join(words[:length]))
+        del words[:length]
+    return argv
 
 
 def _absolute(argument: str) -> str:

@@ -77,6 +77,7 @@ class FakeNode:
 
     def __init__(self, world: World, name: str) -> None:
         self.world, self.name = world, name
+        self.address = self.advertised_host = "127.0.0.1"
         self.log_dir, self.data_dir, self.install_dir = "/log", "/data", "/install"
         self.agent = self.disk = self.clock = self.limits = self
 

@@ -166,6 +166,15 @@ def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by
         create_cluster(plan_run(RunConfig(seed=1, nodes=1, system="raft", faults=(), backend="docker")), "test-instead")
 
 
+def test_a_pull_that_fails_during_its_download_keeps_its_reason(
+    engine: Engine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    engine.has_images = False
+    engine.answers["images/create"] = {"errorDetail": {"message": "failed to register layer: no space left on device"}}
+    monkeypatch.setenv("CAPSIZE_MIRROR", "")
+    assert "(no space left on device)" in where([RunConfig(seed=1, nodes=1, faults=(), disk="plain")])
+
+
 @pytest.mark.parametrize(("mirror", "pulls", "reason"), [("", 1, "no such host"), ("off", 0, "CAPSIZE_MIRROR is off")])
 def test_without_a_registry_the_backend_is_decided_once_in_one_short_line(
     engine: Engine, monkeypatch: pytest.MonkeyPatch, mirror: str, pulls: int, reason: str

@@ -18,13 +18,15 @@ from typing import Any
 
 import paramiko
 import pytest
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 from sshd import Hosts, sshd_hosts
 
 from capsize.cluster.backends import ssh
 from capsize.cluster.backends.choose import choose_backend
 from capsize.cluster.backends.nodes_file import Host, read_nodes_file
 from capsize.cluster.backends.ssh import SshBackend
-from capsize.cluster.backends.ssh_connection import Connector, run_on
+from capsize.cluster.backends.ssh_connection import Connector, _private_key, run_on
 from capsize.cluster.node import Command
 from capsize.errors import BackendError, UsageError
 
@@ -227,6 +229,15 @@ def test_a_key_file_that_cannot_be_used_is_told(tmp_path: Path) -> None:
     (tmp_path / "text").write_text("no key\n")
     with pytest.raises(BackendError, match=r"ssh: .*text is not a usable private key"):
         SshBackend(LABEL, hosts=here, key=tmp_path / "text").create(1)
+
+
+@pytest.mark.parametrize("form", ["OpenSSH", "TraditionalOpenSSL", "PKCS8"])
+def test_a_key_with_a_passphrase_gets_the_advice_about_ssh_agent(tmp_path: Path, form: str) -> None:
+    key, encryption = ec.generate_private_key(ec.SECP256R1()), serialization.BestAvailableEncryption(b"secret")
+    content = key.private_bytes(serialization.Encoding.PEM, getattr(serialization.PrivateFormat, form), encryption)
+    (tmp_path / "key").write_bytes(content)
+    with pytest.raises(BackendError, match="has a passphrase; add it to ssh-agent"):
+        _private_key(tmp_path / "key")
 
 
 def test_a_host_that_nobody_answers_at_is_told_after_a_few_tries() -> None:

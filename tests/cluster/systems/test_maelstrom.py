@@ -365,11 +365,13 @@ def test_a_killed_node_refuses_and_comes_back_as_a_new_program(tmp_path: Path) -
         ("import sys; sys.stdin.read()",
          "n0 did not answer init within 3 s; expected a line with a message of type init_ok"),
         ("import sys; sys.exit(7)", r"n0 has ended \(code 7\): n0: the program ended before it had answered init"),
+        ("import sys; sys.exit('no config')", r"n0 has ended \(code 1\): no config"),
         ("raise RuntimeError('no disk')", r"n0 has ended \(code 1\): RuntimeError: no disk"),
         ("import os, time\nif os.fork() == 0: os.setsid(); time.sleep(60)",
          "the program ended, but left a child process with its stdout; expected a program that stays"),
     ],
-    ids=["rubbish", "half a message", "a megabyte without a newline", "silence", "an end", "an exception", "a fork"],
+    ids=["rubbish", "half a message", "a megabyte without a newline", "silence", "an end", "last words",
+         "an exception", "a fork"],
 )  # fmt: skip
 def test_what_breaks_the_protocol_is_named_with_node_line_and_expectation_and_nothing_is_left(
     program: str, words: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -488,6 +490,20 @@ def test_without_a_leader_a_given_schedule_keeps_the_steps_that_need_none(tmp_pa
 @pytest.mark.parametrize("hook", HOOKS)
 def test_a_program_has_exactly_the_hooks_that_are_named(hook: str) -> None:
     assert Maelstrom(hooks=hook).capabilities() - Maelstrom().capabilities() == {hook}
+
+
+@pytest.mark.parametrize("command", ["{}", "'{}'", "{} --fast", "python3 {} --fast"])
+def test_the_path_of_a_program_may_have_a_space(tmp_path: Path, command: str) -> None:
+    program = tmp_path / "my raft.py"
+    program.touch()
+    assert Maelstrom(bin=command.format(program)).argv == [word.strip("'").format(program) for word in command.split()]
+
+
+def test_a_program_with_windows_line_ends_is_refused_with_that_cause(tmp_path: Path) -> None:
+    (tmp_path / "saved.py").touch(0o755)
+    (tmp_path / "saved.py").write_bytes(b"#!/usr/bin/env python3\r\n")
+    with pytest.raises(UsageError, match="Windows line ends"):
+        Maelstrom(bin=str(tmp_path / "saved.py")).prepare()
 
 
 def test_the_repeated_command_names_a_timeout_that_is_not_the_usual_one() -> None:
