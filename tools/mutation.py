@@ -150,6 +150,13 @@ class MutationRun:
         self.paths = paths
         self._forks = multiprocessing.get_context("fork")
         self._current_test = self._forks.RawValue("i")
+        self._is_mutated = False
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> None:
+        """End a mutant's fork at the first failure: its report would cost more than the test."""
+        if self._is_mutated and call.excinfo and not call.excinfo.errisinstance(pytest.skip.Exception):
+            os._exit(1)
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         receiver, sender = self._forks.Pipe(duplex=False)
@@ -193,12 +200,11 @@ class MutationRun:
         """Return whether one of the tests fails in a fork, or they compute for longer than `limit_s`."""
 
         def run() -> None:
+            self._is_mutated = True
             gc.disable()  # a collection would copy all pages of the parent
             resource.setrlimit(resource.RLIMIT_CPU, (limit_s, limit_s))
             signal.alarm(60 * limit_s)
-            for has_passed in _run_tests(tests):
-                if not has_passed:
-                    os._exit(1)
+            for _ in _run_tests(tests):
                 self._current_test.value = min(self._current_test.value + 1, len(tests) - 1)
             os._exit(0)
 
@@ -217,7 +223,7 @@ def main(arguments: Sequence[str]) -> int:
         if place is None or not path.exists():
             sys.exit(f"{path}: expected a file or folder in {', '.join(TESTS)}")
         paths += sorted(path.rglob("[!_]*.py")) if path.is_dir() else [path]
-        tests += [test for test in TESTS[place] if test not in tests and Path(test).exists()]
+        tests += [test for test in TESTS[place] if test not in tests]
     options = ["-q", "--tb=no", "--assert=plain", "-p", "no:cacheprovider", "-m", "not slow and not realtime"]
     options += ["-k", "not random"]  # such tests are expensive, and a rule deserves an example
     return pytest.main([*options, *tests], plugins=[MutationRun(paths)])

@@ -85,7 +85,7 @@ def _doubt(line: Line, faults: Sequence[ActiveFault], timeline: Timeline) -> tup
     met = [fault for fault in faults if node in fault.targets and fault.start_ns <= when and fault.facts.may("ends")]
     met = [fault for fault in met if not _over(fault, node, when, faults)]
     ends_again = _ends_again(line, timeline)
-    if ends_again:
+    if ends_again:  # only damage and a removal outlast the heal and a restart
         met = [fault for fault in met if fault.facts.may("damages") or fault.facts.fewer_members]
     if any(fault.facts.does is not None for fault in met):
         return Axis.SAFETY, ""
@@ -112,9 +112,8 @@ def _ends_again(crash: Line, timeline: Timeline) -> bool:
     if "recover" not in timeline.phases or crash.time_ns < timeline.phases["recover"].time_ns:
         return False
     words = signature(_message(crash))
-    return any(
+    return any(  # each process has one line, so an earlier line is that of another process
         earlier.value.get("node") == crash.value.get("node")
-        and earlier.value.get("pid") != crash.value.get("pid")
         and earlier.time_ns < crash.time_ns
         and signature(_message(earlier)) == words
         for earlier in timeline.lines("crash")
@@ -127,9 +126,8 @@ def _over(fault: ActiveFault, node: str, when: int, faults: Iterable[ActiveFault
         return False
     return any(
         node in later.targets
-        and later.facts.does is not None
-        and "restarts" in later.facts.does
-        and "ends" not in later.facts.does
+        and later.facts.may("restarts")
+        and not later.facts.may("ends")
         and later.start_ns > fault.end_ns
         and later.end_ns is not None
         and later.end_ns <= when
@@ -148,10 +146,7 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
     restarted = {
         fault.name: fault
         for fault in faults
-        if node in fault.targets
-        and fault.start_ns <= when
-        and fault.facts.does is not None
-        and "restarts" in fault.facts.does
+        if node in fault.targets and fault.start_ns <= when and "restarts" in (fault.facts.does or ())
     }
     cut_files = _cut_files(node, when, Timeline.of(history))
     if restarted:

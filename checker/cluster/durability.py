@@ -72,7 +72,7 @@ class Synced:
 
 def check_durability(history: History, disks: Mapping[str, Synced], *, promised: bool) -> Verdict:
     """Check the acknowledged writes; `promised`: the system claims that they are on a majority's disks."""
-    writes = [op for op in history if op.outcome == "ok" and op.return_ns is not None and changes(op)]
+    writes = [op for op in history if op.outcome == "ok" and changes(op)]
     if not writes or not disks:
         return Verdict(NAME, {})
     calls = np.array([op.call_ns for op in writes], dtype=np.int64)

@@ -25,7 +25,7 @@ from capsize.history.cluster.roster import FINAL_MEMBERS, Roster
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
+from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict, facts_of
 from capsize.text.joining import joined
 
 NAME = "members"
@@ -73,7 +73,7 @@ def check_members(history: History) -> Verdict | None:
 
 def _doubt(anomaly: Anomaly, line: JsonObject, timeline: Timeline) -> str | None:
     """Return why a sound system may have given these answers; None if there is no reason."""
-    facts = anomaly.facts or Facts()
+    facts = facts_of(anomaly)
     undeclared = [fault for fault in timeline.intended() if fault.facts.does is None]
     if anomaly.name == "members-differ":
         undeclared = [fault for fault in undeclared if set(facts.nodes) <= set(fault.targets)]
@@ -108,7 +108,7 @@ def compare_members(line: JsonObject, timeline: Timeline) -> tuple[dict[str, Mem
     if not answers or orders.members is None:
         return answers, None
     anomaly = _wrong(answers, orders.members, orders.open, line)
-    if anomaly is not None and anomaly.facts is not None and anomaly.facts.kind == MOVED and roster.moves_votes:
+    if anomaly is not None and facts_of(anomaly).kind == MOVED and roster.moves_votes:
         return answers, None
     return answers, anomaly
 

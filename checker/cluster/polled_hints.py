@@ -131,11 +131,11 @@ class Era:
                     asked_ns[term] = max(call_ns, asked_ns.get(term, call_ns))
             if not _leads(status):
                 continue
-            term = status.term or 0
+            term = _led_term(status)
             entered_ns = max((time_ns for earlier, time_ns in asked_ns.items() if earlier < term), default=-1)
-            later = [each for each in self.leaders if each.time_ns <= entered_ns and (each.term or 0) > term]
+            later = [each for each in self.leaders if each.time_ns <= entered_ns and _led_term(each) > term]
             if later and not self._may_vote_twice(status):
-                highest = max(later, key=lambda each: each.term or 0)
+                highest = max(later, key=_led_term)
                 because = (
                     f"{_report(highest)}; {_report(status)}, a term that it entered only after {highest.node} was "
                     "already leader.",
@@ -154,7 +154,7 @@ class Era:
             term = _term(status)
             if term is None:
                 continue
-            if led is not None and term < (led.term or 0):
+            if led is not None and term < _led_term(led):
                 lower.append(status)
                 continue
             if led is not None and any(each.term for each in lower):
@@ -243,6 +243,11 @@ class Era:
 
 def _term(status: Status) -> int | None:
     return None if status.line.get("term_lags") else status.term
+
+
+def _led_term(leader: Status) -> int:
+    assert leader.term is not None
+    return leader.term
 
 
 def _leads(status: Status) -> bool:

@@ -132,7 +132,7 @@ def _by_digest(answers: Mapping[str, Any]) -> dict[int, dict[Hashable, list[Node
 def _minority(groups: Sequence[Sequence[NodeDigest]]) -> list[str]:
     """Return the nodes that differ from most of the compared ones; none if no state has a majority."""
     most = max(groups, key=len)
-    if len(groups) < 2 or 2 * len(most) <= sum(map(len, groups)):
+    if 2 * len(most) <= sum(map(len, groups)):
         return []
     return sorted(node for alike in groups if alike is not most for node, _ in alike)
 

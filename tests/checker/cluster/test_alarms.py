@@ -10,7 +10,7 @@ from mentions import mentions_only
 
 from capsize.checker.cluster.alarms import check_alarms
 from capsize.history.columns import History
-from capsize.history.verdict import Verdict
+from capsize.history.verdict import Axis, Verdict
 from capsize.trace.clocks.log_time import logged_at_ns
 
 S = 10**9
@@ -72,8 +72,9 @@ def test_a_disk_fault_excuses_only_what_it_can_explain(
 
 
 def test_an_alarm_after_a_fault_that_declares_nothing_gives_unknown() -> None:
-    mine = {"f": "mine:Mine", "value": {"id": 1, "phase": "intend", "targets": ["n2"]}}
-    assert judged({"n2": [BAD]}, mine).valid == "unknown"
+    mine = {"time_ns": 10 * S, "f": "mine:Mine", "value": {"id": 1, "phase": "intend", "targets": ["n2"]}}
+    for line in (BAD, f"00:00:05 {BAD}"):  # it may have set the clock back
+        assert judged({"n2": [line]}, mine).axes[Axis.SAFETY].valid == "unknown"
 
 
 def test_a_power_loss_without_an_alarm_leaves_nothing_unchecked() -> None:
@@ -97,3 +98,12 @@ def test_a_power_loss_excuses_only_the_starts_of_a_node_that_lost_data(files: An
     events = [*restart("stop", 2), *restart("power-loss", 10, lost=lost), *restart("kill", 20)]
     verdicts = {at: judged({"n2": [f"00:00:{at:02} {BAD}"]}, *events) for at in (3, 11, 13, 16, 21, 27)}
     assert [at for at, verdict in verdicts.items() if not verdict.anomalies] == excused
+
+
+@pytest.mark.parametrize(("node", "outcome", "valid"), [("n2", "ok", False), ("n1", "ok", True), ("n2", "fail", True)])
+def test_a_start_ends_only_with_a_success_of_that_node(node: str, outcome: str, valid: bool) -> None:
+    *power_loss, call, answer = restart("power-loss", 10)
+    request = [call | {"node": node, "time_ns": 11 * S}, answer | {"node": node, "type": outcome}]
+    logs = {"n2": [f"00:00:20 {BAD}"]}
+    assert (not judged(logs, *power_loss, *request).anomalies) is valid
+    assert not judged(logs, POWER, *request).anomalies, "the power never came back"

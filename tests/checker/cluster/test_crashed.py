@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+import nemesis_lines
 import pytest
 from mentions import mentions, mentions_only
 
@@ -158,3 +159,90 @@ def test_a_server_that_ends_in_the_same_way_after_the_last_heal_has_crashed_what
     other = line("crash", 6, {"node": "n1", "pid": 8, "code": 0, "last_words": "bye"})
     assert (not judged(*before, again).anomalies) == valid
     assert not judged(*before, other).anomalies
+
+
+FULL_DISK = fault("full-disk", "n1", 1, 2)
+RECOVER = line("phase", 5, {"phase": "recover"})
+
+
+@pytest.mark.parametrize(
+    ("faults", "is_crash"),
+    [
+        pytest.param(fault("full-disk", "n1", 7, 8), False, id="the disk fills up just then"),
+        pytest.param(fault("full-disk", "n1", 8, 9), True, id="it fills up later"),
+        pytest.param([*FULL_DISK, *fault("kill", "n1", 5, 7)], True, id="a new process"),
+        pytest.param([*FULL_DISK, *fault("kill", "n2", 5, 7)], False, id="on another node"),
+        pytest.param([*FULL_DISK, *fault("partition", "n1", 5, 7)], False, id="no restart"),
+        pytest.param([*FULL_DISK, *fault("kill", "n1", 5, 7, does=None)], False, id="perhaps no restart"),
+        pytest.param([*FULL_DISK, *fault("kill", "n1", 2, 7)], False, id="a restart on the full disk"),
+        pytest.param([*FULL_DISK, *fault("kill", "n1", 5, 8)], False, id="a restart that is under way"),
+        pytest.param([*FULL_DISK, fault("kill", "n1", 5, 7)[0]], False, id="a restart that never ended"),
+        pytest.param([FULL_DISK[0], *fault("kill", "n1", 5, 7)], False, id="the disk stays full"),
+    ],
+)
+def test_a_full_disk_explains_only_the_end_of_a_process_that_met_it(faults, is_crash):
+    verdict = judged(*faults, ended("n1", 7))
+    assert [finding.valid for finding in verdict.axes.values()] == ([False] if is_crash else [])
+
+
+@pytest.mark.parametrize(
+    ("before", "is_crash"),
+    [
+        pytest.param([ended("n1", 3, 0), RECOVER], True, id="again after the heal"),
+        pytest.param([ended("n2", 3, 0), RECOVER], False, id="another node"),
+        pytest.param([ended("n1", 3, 0)], False, id="no heal"),
+        pytest.param([ended("n1", 3, 0), line("phase", 6, {"phase": "recover"})], False, id="before the heal"),
+        pytest.param([*fault("remove-member", "n1", 1, 2), ended("n1", 3, 0), RECOVER], False, id="it was removed"),
+    ],
+)
+def test_code_0_is_a_crash_only_if_a_healed_member_repeats_it(before, is_crash):
+    assert bool(judged(*before, ended("n1", 5, 0)).anomalies) is is_crash
+
+
+def test_a_crash_keeps_its_time_and_output():
+    (silent,) = judged(line("crash", 2, {"node": "n1", "code": 1, "last_lines": "the stack"})).anomalies
+    assert (silent.facts.kind, silent.events[0]["at_s"], silent.details["last_lines"]) == (
+        "process-ended",
+        2,
+        "the stack",
+    )
+    quoting = 'panic: cannot apply {"msg": "hello"}'
+    assert judged(ended("n1", 2, crash_output=quoting)).anomalies[0].details["error"] == quoting
+
+
+@pytest.mark.parametrize(("count", "is_cut"), [(5, False), (6, True)])
+def test_only_the_first_ends_are_listed(count, is_cut):
+    assert mentions(judged(*(ended("n1", at) for at in range(count))).anomalies[0].because[0], "more") is is_cut
+
+
+@pytest.mark.parametrize(("word", "at_s", "is_named"), [("kill", 5, True), ("kill", 6, False), ("halves", 5, False)])
+def test_only_earlier_restarts_are_named(word, at_s, is_named):
+    (crash,) = judged(*fault(word, "n1", at_s, 9), ended("n1", 5)).anomalies
+    assert mentions(" ".join(crash.because), "restarted") is is_named
+
+
+def test_the_cut_files_are_those_of_the_last_power_loss_of_that_node():
+    sizes = {"log": [9, 8], "vote": [900, 90], "page": [4, 4], "odd": [1], "odder": [1, None]}
+    lost = {"n1": {"files": {name: {"size": size} for name, size in sizes.items()}}}
+    faults = [
+        *nemesis_lines.fault("power-loss", "n1", 1, 2, lost=lost),
+        *fault("power-loss", "n2", 3, 4),
+        *fault("kill", "n1", 4, 5),
+        *fault("power-loss", "n1", 7, 8),
+    ]
+    (crash,) = judged(*faults, ended("n1", 6)).anomalies
+    assert list(crash.details["cut_files"]) == ["log", "vote", "page"]
+    assert mentions(crash.because[2], "vote", "log", "page", "unsynced")
+
+
+def test_a_crash_names_the_recent_writes_that_its_node_left_unanswered():
+    requests = [(5, "write", "n1", "info"), (6, "write", "n1", "ok"), (7, "write", "n2", "info")]
+    requests += [(8, "read", "n1", "info"), (10, "write", "n1", "info"), (11, "write", "n1", "info")]
+    events = [
+        {"time_ns": at * S, "process": at, "type": kind, "f": f, "node": node}
+        for at, f, node, outcome in requests
+        for kind in ("invoke", outcome)
+    ]
+    sentence = judged(*events, ended("n1", 10)).anomalies[0].because[1]
+    assert [at for at, *_ in requests if mentions(sentence, f"p{at}")] == [10]
+    assert not mentions(sentence, "more")

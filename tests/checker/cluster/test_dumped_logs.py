@@ -53,3 +53,18 @@ def test_a_digest_of_true_is_not_the_digest_1() -> None:
 
 def test_without_logs_there_is_nothing_to_say() -> None:
     assert dict(judged("", "").axes) == {}
+
+
+def test_logs_without_a_common_entry_match() -> None:
+    assert judged("1a", "2b").valid is True
+
+
+@pytest.mark.parametrize("nodes", [("n1", "n2"), ("n2", "n1")])
+def test_an_entry_without_a_digest_matches_any_payload(nodes: tuple[str, str]) -> None:
+    entry = {"index": 1, "term": 2}
+    assert check_dumped_logs({nodes[0]: [entry], nodes[1]: [entry | {"digest": "a"}]}).valid is True
+
+
+def test_further_decreases_are_counted() -> None:
+    assert len(judged("2a 1b").anomalies[0].because) == 2
+    assert mentions_only(judged("3a 2b 1c").anomalies[0].because[-1], "2")

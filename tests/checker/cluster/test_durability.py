@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import pytest
 from mentions import mentions
+from nemesis_lines import fault
 
-from capsize.checker.cluster.durability import Synced, check_durability
+from capsize.checker.cluster.durability import Synced, check_durability, check_votes
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
+from capsize.trace.events import NodeState, TraceEvent
 
 MS = 10**6
 
@@ -21,6 +25,8 @@ def judged(
     value: object = 7,
     voters: dict[str, object] | None = None,
     terms: tuple[int, ...] = (),
+    outcome: str = "ok",
+    lines: Sequence[dict[str, object]] = (),
 ) -> Verdict:
     """Judge a write from 10 to 20 ms; each disk is a list of (fsync done, last byte of it written), in ms."""
     events = [
@@ -29,7 +35,7 @@ def judged(
         for word in faults for phase in phases
     ] + [
         {"time_ns": time * MS, "process": 0, "type": kind, "f": f, "key": 1, "value": value}
-        for time, kind in ((10, "invoke"), (20, "ok"))
+        for time, kind in ((10, "invoke"), (20, outcome))
     ]  # fmt: skip
     if voters is not None:
         events.insert(0, {"time_ns": 0, "process": "nemesis", "type": "info", "f": "voters", "value": voters})
@@ -40,7 +46,7 @@ def judged(
         f"n{number}": Synced.of([(done * MS, written * MS) for done, written in disk])
         for number, disk in enumerate(disks, 1)
     }
-    return check_durability(History.from_events(events), synced, promised=promised)
+    return check_durability(History.from_events([*events, *lines]), synced, promised=promised)
 
 
 def test_a_write_that_one_of_three_had_synced_was_acknowledged_too_early() -> None:
@@ -96,3 +102,80 @@ def test_a_transaction_is_a_write_when_it_writes() -> None:
 @pytest.mark.parametrize(("terms", "valid"), [((1,), True), ((1, 0, 0), True), ((1, 1), False), ((1, 1, 1), False)])
 def test_a_founder_is_a_majority_until_others_have_joined(terms: tuple[int, ...], valid: bool) -> None:
     assert (not judged([(15, 12)], [], [], terms=terms).anomalies) == valid
+
+
+@pytest.mark.parametrize(
+    ("operation", "counts"),
+    [
+        ({"value": [1, 2]}, True),
+        ({"outcome": "fail"}, False),
+        ({"f": "txn", "value": None}, False),
+        ({"f": "txn", "value": [1, 2]}, False),
+    ],
+)
+def test_only_a_certain_change_must_be_durable(operation, counts):
+    assert bool(judged([], [], [], **operation).anomalies) is counts
+
+
+def test_half_of_the_disks_are_too_few_and_no_disks_are_no_evidence():
+    assert judged([(15, 12)], []).valid is False
+    assert judged().figures == {}
+
+
+@pytest.mark.parametrize(
+    ("removal", "is_checked"),
+    [
+        (fault("shrink", "n3", 0.021, 0.030), True),
+        (fault("shrink", "n3", 0.020, 0.030), False),
+        (fault("shrink", "n3", 0.001, 0.009), True),
+        (fault("shrink", "n3", 0.001, 0.010), False),
+        (fault("shrink", "n3", 0.001, 0.009, landed=False), False),
+        (fault("shrink", "n3", 0.001, 0.009, healed=False), False),
+    ],
+)
+def test_a_write_is_not_checked_while_a_member_may_be_missing(removal, is_checked):
+    assert bool(judged([], [], [], lines=removal).anomalies) is is_checked
+
+
+def test_the_anomaly_has_the_last_fsync_of_each_node_in_this_run():
+    (anomaly,) = judged([(-5, -6)], [(0, -1)], [(20, 9), (30, 12)]).anomalies
+    assert [event["at_s"] for event in anomaly.events] == [None, 0, 0.02]
+    assert anomaly.details["synced"] == {"n1": [], "n2": [0], "n3": [20 * MS, 30 * MS]}
+
+
+@pytest.mark.parametrize(("disk", "is_older"), [([(20, 9)], True), ([(20, 12)], False), ([], False)])
+def test_an_fsync_of_older_data_is_named_as_such(disk, is_older):
+    assert mentions(judged(disk, [], []).anomalies[0].because[1], "before the call") is is_older
+
+
+ORIGIN_NS = 1000 * MS
+LATE = [(50, 21)]
+
+
+def vote(voter="n1", sent_ns=ORIGIN_NS + 20 * MS, **fields):
+    """Return the events of a vote that is sent at 20 ms, and reaches n3 at 30 ms."""
+    message = {"type": "RVR", "granted": True, "id": voter, "term": 2} | fields
+    ends = (voter, "send", sent_ns), ("n3", "recv", ORIGIN_NS + 30 * MS)
+    return [TraceEvent(node, 1, 1, ev, NodeState(), message, (), None, {}, at_ns, 0) for node, ev, at_ns in ends]
+
+
+@pytest.mark.parametrize(
+    ("events", "fsyncs", "checked", "early"),
+    [
+        pytest.param(vote(), LATE, 1, 1, id="synced too late"),
+        pytest.param(vote(), [(31, 19), *LATE], 1, 0, id="in time, within a log's accuracy"),
+        pytest.param(vote(), [(25, 18), *LATE], 1, 1, id="older data"),
+        pytest.param(vote(), [(5, 4), (25, 18)], 0, 0, id="the disk's log ends before"),
+        pytest.param(vote(), [], 0, 0, id="it is empty"),
+        pytest.param([*vote("n2"), *vote()], LATE, 1, 1, id="another voter has none"),
+        pytest.param(vote()[:1], LATE, 0, 0, id="lost"),
+        pytest.param(vote(granted=False), LATE, 0, 0, id="refused"),
+        pytest.param(vote(type="PVR"), LATE, 0, 0, id="a pre-vote"),
+        pytest.param(vote(id=None), LATE, 0, 0, id="no id"),
+        pytest.param(vote(sent_ns=0), LATE, 0, 0, id="no time"),
+    ],
+)
+def test_a_vote_must_be_synced_before_it_arrives(events, fsyncs, checked, early):
+    verdict = check_votes([events], {"n1": Synced.of([(at * MS, written * MS) for at, written in fsyncs])}, ORIGIN_NS)
+    assert verdict.figures == {"votes": checked, "before_durable": early}
+    assert [(each.facts.nodes, each.facts.time_ns) for each in verdict.anomalies] == [(("n1",), 20 * MS)] * early

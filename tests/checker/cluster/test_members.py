@@ -121,3 +121,50 @@ def test_without_an_answer_the_verdict_says_that_the_members_were_not_checked() 
 def test_members_that_still_change_or_a_starved_machine_give_unknown() -> None:
     assert check(ALL, ALL, "n1 n2", still_s=1.0).valid == "unknown"
     assert check(ALL, ALL, "n1 n2", before=(("starved", {"node": "n1"}),)).valid == "unknown"
+
+
+def phases(does: list[str] | None, *steps: tuple[str, bool | None]) -> tuple[tuple[str, Any], ...]:
+    head = {"id": 1, "targets": ["n3"], "does": does}
+    return tuple(("mine", {**head, "phase": phase, "landed": landed}) for phase, landed in steps)
+
+
+@pytest.mark.parametrize(
+    ("before", "valid"),
+    [
+        (phases(["forgets"], ("probe", True)), True),
+        (phases(["forgets"], ("probe", True), ("heal-probe", True)), False),
+        (phases(["forgets"], ("skip", None)), False),
+        (phases(["forgets"], ("error", None)), True),
+        (phases(["restarts"], ("error", None)), False),
+        (phases(None, ("error", None)), "unknown"),
+        ((("nemesis", {"phase": "error"}),), True),
+        ((("phase", {"phase": "by-hand"}),), True),
+    ],
+)
+def test_a_voter_may_be_missing_only_if_capsize_may_have_left_it_out(before, valid):
+    assert check("n1 n2", "n1 n2", before=before, ordered={"voters": ALL.split(), "removed": ["n3"]}).valid == valid
+
+
+def test_without_the_members_of_the_start_the_nodes_need_only_agree():
+    assert check(f"{ALL} new", f"{ALL} new", ordered={}).valid is True
+
+
+@pytest.mark.parametrize(("still_s", "valid"), [(None, "unknown"), (4.9, "unknown"), (5, False)])
+def test_answers_count_after_five_seconds_without_a_change(still_s, valid):
+    assert check(ALL, ALL, "n1 n2", still_s=still_s).valid == valid
+
+
+def test_the_answer_of_an_open_node_counts_if_the_settled_nodes_name_it():
+    assert check(ALL, ALL, "n2 n3", open="n3").valid is False
+    assert check(ALL, "n1", "n2 n3", open="n2 n3").valid is False, "n2 does not speak for the cluster"
+    assert check("n1 n2", "n1 n2", ALL, open=ALL).valid is True, "no node is settled, so all must name it"
+
+
+def test_an_open_node_may_be_listed_twice():
+    assert check(f"{ALL}/n3", f"{ALL}/n3", open="n3").valid is True
+
+
+def test_all_but_the_largest_group_are_named_with_their_learners():
+    (anomaly,) = check(ALL, ALL, "n1 n2/n3", "n1").anomalies
+    assert anomaly.facts.nodes == ("n3", "n4")
+    assert [event["node"] for event in anomaly.events if "learners" in event["ev"]] == ["n3"]

@@ -275,3 +275,119 @@ def test_a_new_cluster_may_use_a_term_again_but_only_once() -> None:
     rollback = {"f": "rollback", "value": {"kind": "restore"}}
     assert judged(*leads("n1", 5), rollback, *leads("n2", 5), *leads("n1", 2)[:1]).valid is True
     assert judged(*leads("n1", 5), rollback, *leads("n2", 2), *leads("n3", 2)).valid is False
+
+
+MINE = [{"f": "mine", "value": {"id": 2, "phase": phase, "targets": ["n1"]}} for phase in ("intend", "heal-probe")]
+"""A fault that does not declare what it does."""
+
+
+def read(node: str) -> list[dict[str, Any]]:
+    return [line | {"f": "read", "value": None} for line in write(node)]
+
+
+@pytest.mark.parametrize(
+    ("request_", "valid"), [(write("n2"), False), (read("n2"), "unknown"), (write("n3"), "unknown")]
+)
+def test_only_its_own_write_in_that_term_confirms_a_leader(request_, valid):
+    first, confirmed = twice("n2", "leader", 2)
+    assert judged(*leads("n2", 1), *leads("n1", 2), first, *request_, confirmed).valid == valid
+
+
+def test_two_leaders_after_an_undeclared_fault_are_unknown():
+    assert judged(*leads("n1", 2), *MINE, *leads("n2", 2)).valid == "unknown"
+
+
+BEHIND = twice("n3", "follower", 1)
+
+
+@pytest.mark.parametrize(
+    ("after", "expected"),
+    [
+        pytest.param([*BEHIND, *leads("n3", 2)], ["leader-of-the-past"], id="it leads"),
+        pytest.param([*BEHIND, *twice("n3", "follower", 2)], [], id="it follows"),
+        pytest.param([BEHIND[0], *leads("n3", 2)], [], id="it was behind only once"),
+        pytest.param([*BEHIND, *leads("n3", 6)], [], id="a later term"),
+        pytest.param([*BEHIND, *leads("n3", 5)], ["two-leaders-in-a-term"], id="the same term"),
+        pytest.param([*fault("bit-flip", "n2"), *BEHIND, *leads("n3", 2)], [], id="a voter was damaged"),
+    ],
+)
+def test_a_leader_of_the_past_needs_a_confirmed_older_term_and_sound_voters(after, expected):
+    assert names(judged(*leads("n1", 5), *after)) == expected
+
+
+ZERO = says("n1", "follower", 0)
+WIPE = [says("n2", "follower", 5), *fault("wipe-rejoin", "n1")]
+ROLLBACK = {"f": "rollback", "value": {"kind": "restore"}}
+
+
+@pytest.mark.parametrize(
+    ("after", "valid"),
+    [
+        pytest.param([says("n1", "follower", None), *twice("n1", "candidate", 1)], False, id="no term at first"),
+        pytest.param([says("n1", "follower", 2), *read("n1"), says("n1", "follower", 2, 2)], False, id="it reads"),
+        pytest.param([*twice("n1", "candidate", 1), *WIPE], False, id="a wipe comes too late"),
+        pytest.param([ZERO, *WIPE], True, id="a wipe ends its loading"),
+        pytest.param([ZERO, *MINE], "unknown", id="an undeclared fault may not"),
+        pytest.param([ZERO, ROLLBACK, *LOADED], True, id="a restore does"),
+        pytest.param([ZERO, says("n2", "follower", 5)], "unknown", id="only others answer later"),
+    ],
+)
+def test_what_confirms_or_excuses_a_forgotten_term(after, valid):
+    assert judged(*leads("n1", 5), *after).valid == valid
+
+
+def test_a_leader_of_long_ago_does_not_confirm_a_lower_term():
+    assert judged(*leads("n2", 2), *leads("n1", 5), *twice("n1", "follower", 2)).valid == "unknown"
+    assert "loading" in judged(*leads("n1", 5), ZERO).axes[Axis.SAFETY].because[0]
+
+
+def test_the_figures_leave_out_answers_without_a_term():
+    figures = judged(*(says("n1", "follower", term) for term in (3, None, 3, 3, 4, 2))).figures
+    assert (figures["terms_lower_after_restart"], figures["highest_term"]) == (1, 4)
+
+
+KILL = fault("kill", "n1")
+
+
+@pytest.mark.parametrize(
+    ("after", "valid"),
+    [
+        pytest.param([index(0, 9), index(9)], True, id="it has loaded all"),
+        pytest.param([index(0, 9), index(8), index(12)], "unknown", id="it has loaded less"),
+        pytest.param([index(0, 9), *KILL, index(8)], True, id="less after a restart"),
+        pytest.param([index(0, 9), ROLLBACK, index(8)], True, id="less after a restore"),
+        pytest.param([index(0, 9), index(12), index(7, 12)], "unknown", id="it loads, and falls later"),
+        pytest.param([index(7, 9), *write("n1"), index(9)], "unknown", id="it is back"),
+        pytest.param([index(7, 9), *write("n1"), index(0)], "unknown", id="it loads afterwards"),
+        pytest.param([index(7, 9), *KILL, index(8), *write("n1"), index(8)], "unknown", id="a new process is lower"),
+        pytest.param([index(7, 9), *KILL, index(20), *write("n1"), index(15, 20)], False, id="a new one falls, too"),
+    ],
+)
+def test_what_confirms_or_excuses_a_lower_index(after, valid):
+    assert judged(index(9), *after).valid == valid
+
+
+def test_without_the_time_of_the_last_poll_that_of_the_last_line_counts():
+    assert judged(*KILL, index(9), *falls("n1", 7, 9, last_call_ns=None)).valid is False
+
+
+@pytest.mark.parametrize(("call_ns", "valid"), [(S, True), (None, False), (8 * S, False)])
+def test_an_answer_to_a_poll_from_before_a_restore_belongs_to_neither_cluster(call_ns, valid):
+    late = says("n1", "leader", 5, 2, call_ns=call_ns)
+    assert (judged(*write("n3"), ROLLBACK, *leads("n2", 5), late).valid is True) is valid
+
+
+def test_what_an_adapter_reports_during_a_restore_does_not_count():
+    wrong = says("n1", "follower", 2, wrong="lost-lease: it is gone.")
+    assert (names(judged(wrong)), names(judged(*fault("restore", "n1")[:1], wrong))) == (["lost-lease"], [])
+
+
+def test_an_anomaly_outweighs_a_doubt_and_has_the_answers_as_events():
+    (anomaly,) = judged(*leads("n1", 2), *leads("n2", 2), ZERO).anomalies
+    assert (anomaly.events[0]["st"], round(anomaly.events[0]["at_s"], 3)) == ({"role": "L", "term": 2}, 2.5)
+
+
+@pytest.mark.parametrize(("after", "is_named"), [(leads("n2", 2), True), (twice("n1", "candidate", 1), False)])
+def test_a_fault_on_a_third_node_is_named_only_for_two_leaders(after, is_named):
+    (anomaly,) = judged(*leads("n1", 2), *fault("kill", "n3"), *after).anomalies
+    assert ("kill of n3" in anomaly.because[-1]) is is_named

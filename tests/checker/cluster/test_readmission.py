@@ -70,3 +70,8 @@ def test_a_refusal_during_the_run_is_left_to_the_system_although_the_member_came
     axes = Health(["remove-member"]).check(lines, Budget()).axes
     assert (axes[Axis.HARNESS].valid, axes[Axis.COVERAGE].valid) == (True, "unknown")
     assert any("n3" in reason and "exists already" in reason for reason in axes[Axis.COVERAGE].because)
+
+
+def test_a_refusal_counts_from_ten_seconds_on() -> None:
+    verdicts = [judged(("member-refused", REFUSED | {"tried_s": tried_s})) for tried_s in (9.9, 10)]
+    assert [verdict.valid for verdict in verdicts] == ["unknown", False]

@@ -52,3 +52,35 @@ def test_reads_that_could_not_have_been_old_are_none() -> None:
     assert not judged(cut("n1", ALONE, 1, 5), asked(*write), asked(2, "read", 7, "n1", 1.5)), "before the write"
     assert not judged(cut("n1", ALONE, 1, 5), asked(*write), asked(2, "read", 7, "n1", 6)), "after the cut"
     assert not judged(cut("n1", ALONE, 1, 5), asked(*write, "fail"), asked(*read)), "nothing was changed"
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "counts"),
+    [
+        (("write", 7, "n2", 1), ("read", 7, "n1", 3), True),
+        (("write", 7, "n2", 0.5), ("read", 7, "n1", 3), False),
+        (("write", 7, "n1", 1), ("read", 7, "n1", 3), False),
+        (("read", 7, "n2", 1), ("read", 7, "n1", 3), False),
+        (("write", 7, "n2", 1), ("read", 7, "n3", 3), False),
+        (("write", 7, "n2", 1), ("write", 7, "n1", 3), False),
+        (("write", 7, "n2", 1), ("read", 7, "n1", 1.1), False),
+        (("write", 7, "n2", 1), ("read", 7, "n1", 5), False),
+    ],
+)
+def test_it_takes_a_write_elsewhere_and_then_a_read_on_the_leader_within_the_cut(first, second, counts):
+    assert judged(cut("n1", ALONE, 1, 5), asked(1, *first), asked(2, *second)) is counts
+
+
+@pytest.mark.parametrize(
+    ("cuts", "lines", "counts"),
+    [
+        ({"n1": ["n2"], "n2": ["n1"]}, 2, True),
+        ({"n1": ["n2"], "n2": ["n1"]}, 1, False),
+        ({"n1": ["n2"], "n2": ["n1"], "n3": []}, 2, False),
+        (None, 2, False),
+    ],
+)
+def test_it_takes_a_healed_cut_from_half_of_the_nodes(cuts, lines, counts):
+    fault = list(cut("n1", ALONE, 1, 5))[:lines]
+    fault[0]["value"]["detail"]["cuts"] = cuts
+    assert judged(iter(fault), asked(1, "write", 7, "n2", 2), asked(2, "read", 7, "n1", 3)) is counts

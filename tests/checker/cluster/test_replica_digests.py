@@ -7,12 +7,14 @@ from collections.abc import Callable, Mapping
 from types import SimpleNamespace
 from typing import Any, cast
 
+import nemesis_lines
 import pytest
 from mentions import mentions_only
 
 from capsize.checker.budget import Budget
-from capsize.checker.cluster.replica_digests import ReplicaDigests
+from capsize.checker.cluster.replica_digests import ReplicaDigests, outvoted
 from capsize.cluster.cluster import Cluster
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
@@ -255,3 +257,27 @@ def test_equal_replicas_are_asked_twice_and_never_waited_for() -> None:
 
     recorded(replica, within_s=10.0, recovery_s=30.0)
     assert sorted(asked) == ["n1", "n1", "n2", "n2"]
+
+
+def check_line(**value: Any) -> Verdict:
+    return ReplicaDigests().check(History.from_events([nemesis_lines.line(1, "replicas", **value)]), Budget())
+
+
+def test_a_replica_is_stuck_after_five_seconds_without_progress() -> None:
+    assert (ended(still_s=4.9).valid, ended(still_s=5).valid) == (True, False)
+
+
+def test_a_difference_that_has_passed_is_none() -> None:
+    assert check_line(states={"n1": [7, "a"], "n2": [7, "a"]}, differed_once=True).valid is True
+
+
+def test_a_single_digest_is_unchecked_only_if_there_are_other_nodes() -> None:
+    assert "unchecked" not in check_line(states={"n1": [7, "a"]}).figures
+    assert len(check_line(states={"n1": [7, "a"]}, failed={"n2": "down"}).figures["unchecked"]) == 2
+
+
+@pytest.mark.parametrize(("digests", "nodes"), [("aab", {"n3"}), ("aaa", set()), ("aabc", set())])
+def test_only_a_majority_outvotes_a_replica(digests: str, nodes: set[str]) -> None:
+    states = {f"n{number}": [7, digest] for number, digest in enumerate(digests, 1)}
+    assert outvoted(Timeline([nemesis_lines.line(1, "replicas", states=states)])) == nodes
+    assert outvoted(Timeline()) == set()

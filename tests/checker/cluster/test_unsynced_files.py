@@ -48,3 +48,14 @@ def test_a_process_that_ended_could_not_sync(fault: dict[str, Any]) -> None:
 
 def test_other_files_may_stay_unsynced() -> None:
     assert judged(change(file="data/nats/group/msgs/1.blk")).anomalies == ()
+
+
+@pytest.mark.parametrize(("at_s", "is_excused"), [(4, False), (9, True)])
+def test_a_crash_may_be_noticed_late(at_s: int, is_excused: bool) -> None:
+    crash = {"f": "crash", "time_ns": at_s * S, "value": {"node": "n2"}}
+    assert (not judged(change(), faults=(crash,)).anomalies) is is_excused
+
+
+def test_the_first_change_of_a_node_is_reported() -> None:
+    (anomaly,) = judged(Unsynced("n2", change().file, 6 * S, 9 * S), change()).anomalies
+    assert [event["at_s"] for event in anomaly.events] == [5]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from capsize.history.cluster.fault_table import FAULT_TABLE, FaultFacts
+from capsize.history.cluster.fault_table import FAULT_TABLE, FaultFacts, faults_where, imported_fault_facts
 from capsize.history.cluster.timeline import Timeline
 from capsize.nemesis.faults import FAULTS
 from capsize.simulator.nemesis import supported
@@ -54,3 +54,12 @@ def test_a_users_fault_that_declares_nothing_may_do_anything():
 )
 def test_of_another_tools_fault_only_the_name_is_known(name, layer, kills):
     assert recorded(name, proof="recorded") == FaultFacts(layer, kills=kills)
+
+
+def test_only_a_snapshot_is_harmless() -> None:
+    assert faults_where(lambda facts: facts.is_harmless) == ("snapshot",)
+
+
+def test_the_name_of_an_imported_fault_shows_its_layer_but_rules_out_no_harm() -> None:
+    rows = [imported_fault_facts(name) for name in ("start-partition", "kill-primary", "other")]
+    assert rows == [FaultFacts("links"), FaultFacts("process", kills=True), FaultFacts()]
