@@ -62,7 +62,10 @@ def with_reads_for_appends(history: History) -> History:
         reads = with_cells(reads, late, call=after, ret=after, call_ns=appends.columns.return_ns[late])
     both = merged(with_cells(history, rows, result=NONE), reads)
     numbered = rearranged(history, both.columns.row)
-    return replace(numbered, columns=replace(both.columns, row=numbered.columns.row))
+    pairs = zip(both.columns.process.tolist(), numbered.columns.process.tolist(), strict=True)
+    readers = {reader: history.clients.get(client, str(client)) for reader, client in pairs if reader != client}
+    columns = replace(both.columns, row=numbered.columns.row)
+    return replace(numbered, columns=columns, clients={**history.clients, **readers})
 
 
 def _spread(history: History) -> History:

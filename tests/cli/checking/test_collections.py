@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import json
+import random
 from pathlib import Path
 from typing import Any
 
@@ -81,3 +82,17 @@ def test_the_answers_are_checked(name: str, format: str, tmp_path: Path, capsys:
 def test_other_answers_of_appends_are_no_anomaly(items: list, answers: list, options: list, tmp_path: Path) -> None:
     write(tmp_path / "log", "records", [*appends(items, *answers), ("read", None, items)])
     assert invoke(["check", str(tmp_path / "log"), *options]) == 0
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_concurrent_appends_are_valid_until_two_of_them_take_the_same_place(seed: int, tmp_path: Path) -> None:
+    rng = random.Random(seed)
+    records = [
+        {"client": item, "op": "append", "value": item, "result": list(range(item + 1))}
+        | {"start": 100 + 10 * item - rng.randint(1, 25), "end": 100 + 10 * item + rng.randint(1, 25)}
+        for item in range(8)
+    ]
+    for code in (0, 1):
+        (tmp_path / "log").write_text(json.dumps(records))
+        assert invoke(["check", str(tmp_path / "log")]) == code
+        del records[2 + seed]["result"][-2]

@@ -449,7 +449,7 @@ def test_an_answer_that_may_show_an_anomaly_is_asked_about_with_that_meaning_fir
     [
         rows(put("a"), get("a"), delete(result=True), delete(result=True)),
         rows({"op": "append", "value": "ab", "result": 2}, {"op": "get", "result": "ab"}),
-        table("op,value,result", "append,a,a", "append,b,ab", "get,,ab"),
+        table("op,value,result", "append,a,1", "append,b,2", "get,,ab"),
         table("op,value,err", "delete,,E17", "put,a,", "get,a,", "get,,"),
         table("op,value,err", "put,a,E17", "get,a,"),
         table("op,value,result", "put,a,OK", "get,,a", "del,,(nil)"),
