@@ -121,6 +121,7 @@ ROWS = (
         meaning="A majority ran and was connected, but took no write for several elections."),
     Row("node-stalled", "unavailable", "A node of a working majority no longer took writes, while other nodes did."),
     Row("reads-stalled", "unavailable", "Nodes that answered reads before no longer did, while writes succeeded."),
+    Row("operation-stalled", "unavailable", "A kind of operation no longer succeeded, while other writes did."),
     Row("key-stalled", "unavailable", "A key no longer took writes, while other keys did."),
     Row("request-unanswered", "unavailable",
         meaning="A simulated node neither answered nor refused a request that its library may not drop."),

@@ -32,8 +32,8 @@ class Recorder:
         self.outcomes: Counter[str] = Counter()
         self.keys: dict[str, Value] = {}
         """All requested keys in order of first appearance, by their text, because 1 == True in Python."""
-        self.listeners: list[Callable[[Invocation, str, Outcome, bool], object]] = []
-        """Called with the operation, node and outcome of each completion, and its `not_leader`."""
+        self.listeners: list[Callable[[Invocation, str, Outcome, str, bool], object]] = []
+        """Called with the operation, node, outcome and error of each completion, and its `not_leader`."""
         self.nemesis_lines: list[Mapping[str, Any]] = []
         """All lines so far that are not operations."""
         self._clock = clock
@@ -78,8 +78,9 @@ class Recorder:
         with self._lock:
             self._event(event)
             self.outcomes[outcome] += 1
+        not_leader = outcome == "fail" and meta is not None and meta.get("not_leader") is True
         for listener in self.listeners:
-            listener(op, node, outcome, outcome == "fail" and meta is not None and meta.get("not_leader") is True)
+            listener(op, node, outcome, error or "", not_leader)
 
     def nemesis(self, word: str, value: Mapping[str, Any]) -> None:
         """Record a fault, a phase of the run, or a change of leader."""

@@ -1,7 +1,7 @@
-"""The experiments after the last heal: every node must serve, every key must take a write, every member must catch up.
+"""The experiments after the last heal: a new client must be served each duty, and every member must catch up.
 
 They follow the final reads, so the workload's checkers need not know of their writes. `checker/liveness/after_heal.py`
-checks the probes, and the lines `key-writes` and `catch-up`.
+checks the probes, and the lines `duties`, `unserved` and `catch-up`.
 """
 
 from __future__ import annotations
@@ -9,21 +9,19 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections import deque
-from collections.abc import Callable, Collection
-from concurrent.futures import Future, wait
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
-from itertools import cycle, islice
+from itertools import chain, cycle, islice
 from typing import Any
 
-from capsize.checker.liveness.after_heal import CATCH_UP, KEY_WRITES
+from capsize.checker.liveness.after_heal import CATCH_UP
+from capsize.checker.liveness.duty import DUTIES, UNSERVED, Duty
 from capsize.checker.liveness.limits import ns
-from capsize.checker.liveness.requests import MIN_PROBES
-from capsize.checker.liveness.service import SERVED, STALLED, UNDECIDED
-from capsize.checker.liveness.tally import Tally
 from capsize.cluster.client import in_background
-from capsize.cluster.cluster import READY_KEY, leading
-from capsize.errors import DefiniteError
-from capsize.history.operation import Invocation
+from capsize.cluster.cluster import leading
+from capsize.errors import DefiniteError, NotLeader
+from capsize.run.attempts import Attempts
 from capsize.run.deadlines import MARGIN_NS, Deadline
 from capsize.run.teardown import is_running
 from capsize.run.write_probes import Probes
@@ -32,8 +30,8 @@ POLL_S = 0.03
 RETRY_S = 0.2
 SLOW_S = 1.0
 """After this time without an answer, capsize measures the machine."""
-MAX_KEYS = 1_000
-"""Of more keys, the latest get a write."""
+SWEEP_TIMEOUTS = 10
+"""A slow cluster gets this many timeouts of a probe to serve all duties once."""
 
 
 class LastRequests:
@@ -45,11 +43,9 @@ class LastRequests:
         self._node_s = probes.limits.after_heal_s(of_cluster=False)
         self._cluster_s = probes.limits.after_heal_s(of_cluster=not has_stalled)
         self._has_stalled = has_stalled
-        self._served = threading.Event()
-        """Set when a last write has succeeded."""
-        self._served_ns = 0
-        self._other_key_ns = 0
-        """When another key last took a write while one key refused."""
+        self._living = list(probes.nodes)
+        self._excused: set[str] = set()
+        """The nodes that owe nothing, or nothing more because they already have a stall."""
 
     def cluster_left_s(self) -> float:
         """Return how much longer the cluster may take to serve."""
@@ -70,24 +66,25 @@ class LastRequests:
 
     def send(self) -> bool:
         """Run the experiments; return False if a member is still behind."""
-        probes = self._probes
+        probes, dead = self._probes, self.dead()
+        self._living = [node for node in probes.nodes if node not in dead]
+        self._excused = probes.deadlines.excused() | dead
         if not probes.can_write:
+            self._ask_for_duties()
             return True
-        dead = self.dead()
-        excused = probes.deadlines.excused() | dead
-        living = [node for node in probes.nodes if node not in dead]
-        writers = {node: in_background(f"write-{node}", partial(self._write, node, excused)) for node in living}
-        self._wait(writers.values(), self._served.is_set)
-        if not self._served.is_set():
+        writes = self._attempts(Duty(), self._cluster_s)
+        if self._insist({Duty(): writes}, self._healed_ns):
             return True
-        owed = [writer for node, writer in writers.items() if probes.writes.owes(node) and node not in excused]
-        for node in probes.nodes:
-            if probes.reads.owes(node) and probes.reads.is_failing(node) and node not in excused:
-                owed.append(in_background(f"read-{node}", partial(self._read, node)))
-        self._write_keys()
-        caught_up = self._wait_for_members(excused)
-        self._wait(owed)
-        return caught_up
+        caught_up = in_background("members", partial(self._wait_for_members, set(self._excused)))
+        followers = [each for each in writes if probes.writes.has_served_as_follower(each.node)]
+        of_nodes = {Duty(node=each.node): [each] for each in followers if each.node not in self._excused}
+        for each in followers:
+            each.limit_s = self._node_s
+        for duty in self._insist(of_nodes, self._healed_ns):
+            self._record_unserved(duty, self._healed_ns)
+            self._excused.update(duty.own_nodes)
+        self._ask_for_duties()
+        return caught_up.result()
 
     def _now_ns(self) -> int:
         return self._clock.now_ns()
@@ -101,111 +98,124 @@ class LastRequests:
             return Deadline(end_ns, end_ns, end_ns)
         return self._probes.deadlines.of(nodes, since_ns, limit_s)
 
-    def _wait(self, tasks: Collection[Future[Any]], is_enough: Callable[[], bool] = bool) -> None:
-        """Wait for the tasks, and measure the machine if they are slow."""
+    def _wait(self, is_done: Callable[[], bool]) -> None:
+        """Poll until it is done or the run is interrupted, and measure the machine if that takes long."""
         slow_ns = self._now_ns() + ns(SLOW_S)
-        while not is_enough() and not self._interrupted.is_set() and wait(tasks, POLL_S).not_done:
+        while not is_done() and not self._interrupted.wait(POLL_S):
             if self._now_ns() >= slow_ns:
                 self._probes.measure(self._probes.nodes)
 
-    # -- nodes -------------------------------------------------------------------------------------------------------
-    def _write(self, node: str, excused: Collection[str]) -> None:
-        """Write through the node until any node has taken a write; then go on if this one owes that, too."""
+    # -- duties ------------------------------------------------------------------------------------------------------
+    def _ask_for_duties(self) -> None:
+        """Ask for all duties once, then insist on those that failed. The widest one that stays unserved ends that."""
+        probes, end_ns = self._probes, self._now_ns() + 2 * self._sweep_ns()
+        owed = probes.duties.owed(self._healed_ns, by_hand=probes.deadlines.has_begun("by-hand"))
+        owed = [duty for duty in owed if duty.node not in self._excused]
+        left = self._sweep(owed)
+        while left and (since_ns := self._now_ns()) < end_ns and not self._interrupted.is_set():
+            batch = left[:1]
+            if left[0].node is not None:  # nodes often fail in the same way
+                batch = [duty for duty in left if replace(duty, node=left[0].node) == left[0]]
+            left = [duty for duty in left if duty not in batch]
+            unserved = self._insist({duty: self._attempts(duty, self._node_s) for duty in batch}, since_ns)
+            for duty in unserved:
+                self._record_unserved(duty, since_ns)
+                left = []
+        probes.record(DUTIES, {"owed": len(owed), "left": len(left)})
+
+    def _record_unserved(self, duty: Duty, since_ns: int) -> None:
         probes = self._probes
-        least_ns = self._now_ns() + ns(probes.limits.usual_s)  # the final reads may have used up the limit
-        while not self._interrupted.is_set():
-            call_ns = self._now_ns()
-            if probes.probe(probes.writes, node, final=True):
-                self._served_ns = self._served_ns or self._now_ns()
-                self._served.set()
-                return
-            if self._served.wait(RETRY_S):
-                if node not in excused:
-                    self._insist(probes.writes, node)
-                return
-            if call_ns >= max(least_ns, self._end_ns(probes.nodes, self._healed_ns, self._cluster_s)):
-                return
+        # Without another write beside it, the stall may be an election, whose limit is longer.
+        is_certain = probes.can_write and probes.duties.is_certain(duty)
+        value: dict[str, Any] = {**duty.to_json(), "since_ns": since_ns, "is_certain": is_certain}
+        if probes.can_write:
+            value["other_ns"] = probes.writes.last_served_ns
+        probes.record(UNSERVED, value)
 
-    def _read(self, node: str) -> None:
-        if not (self._probes.writes.owes(node) and self._probes.writes.is_failing(node)):
-            self._insist(self._probes.reads, node)
+    def _sweep_ns(self) -> int:
+        return ns(max(self._node_s, SWEEP_TIMEOUTS * self._probes.timeout_s))
 
-    def _insist(self, tally: Tally, node: str) -> None:
-        """Probe a node for as long as it owes service, and has time."""
-        since_ns = max(self._healed_ns, tally.served_ns.get(node, 0))
-        least_ns = self._served_ns + ns(self._probes.limits.usual_s)
-        while tally.owes(node):
-            call_ns = self._now_ns()
-            if self._probes.probe(tally, node, final=True) or self._interrupted.wait(RETRY_S):
-                return
-            if call_ns >= max(least_ns, self._end_ns([node], since_ns, self._node_s)):
-                return
+    def _sweep(self, owed: Sequence[Duty]) -> list[Duty]:
+        """Ask for each duty once, with one new client for each node; return those that are left."""
+        probes, end_ns = self._probes, self._now_ns() + self._sweep_ns()
+        shared, cleared = deque(duty for duty in owed if duty.node is None), set[Duty]()
 
-    # -- keys --------------------------------------------------------------------------------------------------------
-    def _write_keys(self) -> None:
-        """Write every key once more. One that refuses is tried through every node, until the limit."""
-        probes, began_ns = self._probes, self._now_ns()
-        writes = list(probes.overwrites.values())[-MAX_KEYS:]
-        if not any(successes > 1 for _, successes in writes):  # perhaps a key takes only one write
-            return
-        by_hand = probes.deadlines.has_begun("by-hand")  # a test may send a write that must be refused
-        left = deque(op for op, successes in writes if successes or not by_hand)
-        value: dict[str, Any] = {"keys": len(left), "outcome": SERVED}
-        serving = [node for node in probes.nodes if probes.writes.served_ns.get(node, 0) >= self._healed_ns]
-        serving = [node for node in serving if not probes.writes.is_failing(node)] or serving
-        end_ns = began_ns + ns(self._node_s)
-        refused: list[Invocation] = []
-        through = islice(cycle(serving), len(probes.nodes))  # often only one node has served yet
-        self._wait(
-            [in_background(f"keys-{node}", partial(self._sweep, node, left, refused, end_ns)) for node in through]
-        )
-        left.extend(refused)
-        while left and not self._interrupted.is_set():
-            since_ns, op = self._now_ns(), left[0]
-            is_late = since_ns >= end_ns + ns(self._node_s)
-            if is_late or not self._insist_on_key(op, since_ns):
-                outcome = UNDECIDED if is_late else STALLED
-                value |= {"outcome": outcome, "key": op.key, "since_ns": since_ns, "left": len(left)}
-                value["other_ns"] = self._other_key_ns
-                break
-            left.popleft()
-        probes.record(KEY_WRITES, value)
-
-    def _sweep(self, node: str, left: deque[Invocation], refused: list[Invocation], end_ns: int) -> None:
-        """Send writes through one client, until none is left or one gets no answer."""
-        with contextlib.suppress(Exception), self._probes.client(node) as client:  # a client may raise anything
-            while left and self._now_ns() < end_ns and not self._interrupted.is_set():
-                op = left.popleft()
-                try:
-                    client.invoke(op)
-                except Exception as error:
-                    refused.append(op)
-                    if not isinstance(error, DefiniteError):
+        def sweep(number: int, node: str, duties: Iterator[Duty]) -> None:
+            with probes.client(node, probes.timeout_s) as client:  # if it breaks, its duties are left
+                for duty in duties:
+                    if self._now_ns() >= end_ns or self._interrupted.is_set():
                         return
+                    try:
+                        if duty not in cleared:
+                            probes.ask(client, duty, 2 * number)
+                        cleared.update((duty, replace(duty, node=None)))
+                    except DefiniteError as error:
+                        if self._is_excuse(duty, node, error):
+                            cleared.add(duty)
 
-    def _insist_on_key(self, op: Invocation, since_ns: int) -> bool:
-        """Return whether a node takes this write within the limit. Meanwhile another key is written, as a control."""
-        served = threading.Event()
+        serving = self._serving()
+        nodes = sorted({*serving, *(duty.node for duty in owed if duty.node is not None)})
+        shares = [(node, [duty for duty in owed if duty.node == node]) for node in nodes]
+        shares += [(node, []) for node in islice(cycle(serving), len(probes.nodes) - len(nodes))]
+        tasks = [
+            in_background("duties", partial(sweep, number, node, chain(own, _drain(shared) if node in serving else ())))
+            for number, (node, own) in enumerate(shares if owed else ())
+        ]
+        self._wait(lambda: all(task.done() for task in tasks))
+        return [duty for duty in owed if duty not in cleared]
 
-        def write(node: str) -> None:
-            tries = 0
-            while not self._interrupted.is_set():
-                call_ns, tries = self._now_ns(), tries + 1
-                if self._probes.probe_key(node, op):
-                    served.set()
+    def _serving(self) -> list[str]:
+        """Return the nodes that have served since the heal, and not failed since; all if there are none."""
+        for tally in (self._probes.writes, self._probes.reads):
+            served = [node for node in self._living if tally.served_ns.get(node, 0) >= self._healed_ns]
+            if serving := [node for node in served if not tally.is_failing(node)]:
+                return serving
+        return self._living
+
+    def _is_excuse(self, duty: Duty, node: str, error: Exception | None) -> bool:
+        """Return whether an error clears the duty. A node that serves nothing says no to everything."""
+        if isinstance(error, NotLeader):
+            return duty.node is not None
+        if error is None or (duty.node is None and node not in self._serving()):
+            return False
+        return self._probes.duties.is_honest_no(duty, error)
+
+    def _attempts(self, duty: Duty, limit_s: float) -> list[Attempts]:
+        """Return attempts through every node that may serve the duty."""
+        return [Attempts(self._probes, duty, node, limit_s, final=True) for node in duty.own_nodes or self._living]
+
+    def _insist(self, attempts: dict[Duty, list[Attempts]], since_ns: int) -> list[Duty]:
+        """Probe for each duty until it is served or excused, or its limit has passed; return the latter ones."""
+        probes, left, unserved = self._probes, dict(attempts), list[Duty]()
+        least_ns = self._now_ns() + ns(probes.limits.usual_s)  # the final reads may have used up the limit
+
+        def advance() -> bool:
+            for duty, its in list(left.items()):
+                deadline_ns = max(least_ns, self._duty_end_ns(duty, since_ns))
+                if any(each.is_served or self._is_excuse(duty, each.node, each.error) for each in its):
+                    del left[duty]
+                elif all(each.has_failed(deadline_ns) for each in its):
+                    del left[duty]
+                    unserved.append(duty)
                 else:
-                    self._write_other_key(node)
-                is_late = tries >= MIN_PROBES and call_ns >= self._end_ns((), since_ns, self._node_s)
-                if served.wait(RETRY_S) or is_late:
-                    return
+                    for each in its:
+                        each.advance(deadline_ns)
+                    self._write_control(duty, since_ns)
+            return not left
 
-        self._wait([in_background(f"key-{node}", partial(write, node)) for node in self._probes.nodes], served.is_set)
-        return served.is_set()
+        self._wait(advance)
+        return unserved
 
-    def _write_other_key(self, node: str) -> None:
-        with contextlib.suppress(Exception), self._probes.client(node) as client:  # a client may raise anything
-            client.invoke(Invocation("write", READY_KEY, 1))
-            self._other_key_ns = self._now_ns()
+    def _write_control(self, duty: Duty, since_ns: int) -> None:
+        """Show in the second half of the limit that the cluster still takes other writes."""
+        probes, half_ns = self._probes, since_ns + ns(self._node_s / 2)
+        if duty != Duty() and probes.can_write and probes.writes.last_served_ns < half_ns <= self._now_ns():
+            probes.write_beside(self._living)
+
+    def _duty_end_ns(self, duty: Duty, since_ns: int) -> int:
+        if duty == Duty():
+            return self._end_ns(self._probes.nodes, since_ns, self._cluster_s)
+        return self._end_ns(duty.own_nodes, since_ns, self._node_s)
 
     # -- members -----------------------------------------------------------------------------------------------------
     def _wait_for_members(self, excused: Collection[str]) -> bool:
@@ -237,7 +247,7 @@ class LastRequests:
                 break  # a node that still makes progress is only slow, and gets no more time
             if is_slow:
                 probes.measure(probes.nodes)
-                probes.begin(f"write-{leader}", partial(probes.probe, probes.writes, leader))
+                probes.write_beside([leader])
             if self._interrupted.wait(RETRY_S if is_slow else POLL_S):
                 return True
         now_ns = self._now_ns()
@@ -264,3 +274,10 @@ class LastRequests:
         probes = self._probes
         served_ns = max(probes.writes.served_ns.get(node, 0), probes.reads.served_ns.get(node, 0))
         return served_ns >= self._healed_ns or node not in probes.deadlines.polled()
+
+
+def _drain(duties: deque[Duty]) -> Iterator[Duty]:
+    """Take duties until none is left; other threads may do the same."""
+    with contextlib.suppress(IndexError):
+        for _ in range(len(duties)):
+            yield duties.popleft()

@@ -189,7 +189,9 @@ class ClusterSession:
         active = self._active = ActiveFaults(cluster.nodes, cluster.restart, admin)
         limits = choose_limits(self.plan.system, self.config.recovery_timeout_s, self._ready_s)
         reads, timeout_s = self.plan.workload.reads, self.config.timeout_s
-        self.probes = Probes(cluster, self.recorder, self.clock, limits, reads=reads, timeout_s=timeout_s)
+        self.probes = Probes(
+            cluster, self.recorder, self.clock, limits, reads=reads, timeout_s=timeout_s, model=self.plan.workload.model
+        )
         self._stack.callback(self.probes.close)
         self.nemesis = Nemesis(
             self.plan.schedule,

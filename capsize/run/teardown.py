@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.checker.cluster.replica_digests import STILL_S
+from capsize.checker.cluster.trouble import STARVED_CPUS
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
@@ -28,8 +29,6 @@ logger = logging.getLogger(__name__)
 POLL_S = 0.1
 REPLICAS_S = 10.0
 REPLICAS_AGAIN_S = 0.3
-STARVED_CPUS = 0.1
-"""Share of a CPU below which a process is starved. Five busy servers on two CPUs leave others more than this."""
 
 
 def unreachable(cluster: Cluster) -> list[str]:

@@ -11,17 +11,18 @@ import itertools
 import logging
 import threading
 import time
-from collections.abc import Callable, Collection, Generator
-from concurrent.futures import Future
+from collections.abc import Callable, Collection, Generator, Sequence
+from concurrent.futures import Future, wait
+from functools import partial
 from typing import Any
 
 from capsize.checker.liveness import limits as limits_line
 from capsize.checker.liveness import vitals
-from capsize.checker.liveness.after_heal import OVERWRITES
+from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import CLAIMS, DEFAULT_START_S, ELECTIONS, Limits, ns
 from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
-from capsize.checker.liveness.tally import Tally
-from capsize.cluster.client import BoundedClient, Client, in_background
+from capsize.checker.models import MODELS, Model
+from capsize.cluster.client import GRACE_S, BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
 from capsize.cluster.system import System
 from capsize.errors import CapsizeError, DefiniteError, NotLeader, StoreError
@@ -30,10 +31,14 @@ from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
 from capsize.run.clients.worker import error_text, is_client_bug
 from capsize.run.deadlines import Deadlines
+from capsize.run.duties import Duties
+from capsize.run.machine_watch import note_error
 
 log = logging.getLogger(__name__)
 
 PROBE_TIMEOUT_S = 2.0
+RETRY_S = 0.4
+"""The pause after a failed probe: a new client may be a new process, which takes CPU time from the nodes."""
 BURN_S, VITALS_PAUSE_S = 0.3, 1.5
 SHOWN = ("role", "term", "leader", "commit_index", "applied_index")
 """The fields of a status in a `vitals` line."""
@@ -74,18 +79,21 @@ class Probes:
         clock: Clock,
         limits: Limits,
         *,
-        reads: Collection[str],
+        reads: Sequence[str],
         timeout_s: float,
+        model: type[Model[Any]] | None = None,
     ) -> None:
         self.cluster, self.clock, self.limits = cluster, clock, limits
         self.nodes = tuple(node.name for node in cluster.nodes)
         self.can_write = "write" not in cluster.system.lacks
-        self.writes, self.reads = Tally(ns(limits.suspect_s)), Tally(ns(limits.suspect_s))
+        self.duties = Duties(reads, ns(limits.suspect_s), has_known_model=model in MODELS.values())
+        self.writes, self.reads = self.duties.writes, self.duties.reads
         self.deadlines = Deadlines(recorder, clock, self.nodes, limits, self.writes)
-        self.overwrites: dict[str, tuple[Invocation, int]] = {}
-        """For each key, by its text: a write that can be repeated, and how many of its kind succeeded."""
-        self._recorder, self._reads = recorder, reads
+        self._recorder = recorder
         self._timeout_s = max(timeout_s, PROBE_TIMEOUT_S)
+        self._slowest_s = 0.0
+        """The longest time that a probe has needed to succeed after the last heal."""
+        self._clients: set[Client] = set()
         self._numbers = itertools.count(1)
         self._tasks: dict[str, Future[Any]] = {}
         self._recording = threading.Lock()
@@ -93,18 +101,15 @@ class Probes:
         recorder.listeners.append(self._completed)
         recorder.nemesis(limits_line.LINE, limits.to_json())
 
-    def _completed(self, op: Invocation, node: str, outcome: Outcome, not_leader: bool) -> None:
-        tally = self.reads if op.f in self._reads else self.writes
-        tally.add(node, outcome, self.clock.now_ns(), op, not_leader=not_leader)
-        if op.f in OVERWRITES and op.key is not None:
-            _, successes = self.overwrites.setdefault(repr(op.key), (op, 0))
-            if outcome == "ok":
-                self.overwrites[repr(op.key)] = op, successes + 1
+    def _completed(self, op: Invocation, node: str, outcome: Outcome, error: str, not_leader: bool) -> None:
+        self.duties.add(op, node, outcome, self.clock.now_ns(), error, not_leader=not_leader)
 
     def close(self) -> None:
-        """Record nothing more: probes that are under way may end after the history is closed."""
+        """Record nothing more, and disconnect the probes that still wait: they may end after the history is closed."""
         with self._recording:
             self._is_closed = True
+        clients, self._clients = self._clients, set()
+        wait([in_background("probe-close", client.close) for client in list(clients)], GRACE_S)
 
     def record(self, word: str, value: dict[str, Any]) -> None:
         """Write a line into the history, unless it is closed."""
@@ -119,47 +124,95 @@ class Probes:
             self._tasks[name].add_done_callback(_log_failure)
 
     # -- requests ----------------------------------------------------------------------------------------------------
+    @property
+    def timeout_s(self) -> float:
+        """How long an ordinary probe waits; longer once the healed cluster has shown that it is slow."""
+        return max(self._timeout_s, 2 * self._slowest_s)
+
     @contextlib.contextmanager
-    def client(self, node: str) -> Generator[Client, None, None]:
+    def client(self, node: str, timeout_s: float) -> Generator[Client, None, None]:
         """Yield a new, open client of the node."""
-        client = self.cluster.system.client(self.cluster.node(node), READY_PROCESS + next(self._numbers))
-        with contextlib.closing(BoundedClient(client, self._timeout_s)) as bounded:
-            bounded.open()
-            yield bounded
+        own = self.cluster.system.client(self.cluster.node(node), READY_PROCESS + next(self._numbers))
+        with contextlib.closing(BoundedClient(own, timeout_s)) as client:
+            self._clients.add(client)
+            try:
+                client.open()
+                yield client
+            finally:
+                self._clients.discard(client)
 
-    def probe(self, tally: Tally, node: str, *, final: bool = False) -> bool:
-        """Probe the node's writes or its reads; return whether it served. A read repeats one that has succeeded."""
-        if tally is self.reads and tally.last_request is not None:
-            return self._send(READ_PROBE, node, tally.last_request, tally, final=final)
-        write = Invocation("write", READY_KEY, 1 + next(self._numbers))
-        return self._send(WRITE_PROBE, node, write, self.writes, final=final)
+    def ask(self, client: Client, duty: Duty, attempt: int) -> None:
+        """Send the request of a duty through an open client; raises what the client raises.
 
-    def probe_key(self, node: str, op: Invocation) -> bool:
-        """Repeat a write of the workload; return whether it succeeded. Call it only after the final reads."""
-        return self._send(KEY_PROBE, node, op, None, final=True)
+        Requests that change a key of the workload may be sent only after the final reads.
+        """
+        if duty.f is not None:
+            *preparations, op = self.duties.requests(duty, attempt // 2)
+            # Every second attempt finds its key prepared: a rate limit may let only one request through at a time.
+            for preparation in preparations if attempt % 2 == 0 else ():
+                with contextlib.suppress(DefiniteError):
+                    client.invoke(preparation)
+        elif duty.is_read and self.reads.last_request is not None:
+            op = self.reads.last_request
+        else:
+            op = Invocation("write", READY_KEY, 1 + next(self._numbers))
+        client.invoke(op)
 
-    def _send(self, word: str, node: str, op: Invocation, tally: Tally | None, *, final: bool) -> bool:
-        value: dict[str, Any] = {"node": node, "call_ns": self.clock.now_ns(), "final": final}
-        outcome: Outcome = "ok"
+    def probe(
+        self, duty: Duty, node: str, *, attempt: int = 0, final: bool = False, patient_s: float | None = None
+    ) -> Exception | None:
+        """Ask a node for a duty through a new client, and record that; return the error, or None after a success.
+
+        With `patient_s` it waits that long. Ordinary probes run beside it, so a late failure is old news, and dropped.
+        """
+        call_ns = asked_ns = self.clock.now_ns()
+        error: Exception | None = None
         try:
-            with self.client(node) as client:
-                client.invoke(op)
-        except DefiniteError as definite:
+            with self.client(node, max(self.timeout_s, patient_s or 0.0)) as client:
+                asked_ns = self.clock.now_ns()
+                self.ask(client, duty, attempt)
+        except Exception as raised:  # a client may raise anything
+            note_error(raised)
+            error = raised
+        value: dict[str, Any] = {"node": node, "call_ns": call_ns, "final": final}
+        took_s = (self.clock.now_ns() - asked_ns) / 1e9
+        if took_s > self._timeout_s and error is None:
+            value["slow_s"] = round(took_s, 1)
+            if final:
+                self._slowest_s = max(self._slowest_s, took_s)
+        if error is None or patient_s is None or took_s < self._timeout_s or isinstance(error, NotLeader):
+            self._record_probe(duty, node, value, error)
+        return error
+
+    def write_beside(self, nodes: Collection[str]) -> None:
+        """Begin a write through each node, unless one is under way: it shows whether the cluster serves at all."""
+
+        def write(node: str) -> None:
+            if self.probe(Duty(), node) is not None:
+                time.sleep(RETRY_S)
+
+        for node in nodes:
+            self.begin(f"write-{node}", partial(write, node))
+
+    def _record_probe(self, duty: Duty, node: str, value: dict[str, Any], error: Exception | None) -> None:
+        outcome: Outcome = "ok"
+        if isinstance(error, DefiniteError):
             outcome = "fail"
-            value |= {"error": str(definite), "not_leader": isinstance(definite, NotLeader)}
-        except Exception as unknown:  # a client may raise anything: the outcome is unknown
+            value |= {"error": str(error), "not_leader": isinstance(error, NotLeader)}
+        elif error is not None:
             outcome = "info"
-            value["error"] = error_text(unknown)
-            if is_client_bug(unknown):
+            value["error"] = error_text(error)
+            if is_client_bug(error):
                 value["broke"] = True
-        if word != WRITE_PROBE:
-            value["key"] = op.key
-        if tally is not None and outcome != "ok":
+        value["outcome"] = outcome
+        if duty.f is not None:
+            self.record(KEY_PROBE, {**value, "duty": duty.to_json()})
+            return
+        tally = self.duties.tally(duty)
+        if error is not None:
             value["served_as_follower"] = tally.has_served_as_follower(node)
-        self.record(word, {**value, "outcome": outcome})
-        if tally is not None:
-            tally.add(node, outcome, self.clock.now_ns(), None, not_leader=value.get("not_leader") is True)
-        return outcome == "ok"
+        self.record(READ_PROBE if duty.is_read else WRITE_PROBE, value)
+        tally.add(node, outcome, self.clock.now_ns(), None, not_leader=isinstance(error, NotLeader))
 
     # -- measurements ------------------------------------------------------------------------------------------------
     def measure(self, names: Collection[str]) -> None:

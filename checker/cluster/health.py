@@ -20,6 +20,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import crashed_nodes
 from capsize.checker.cluster.probe_text import fact, in_a_sentence
 from capsize.checker.cluster.readmission import refusals
+from capsize.checker.cluster.trouble import trouble_after_heal
 from capsize.checker.failure_reasons import NOT_LEADER, reason_of, why_failed
 from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.liveness.limits import LAST_TRY_S, Limits
@@ -31,9 +32,11 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.text.joining import joined
 
-SLOW_NODE = "; if it is only slow, raise --recovery-timeout"
+SLOW_NODE = "; if it is only slow, raise --recovery-timeout and --timeout"
 TRIES_THAT_SHOULD_DO = 20
 """An operation type that never succeeded in this many tries counts as untested."""
+ENOUGH_ANSWERS, ENOUGH_SHARE = 5, 0.01
+"""A load that reaches neither has only stray answers, as a node gives them between two kills."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +100,8 @@ class Health:
             because.append(lack)
         elif not any(by.get("ok") for f, by in counts.items() if f not in self.reads):
             because.append("no write succeeded")
+        if idle := _served_nothing(history, timeline):
+            because.append(idle)
         for f, by in counts.items():
             if not by.get("ok") and sum(by.values()) >= TRIES_THAT_SHOULD_DO:
                 because.append(f"none of {sum(by.values())} {f} operations succeeded{_usual_error(history, f)}")
@@ -123,6 +128,23 @@ class Health:
                 if missing:
                     because.append(f"{missing} of {final.keys} keys were not read on {node} in the end{SLOW_NODE}")
         return Finding("unknown", tuple(because)) if because else Finding(True)
+
+
+def _served_nothing(history: History, timeline: Timeline) -> str | None:
+    """Return a sentence if the load got no answers, or only stray ones, once the first fault had landed."""
+    landed_ns = [fault.time_ns("inject") or fault.start_ns for fault in timeline.faults.values() if fault.landed]
+    _, end_ns = _load(timeline)
+    if not landed_ns or end_ns is None or "by-hand" in timeline.phases:  # a test may expect only refusals
+        return None
+    columns = history.columns
+    since = columns.outcome[(columns.call_ns >= min(landed_ns)) & (columns.call_ns < end_ns)]
+    served = int((since == OK).sum())
+    if served >= min(ENOUGH_ANSWERS, ENOUGH_SHARE * len(since)):
+        return None
+    return (
+        f"{served} of {len(since):,} operations succeeded from the first fault to the end of the load; "
+        "raise --time-limit, or --timeout if answers are slow"
+    )
 
 
 def _liveness(timeline: Timeline, final: FinalReads, harness: Finding) -> Finding:
@@ -167,15 +189,8 @@ def _harness(history: History, timeline: Timeline, final: FinalReads) -> Finding
         return Finding("unknown", ("the recording ends before the run did: the tool was killed or broke",))
     if final.broke:
         return Finding("unknown", (f"the adapter's client broke in every final read: {final.broke}",))
-    recover_ns = timeline.began_ns("recover") or 0
-    still = [line.value for line in timeline.lines("stood-still") if line.time_ns >= recover_ns]
-    if still and any(final.missing.values()):
-        reason = f"the tool stood still for {still[0].get('for_s', '?')} s while the system had to answer"
-        return Finding("unknown", (f"{reason}: the tool or its machine was paused",))
-    if timeline.lines("starved") and not final.answered:
-        starved = timeline.lines("starved")[0].value
-        share = f"a process on {starved.get('node')}'s machine got only {starved.get('cpus')} of a processor"
-        return Finding("unknown", (f"{share}: too little to blame the system for missing answers",))
+    if any(final.missing.values()) and (trouble := trouble_after_heal(timeline)):
+        return Finding("unknown", (f"final reads got no answer, but {trouble.reason}",))
     return Finding(True)
 
 

@@ -11,6 +11,7 @@ from capsize.checker.liveness.stall import (
     KEY_STALLED,
     LEFT_BEHIND,
     MAJORITY_STALLED,
+    OPERATION_STALLED,
     READS_STALLED,
     Stall,
 )
@@ -43,11 +44,17 @@ def headline(stall: Stall) -> str:
     if stall.name == MAJORITY_STALLED:
         worked = "ran and reached each other" if len(stall.nodes) > 1 else "ran, the only voter"
         return f"No write succeeded for {length} {when}, although {nodes} {worked}"
+    key, operation = plain(freeze(stall.key)), stall.operation or "write"
     if stall.name == READS_STALLED:
-        return f"{nodes} answered no read for {length} {when}, although writes succeeded"
+        of_key = "" if stall.key is None else f" of key {key}"
+        return f"{nodes} answered no {stall.operation or 'read'}{of_key} for {length} {when}, although writes succeeded"
     if stall.name == KEY_STALLED:
-        return f"Key {plain(freeze(stall.key))} took no write for {length}, although other keys did"
-    return f"{nodes} completed no write for {length} {when}, although other nodes did"
+        through = f" through {nodes}" if len(stall.nodes) == 1 else ""
+        others = "did" if operation == "write" else "took writes"
+        return f"Key {key} took no {operation}{through} for {length}, although other keys {others}"
+    if stall.name == OPERATION_STALLED:
+        return f"No {operation} succeeded for {length} {when}, although it had succeeded before"
+    return f"{nodes} completed no {operation} for {length} {when}, although other nodes did"
 
 
 def as_note(stall: Stall, claims: frozenset[str]) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
+from capsize.checker.liveness.duty import MIN_FAILED
 from capsize.checker.liveness.limits import ns
 from capsize.checker.liveness.majorities import Period
 from capsize.checker.liveness.requests import Probe, Requests, tried_until_ns
@@ -14,9 +15,6 @@ from capsize.checker.liveness.stall import MAJORITY_STALLED, NODE_STALLED, READS
 from capsize.history.cluster.active_faults import faults_between
 from capsize.history.columns import INFO, History
 from capsize.history.json_object import JsonObject
-
-MIN_FAILED = 5
-"""Without probes, fewer failed operations show no stall: the workload may have few."""
 
 
 class Gaps:
@@ -50,7 +48,7 @@ class Gaps:
 
     def _of_writes(self, period: Period) -> Iterator[CheckedStall]:
         writes = self._service.writes
-        for start_ns, end_ns in self._gaps(period, writes.served_ns(None, period.start_ns, period.end_ns)):
+        for start_ns, end_ns in self._gaps(period, writes.served_ns(period.side, period.start_ns, period.end_ns)):
             stall = self._stall(period, MAJORITY_STALLED, period.majority, start_ns, end_ns)
             failed = writes.failed_operations(period.majority, start_ns, end_ns)
             probes = writes.failed_probes(period.majority, start_ns, end_ns)
@@ -65,28 +63,28 @@ class Gaps:
 
     def _of_reads(self, period: Period) -> Iterator[CheckedStall]:
         reads = self._service.reads
-        for start_ns, end_ns in self._gaps(period, reads.served_ns(None, period.start_ns, period.end_ns)):
+        for start_ns, end_ns in self._gaps(period, reads.served_ns(period.side, period.start_ns, period.end_ns)):
             failed = reads.failed_operations(period.majority, start_ns, end_ns)
             probes = reads.failed_probes(period.majority, start_ns, end_ns)
             if probes or len(failed) >= MIN_FAILED:
                 stall = self._stall(period, READS_STALLED, period.majority, start_ns, _last_try_ns(failed, probes))
-                yield from self._beside_writes(stall, probes, is_over=end_ns < period.end_ns)
+                yield from self._beside_writes(period, stall, probes, is_over=end_ns < period.end_ns)
 
     def _of_node(self, period: Period, node: str, name: str, requests: Requests) -> Iterator[CheckedStall]:
         probes = requests.failed_probes([node], period.start_ns, period.end_ns)
-        if not any(probe.owed for probe in probes):
-            return
-        marks_ns = requests.served_ns(node, period.start_ns, period.end_ns)
+        marks_ns = requests.served_ns([node], period.start_ns, period.end_ns)
         marks_ns += [probe.return_ns for probe in probes if not probe.owed]
         for start_ns, end_ns in self._gaps(period, sorted(marks_ns)):
             owed = [probe for probe in probes if probe.owed and start_ns <= probe.call_ns and probe.return_ns <= end_ns]
-            if owed and requests.served_ns(None, owed[-1].return_ns - self._suspect_ns, owed[-1].return_ns):
+            if owed and requests.served_ns(period.side, owed[-1].return_ns - self._suspect_ns, owed[-1].return_ns):
                 stall = self._stall(period, name, (node,), start_ns, owed[-1].return_ns)
-                yield from self._beside_writes(stall, owed, is_over=end_ns < period.end_ns)
+                yield from self._beside_writes(period, stall, owed, is_over=end_ns < period.end_ns)
 
-    def _beside_writes(self, stall: Stall, probes: Sequence[Probe], *, is_over: bool) -> Iterator[CheckedStall]:
+    def _beside_writes(
+        self, period: Period, stall: Stall, probes: Sequence[Probe], *, is_over: bool
+    ) -> Iterator[CheckedStall]:
         """Check the part of a stall in which the cluster took writes: no election can explain it."""
-        since_ns = self._service.writes.serving_since_ns(stall.start_ns, stall.end_ns, self._suspect_ns)
+        since_ns = self._service.writes.serving_since_ns(period.side, stall.start_ns, stall.end_ns, self._suspect_ns)
         if stall.end_ns - since_ns >= self._suspect_ns:
             stall = replace(stall, start_ns=since_ns)
             yield from self._check(stall, self._limits.node_s, probes, is_over=is_over)
@@ -106,7 +104,7 @@ class Gaps:
                 between = faults_between(service.timeline.intended(), earlier.end_ns, stall.start_ns)
                 across = tuple(dict.fromkeys(fault.name for fault in between))
                 stall = replace(stall, start_ns=earlier.start_ns, across=across)
-            yield service.decide(stall, deadline_ns, tried_until_ns(probes, stall.nodes))
+            yield service.decide(stall, deadline_ns, tried_until_ns(probes, stall.nodes), probes)
         elif probes or stall.name == READS_STALLED or stall.seconds >= usual_s:
             stall = replace(stall, limit_s=round(max(deadline_ns - since_ns, stall.end_ns - since_ns) / 1e9, 1))
             yield CheckedStall(service.with_facts(stall), "allowed")
@@ -115,7 +113,7 @@ class Gaps:
         """Return the earlier part of this stall, if its nodes have not served in between."""
         earlier = self._unfinished.pop((stall.name, stall.nodes), None)
         requests = self._service.reads if stall.name == READS_STALLED else self._service.writes
-        if earlier is None or any(requests.served_ns(node, earlier.end_ns, stall.start_ns) for node in stall.nodes):
+        if earlier is None or requests.served_ns(stall.nodes, earlier.end_ns, stall.start_ns):
             return None
         return earlier
 

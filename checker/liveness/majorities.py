@@ -53,6 +53,8 @@ class Period:
     effects: tuple[Effect, ...]
     conditions: frozenset[str]
     """Why Raft promises nothing here; empty if the other nodes could not disturb the majority."""
+    side: tuple[str, ...]
+    """The majority, and the nodes that have a link with it: one of those may be its leader."""
 
     @property
     def faults(self) -> list[str]:
@@ -159,13 +161,19 @@ class Majorities:
         if majority is None:
             return None
         conditions: set[str] = set()
-        for other in set(self._nodes) - silent - set(majority):
+        side = list(majority)
+        for other in sorted(set(self._nodes) - set(majority)):
             links = {link for node in majority for link in ((node, other), (other, node))}
-            if links - cut and links & cut:
+            if links <= cut:
+                continue
+            side.append(other)
+            if other in silent:
+                continue
+            if links & cut:
                 conditions.add(PARTIAL_PARTITION)
-            if links - cut and other in stalled:
+            if other in stalled:
                 conditions.add(STALLED_DISK)
-        return Period(start_ns, end_ns, majority, effects, frozenset(conditions))
+        return Period(start_ns, end_ns, majority, effects, frozenset(conditions), tuple(side))
 
 
 def steady_effect(fault: RecordedFault) -> Effect | None:

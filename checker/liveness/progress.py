@@ -6,6 +6,7 @@
     did-not-recover       no write succeeded after the last heal
     replica-left-behind   a member did not reach the index that the leader had after that write
     key-stalled           a key took no write in the end, while other keys did
+    operation-stalled     a kind of operation no longer succeeded in the end, while writes did
 
 Any request of the workload that succeeds is service. But it may fail for reasons of its own, such as a lock that is
 held, so only failed probes prove a stall: liveness mode holds the faults, and tries until the limit. `vitals` lines
@@ -16,6 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from typing import Any
 
 from capsize.checker.explain.stalls import as_anomaly, as_note, headline
 from capsize.checker.liveness import limits
@@ -39,9 +41,12 @@ def check_progress(
     `start_timeout_s` is the adapter's. A run of a release that recorded no limits gets no finding, or an unknown one.
     """
     service = Service(history, nodes, reads, start_timeout_s)
-    checked = [*Gaps(service).stalls(), *LastChecks(service).stalls()]
+    last = LastChecks(service)
+    checked = [*Gaps(service).stalls(), *last.stalls()]
     anomalies = tuple(map(as_anomaly, _joined([each.stall for each in checked if each.outcome == "proved"])))
     doubts = [f"{headline(each.stall)}, but {each.doubt}" for each in checked if each.outcome == "open"]
+    if not doubts and (untried := last.untried()):
+        doubts.append(f"no time was left to try {untried} of the last requests; raise --recovery-timeout")
     if not doubts and any(line.value.get("outcome") == STALLED for line in service.timeline.lines(MODE)):
         doubts.append("liveness mode ended without service, but the history does not prove a stall; repeat the run")
     if not doubts and not service.timeline.lines(limits.LINE):
@@ -53,10 +58,13 @@ def check_progress(
     reported = {(each.stall.nodes, each.stall.start_ns) for each in checked if each.outcome != "allowed"}
     allowed = [each.stall for each in checked if (each.stall.nodes, each.stall.start_ns) not in reported]
     allowed.sort(key=lambda stall: (stall.name != READS_STALLED, -stall.seconds))
-    figures = {
+    figures: dict[str, Any] = {
         "limit_s": service.limits.cluster_s,
         "stalls": [{**stall.to_json(), "note": as_note(stall, service.limits.claims)} for stall in allowed],
     }
+    probes = (*service.writes.probes, *service.reads.probes, *service.key_probes)
+    if slow_s := [probe.slow_s for probe in probes if probe.slow_s is not None]:
+        figures["slowest_probe_s"] = max(slow_s)
     return Verdict(NAME, {Axis.LIVENESS: finding}, anomalies, figures)
 
 
@@ -67,7 +75,8 @@ def _joined(stalls: Sequence[Stall]) -> Iterator[Stall]:
         stall = left.pop(0)
         for other in list(left) if stall.name in (NODE_STALLED, READS_STALLED, LEFT_BEHIND) else ():
             start_ns, end_ns = max(stall.start_ns, other.start_ns), min(stall.end_ns, other.end_ns)
-            if other.name == stall.name and (end_ns - start_ns) / 1e9 >= SAME_TIME * min(stall.seconds, other.seconds):
+            is_alike = (other.name, other.operation, other.key) == (stall.name, stall.operation, stall.key)
+            if is_alike and (end_ns - start_ns) / 1e9 >= SAME_TIME * min(stall.seconds, other.seconds):
                 left.remove(other)
                 errors = {error: count + other.errors.get(error, 0) for error, count in stall.errors.items()}
                 stall = replace(

@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.liveness.by_wording import is_excused
+from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.stall import frequent_errors
 from capsize.history.cluster.timeline import Line, Timeline
 from capsize.history.columns import OK, History
@@ -35,6 +36,10 @@ class Probe:
     """Whether it failed although the node has served as a follower, and did not answer that it does not lead."""
     broke: bool
     """Whether a bug of the adapter's client hid the node's answer."""
+    duty: Duty
+    """What it asked for after the last heal."""
+    slow_s: float | None
+    """How long its answer took, if the workload's clients would have given up by then."""
 
     @classmethod
     def of(cls, line: Line) -> Probe:
@@ -47,13 +52,15 @@ class Probe:
             owed = value.get("served_as_follower") is True and value.get("not_leader") is not True
         call_ns, ok = value.whole("call_ns") or line.time_ns, outcome == "ok"
         final, broke = value.get("final") is True, value.get("broke") is True
-        return cls(value.text("node"), call_ns, line.time_ns, ok, error, final, owed and not ok, broke)
+        node, slow_s = value.text("node"), value.number("slow_s")
+        duty = Duty.of(value.child("duty")) if "duty" in value else Duty(node=node)
+        return cls(node, call_ns, line.time_ns, ok, error, final, owed and not ok, broke, duty, slow_s)
 
 
 def tried_until_ns(probes: Sequence[Probe], nodes: Collection[str]) -> int | None:
     """Return until when each of the nodes was tried with these probes; None if one was not."""
     times = [[probe.return_ns for probe in probes if probe.node == node] for node in nodes]
-    return min(map(max, times)) if times and all(len(each) >= MIN_PROBES for each in times) else None
+    return min(map(max, times)) if all(len(each) >= MIN_PROBES for each in times) else None
 
 
 class Requests:
@@ -62,27 +69,27 @@ class Requests:
     def __init__(self, history: History, rows: Mask, word: str) -> None:
         self.probes = [Probe.of(line) for line in Timeline.of(history).lines(word)]
         self._history, self._rows = history, rows
-        self._served_ns: dict[str | None, list[int]] = {}
+        self._served_ns: dict[frozenset[str], list[int]] = {}
 
-    def served_ns(self, node: str | None, start_ns: int, end_ns: int) -> list[int]:
-        """Return when requests to a node succeeded, in order; None: to any node."""
-        if node not in self._served_ns:
+    def served_ns(self, nodes: Collection[str], start_ns: int, end_ns: int) -> list[int]:
+        """Return when requests to these nodes succeeded, in order."""
+        nodes = frozenset(nodes)
+        if nodes not in self._served_ns:
             columns = self._history.columns
-            rows = self._rows & (columns.outcome == OK)
-            times: list[int] = columns.return_ns[rows if node is None else rows & self._at([node])].tolist()
-            times += [probe.return_ns for probe in self.probes if probe.ok and node in (None, probe.node)]
-            self._served_ns[node] = sorted(times)
-        times = self._served_ns[node]
+            times: list[int] = columns.return_ns[self._rows & (columns.outcome == OK) & self._at(nodes)].tolist()
+            times += [probe.return_ns for probe in self.probes if probe.ok and probe.node in nodes]
+            self._served_ns[nodes] = sorted(times)
+        times = self._served_ns[nodes]
         return times[bisect_left(times, start_ns) : bisect_right(times, end_ns)]
 
     def last_served_ns(self, nodes: Collection[str], until_ns: int) -> dict[str, int]:
         """Return when each of these nodes last served, if it ever did."""
-        return {node: time_ns for node in nodes for time_ns in self.served_ns(node, 0, until_ns)[-1:]}
+        return {node: time_ns for node in nodes for time_ns in self.served_ns([node], 0, until_ns)[-1:]}
 
-    def serving_since_ns(self, start_ns: int, end_ns: int, max_pause_ns: int) -> int:
-        """Return since when requests succeeded without a longer pause until `end_ns`; `end_ns` if they did not."""
+    def serving_since_ns(self, nodes: Collection[str], start_ns: int, end_ns: int, max_pause_ns: int) -> int:
+        """Return since when the nodes served without a longer pause until `end_ns`; `end_ns` if they did not."""
         since_ns = end_ns
-        for time_ns in reversed([start_ns, *self.served_ns(None, start_ns, end_ns)]):
+        for time_ns in reversed([start_ns, *self.served_ns(nodes, start_ns, end_ns)]):
             if since_ns - time_ns > max_pause_ns:
                 break
             since_ns = time_ns

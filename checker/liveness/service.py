@@ -6,6 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from capsize.checker.cluster.trouble import trouble_between
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.checker.liveness.majorities import Majorities
 from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE, Probe, Requests
@@ -25,7 +26,7 @@ class CheckedStall:
 
     stall: Stall
     outcome: Literal["proved", "open", "allowed"]
-    doubt: str = ""
+    doubt: str | None = None
     """Why it is open."""
 
 
@@ -47,13 +48,13 @@ class Service:
         vitals = Vitals(self.timeline, since_ns, stall.end_ns)
         return deadline_ns(self.majorities, vitals, stall.nodes, since_ns, limit_s, last_write_ns)
 
-    def decide(self, stall: Stall, deadline_ns: int, tried_ns: int | None) -> CheckedStall:
-        """Decide a stall that lasted too long to be a note. Probes of all its nodes failed until `tried_ns`."""
+    def decide(self, stall: Stall, deadline_ns: int, tried_ns: int | None, probes: Sequence[Probe]) -> CheckedStall:
+        """Decide a stall that lasted too long to be a note. The `probes` of all its nodes failed until `tried_ns`."""
         stall = replace(stall, limit_s=round((deadline_ns - stall.start_ns) / 1e9, 1))
         if tried_ns is None or tried_ns < deadline_ns:
             return CheckedStall(self.with_facts(stall), "open", self._why_open(stall, deadline_ns))
         stall = self.with_facts(replace(stall, end_ns=tried_ns))
-        doubt = self._doubt(stall)
+        doubt = self._doubt(stall, probes)
         return CheckedStall(stall, "open" if doubt else "proved", doubt)
 
     def with_facts(self, stall: Stall) -> Stall:
@@ -61,7 +62,7 @@ class Service:
         stall = replace(stall, standing=Vitals(self.timeline, stall.start_ns, stall.end_ns).standing)
         if fault := self.majorities.last_healed(stall.start_ns, stall.nodes):
             stall = replace(stall, after=fault.name, after_ns=fault.over_ns)
-        if stall.name in (LEFT_BEHIND, KEY_STALLED):
+        if stall.name in (LEFT_BEHIND, KEY_STALLED) or stall.operation is not None:  # other requests say nothing
             return stall
         if stall.name == READS_STALLED:
             return replace(stall, errors=self.reads.errors(stall.nodes, stall.start_ns, stall.end_ns))
@@ -69,6 +70,8 @@ class Service:
         return replace(stall, errors=errors, last_write_ns=self.writes.last_served_ns(stall.nodes, stall.start_ns))
 
     def _why_open(self, stall: Stall, deadline_ns: int) -> str:
+        if trouble := trouble_between(self.timeline, stall.start_ns, stall.end_ns):
+            return trouble.reason
         if stall.end_ns >= deadline_ns:
             return "only probes with new clients prove a stall, and this run has too few; they need the operation write"
         option = "raise --recovery-timeout" if stall.final else "repeat the run, which holds its faults until the limit"
@@ -76,10 +79,10 @@ class Service:
             option += ", or declare election_s"
         return f"capsize did not wait for the limit of {stall.limit_s:g} s; {option}"
 
-    def _doubt(self, stall: Stall) -> str:
-        """Return why a stall may not be the system's own; "" if it is."""
-        for probe in self._probes_of(stall):
-            if probe.broke:  # the node may have served it
+    def _doubt(self, stall: Stall, probes: Sequence[Probe]) -> str | None:
+        """Return why a stall may not be the system's own; None if it is."""
+        for probe in probes:
+            if probe.broke and probe.node in stall.nodes:  # the node may have served it
                 return f"the adapter's client broke in a probe of {probe.node}: {probe.error}"
         vitals = Vitals(self.timeline, stall.start_ns, stall.end_ns)
         down = sorted(vitals.down.intersection(stall.nodes))
@@ -90,15 +93,6 @@ class Service:
         if excuse is not None and len(stall.nodes) == 1:
             return excuse.reason
         return vitals.doubt(self.limits.usual_s)
-
-    def _probes_of(self, stall: Stall) -> list[Probe]:
-        """Return the probes that tried to end a stall."""
-        by_name = {READS_STALLED: self.reads.probes, KEY_STALLED: self.key_probes}
-        return [
-            probe
-            for probe in by_name.get(stall.name, self.writes.probes)
-            if probe.node in stall.nodes and stall.start_ns <= probe.call_ns <= stall.end_ns
-        ]
 
 
 def deadline_ns(

@@ -12,10 +12,12 @@ from capsize.history.operation import Operation
 
 MAJORITY_STALLED, NODE_STALLED = "majority-stalled", "node-stalled"
 DID_NOT_RECOVER, LEFT_BEHIND = "did-not-recover", "replica-left-behind"
-READS_STALLED, KEY_STALLED = "reads-stalled", "key-stalled"
-STALLS = frozenset({MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND, READS_STALLED, KEY_STALLED})
+READS_STALLED, KEY_STALLED, OPERATION_STALLED = "reads-stalled", "key-stalled", "operation-stalled"
+STALLS = frozenset(
+    {MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND, READS_STALLED, KEY_STALLED, OPERATION_STALLED}
+)
 """The names of their anomalies."""
-OPTIONAL = ("after", "after_ns", "across", "key")
+OPTIONAL = ("after", "after_ns", "across", "key", "operation")
 """The facts that JSON has only if they are known."""
 MAX_ERRORS, MAX_ERROR_LENGTH = 3, 120
 
@@ -57,6 +59,8 @@ class Stall:
     across: tuple[str, ...] | None = None
     """The faults that began or ended meanwhile, in a run that did not hold them."""
     key: Any = None
+    operation: str | None = None
+    """The only kind of operation that is known to have failed."""
 
     @property
     def seconds(self) -> float:

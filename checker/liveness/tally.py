@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import Counter
+from collections.abc import Collection
 
 from capsize.history.operation import Invocation, Outcome
 
@@ -85,6 +86,10 @@ class Tally:
     def only_leaders_serve(self) -> bool:
         """Whether many requests succeeded, and nearly all at one node at a time."""
         return self._counts["ok"] >= MIN_SERVED and self._counts["switches"] < self._counts["ok"] / 4
+
+    def last_served_by_ns(self, nodes: Collection[str]) -> int:
+        """Return when one of these nodes last served; 0 if none did."""
+        return max((self.served_ns.get(node, 0) for node in nodes), default=0)
 
     def has_served_as_follower(self, node: str) -> bool:
         """Return whether the node has served, in a system whose nodes serve side by side."""

@@ -6,12 +6,13 @@ import statistics
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from capsize.checker.cluster.trouble import STARVED_CPUS, trouble_between
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 
 LINE = "vitals"
-STARVED_CPUS, ENOUGH_CPUS = 0.1, 0.3
-"""Below the first share of a CPU a stall proves nothing. Below the second, only that part of its time counts."""
+ENOUGH_CPUS = 0.3
+"""Below this share of a CPU, only that part of a stall's time counts."""
 SLOW_FSYNC_S = 0.5
 
 
@@ -63,26 +64,23 @@ class Vitals:
         """How many times as long as usual the nodes may need on this machine."""
         return 1.0 if self.cpus is None else max(1.0, ENOUGH_CPUS / max(self.cpus, STARVED_CPUS))
 
-    def doubt(self, usual_s: float) -> str:
-        """Return why the machine or capsize may have caused a stall in this time; "" if they did not.
+    def doubt(self, usual_s: float) -> str | None:
+        """Return why the machine or capsize may have caused a stall in this time; None if they did not.
 
         On a machine that is not busy, the stall would have to last `usual_s`.
         """
+        if trouble := trouble_between(self._timeline, self._start_ns, self._end_ns):
+            return trouble.reason
         if self.cpus is None:
             return "the load of the machine was not measured meanwhile"
-        for line in self._timeline.lines("stood-still"):
-            still_s = JsonObject.of(line.value).number("for_s") or 0.0
-            if line.time_ns >= self._start_ns and line.time_ns - still_s * 1e9 <= self._end_ns:
-                return f"capsize itself stood still for {still_s:g} s"
         if held := max(value.whole("held_connections") or 0 for _, value in self._lines):
             return (
                 f"the proxy held back connections that ended before it knew their sender ({held}); "
                 "use --backend docker, which cuts packets by their address"
             )
         advice = "use an idle machine, or a lower --rate"
-        is_too_short = self.slowdown > 1 and (self._end_ns - self._start_ns) / 1e9 < usual_s * self.slowdown
-        if self.cpus < STARVED_CPUS or is_too_short:
+        if self.slowdown > 1 and (self._end_ns - self._start_ns) / 1e9 < usual_s * self.slowdown:
             return f"the machine was busy: a process got only {self.cpus:.2f} of a processor; {advice}"
         if (fsync_s := max(value.number("fsync_s") or 0.0 for _, value in self._lines)) >= SLOW_FSYNC_S:
             return f"the machine was busy: an fsync took {fsync_s:.1f} s; {advice}"
-        return ""
+        return None

@@ -87,7 +87,7 @@ def expected(words: list[str]) -> dict[Axis, Validity]:
     harness: Validity = True
     if any(word.endswith((" failed", " lost")) for word in words):
         harness = False
-    elif "done" not in words or ("stood-still" in words and not whole) or ("starved" in words and not somebody):
+    elif "done" not in words or (("stood-still" in words or "starved" in words) and not whole):
         harness = "unknown"
     liveness: Validity = "unknown"
     if somebody:
@@ -101,7 +101,10 @@ def expected(words: list[str]) -> dict[Axis, Validity]:
     for kind in struck:
         outcomes = [word.split()[2] for word in words if word.startswith(kind)]
         met = met and "landed" in outcomes and outcomes.count("landed") >= outcomes.count("missed")
-    coverage = told and seen and met and whole and "interrupted" not in words
+    first = next((at for at, word in enumerate(words) if word.endswith("landed")), begin)
+    since = [word for word in words[first:begin] if word.startswith(NODES)]
+    served = not since or not all(word.endswith(("fail", "info")) for word in since)
+    coverage = served and told and seen and met and whole and "interrupted" not in words
     return {Axis.HARNESS: harness, Axis.LIVENESS: liveness, Axis.COVERAGE: True if coverage else "unknown"}
 
 

@@ -6,6 +6,7 @@ import dataclasses
 import json
 import os
 import signal
+import time
 
 import pytest
 from again import expect_same_verdict
@@ -76,11 +77,12 @@ def stalls(finished):
     return [(anomaly.name, anomaly.details["nodes"]) for anomaly in finished.verdict.anomalies]
 
 
-def test_a_sound_run_never_enters_liveness_mode_and_writes_every_key_in_the_end(execute):
+def test_a_sound_run_never_enters_liveness_mode_and_serves_every_duty_in_the_end(execute):
     finished, timeline = execute(lambda world, node, op: None)
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
-    (keys,) = timeline.lines("key-writes")
-    assert (keys.value["outcome"], keys.value["keys"]) == ("served", finished.verdict.figures["health"]["keys"])
+    (duties,) = timeline.lines("duties")
+    assert (duties.value["left"], timeline.lines("unserved")) == (0, [])
+    assert duties.value["owed"] > finished.verdict.figures["health"]["keys"]
     assert timeline.lines("catch-up")[0].value["behind"] == {}
 
 
@@ -133,6 +135,59 @@ def test_a_key_that_stays_unwritable_is_a_stall(execute):
     assert [(each.name, each.details["stall"]["key"]) for each in finished.verdict.anomalies] == [("key-stalled", 1)]
 
 
+@pytest.mark.parametrize(
+    ("broken", "name"),
+    [
+        ({"f": "cas"}, "operation-stalled"),
+        ({"f": "cas", "node": "n2"}, "node-stalled"),
+        ({"f": "read", "node": "n2", "key": 1}, "reads-stalled"),
+    ],
+    ids=["kind", "kind on a node", "key on a node"],
+)
+def test_no_other_success_clears_a_duty(execute, monkeypatch, broken, name):
+    monkeypatch.setattr("capsize.run.clients.final_reads.REFUSED_ENOUGH", 2)
+    served = []
+
+    def refusal(world, node, op):
+        if not broken.items() <= {"f": op.f, "node": node, "key": op.key}.items():
+            return None
+        if served and was_killed(world):
+            return DefiniteError("internal error")
+        served.append(op)
+        return None
+
+    finished, _ = execute(refusal)
+    expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
+    (anomaly,) = finished.verdict.anomalies
+    stall = anomaly.details["stall"]
+    assert (anomaly.name, stall["operation"], stall.get("key")) == (name, broken["f"], broken.get("key"))
+    expect_same_verdict(finished.folder)
+
+
+def test_a_client_may_report_a_cas_that_does_not_match_as_failed(execute):
+    finished, _ = execute(
+        lambda world, _, op: op.f == "cas" and world.values.get(op.key) != op.value[0] and DefiniteError()
+    )
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+
+
+def test_answers_that_only_a_patient_probe_waits_for_are_no_stall(execute, monkeypatch):
+    monkeypatch.setattr(limits.Limits, "cluster_s", 30.0)
+    invoke = FakeClient.invoke
+
+    def slow(client, op):
+        if not client.world.alive["n3"] and op.f != "read":
+            if client.timeout_s < 30:
+                raise TimeoutError
+            time.sleep(write_probes.PROBE_TIMEOUT_S + 0.2)
+        return invoke(client, op)
+
+    monkeypatch.setattr(FakeClient, "invoke", slow)
+    finished, _ = execute(lambda *_: None, [{**KILL, "duration_s": 0.7}])
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+    assert finished.verdict.figures["progress"]["slowest_probe_s"] > write_probes.PROBE_TIMEOUT_S
+
+
 def test_a_cluster_that_stops_after_its_last_write_is_no_stall_of_a_key(execute):
     def refusal(world, node, op):
         is_over = any(key == "capsize-ready" for key in served)
@@ -142,7 +197,7 @@ def test_a_cluster_that_stops_after_its_last_write_is_no_stall_of_a_key(execute)
 
     served = []
     finished, timeline = execute(refusal)
-    assert timeline.lines("key-writes")[0].value["outcome"] == "stalled"
+    assert timeline.lines("unserved")
     assert finished.verdict.valid is not True
     assert "key-stalled" not in [each.name for each in finished.verdict.anomalies]
 

@@ -25,7 +25,6 @@ from capsize.errors import AdapterError, Refused, StoreError, UsageError
 from capsize.history import load_history, store
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
-from capsize.run.clients import load
 from capsize.run.clients.worker import Worker
 from capsize.run.plan import planner
 from capsize.run.plan.planner import (
@@ -300,7 +299,7 @@ def test_a_run_does_not_wait_for_a_cluster_that_has_crashed_for_good(
 def test_a_system_in_which_only_the_leader_answers_can_be_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(load, "REFUSED_ENOUGH", 2)
+    monkeypatch.setattr("capsize.run.clients.final_reads.REFUSED_ENOUGH", 2)
     world = World()
     world.bugs.add("leader-only")
     finished = execute(tmp_path, world, faults=("halves",), time_limit_s=2.0)

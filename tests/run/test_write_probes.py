@@ -7,6 +7,7 @@ import logging
 import pytest
 from fake_cluster import FakeClient, FakeNode, FakeSystem, World, cluster_of
 
+from capsize.checker.liveness.duty import Duty
 from capsize.cluster.agent.polling import wait_until
 from capsize.history.clock import MonotonicClock
 from capsize.history.recorder import Recorder
@@ -79,6 +80,6 @@ def test_a_failed_probe_says_whether_the_client_broke(probes, recorder, monkeypa
         raise error
 
     monkeypatch.setattr(FakeClient, "invoke", invoke)
-    assert not probes.probe(probes.writes, "n1")
+    assert probes.probe(Duty(), "n1") is not None
     recorded = recorder.nemesis_lines[-1]["value"]
     assert (recorded["outcome"], recorded.get("broke", False)) == ("info", broke)

@@ -15,7 +15,15 @@ DISKS = frozenset({"acknowledged-before-durable"})
 """What the nodes' disks show. These anomalies name a client's write, but are causes, not wrong answers."""
 STOPS = frozenset({"refused-an-electable-candidate", "refused-what-fits"})
 """Refusals that can keep a cluster from electing a leader or from replicating; they harm no data."""
-STOPPED = STOPS | {"did-not-recover", "unavailable", "majority-stalled", "node-stalled", "reads-stalled", "key-stalled"}
+STOPPED = STOPS | {
+    "did-not-recover",
+    "unavailable",
+    "majority-stalled",
+    "node-stalled",
+    "reads-stalled",
+    "key-stalled",
+    "operation-stalled",
+}
 ENDS = ("crashed", "node-stopped-itself")
 LOSSES = frozenset({"lost-write", "lost-element", "lost-increment", "lost-update", "lost-event"})
 """What clients see if a change is gone for good; an outdated read alone does not show that."""

@@ -70,6 +70,8 @@ def _still(stall: JsonObject) -> str:
     """Return what a stalled node does not do."""
     if stall.whole("goal") is not None:
         return "is still behind"
+    if operation := stall.text("operation"):
+        return f"still serves no {operation} of this key" if "key" in stall else f"still serves no {operation}"
     texts = {
         LEFT_BEHIND: "still gives no status",
         READS_STALLED: "still answers no read",

@@ -5,11 +5,9 @@ A client that exceeds every timeout is abandoned together with its thread, and a
 
 from __future__ import annotations
 
-import contextlib
 import itertools
 import logging
 import threading
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from capsize.cluster.client import GRACE_S
@@ -17,15 +15,13 @@ from capsize.errors import CapsizeError, StoreError, in_words
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Value
 from capsize.history.recorder import Recorder
+from capsize.run.clients.final_reads import FinalReads
 from capsize.run.clients.pace import Pace
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.workloads import Workload
 
 log = logging.getLogger(__name__)
 
-RETRY_S = 0.1
-REFUSED_ENOUGH = 30
-"""Refusals in a row, `RETRY_S` apart, after which a node is taken not to serve reads: no election takes longer."""
 POLL_S = 0.2
 FAILING_FROM = 2
 """A client counts as without service after this many requests in a row that did not succeed."""
@@ -54,7 +50,6 @@ class Load:
     ) -> None:
         self.workload = workload
         self.nodes = tuple(nodes)
-        self._recorder = recorder
         self._clock = clock
         self._ending = threading.Event()
         self._workers = [
@@ -132,60 +127,22 @@ class Load:
 
         `on_poll` is called a few times a second with what is still missing, such as "12 answers from n2".
 
-        A node that keeps refusing a read which another node answers is skipped: perhaps only the leader serves reads.
-        Without `patient`, one such refusal is enough for all its keys. The threads of one node share its keys.
+        Without `patient`, a node that refuses one read which another node answers is asked no further.
         The first answer may take `first_within_s`, if that is longer; `timeout_s` then counts from it.
         `dead` returns the nodes that cannot answer any more; their reads end at once, and count as missing.
         """
         requests = self.workload.final_reads(keys)
-        deadline_ns = self._clock.now_ns() + int(max(timeout_s, first_within_s) * 1e9)
-        answered: set[Value] = set()
-        given_up: set[str] = set()
-
-        def over() -> bool:
-            late = self._clock.now_ns() >= deadline_ns
-            return late or interrupted.is_set() or self._recorder.failure is not None
-
-        def read(worker: Worker, left: deque[Invocation]) -> None:
-            nonlocal deadline_ns
-            while left and not over() and worker.node not in given_up:
-                with contextlib.suppress(StoreError):  # the recorder keeps it, and over() sees it
-                    match worker.perform(left[0], final=True):
-                        case "ok":
-                            if first_within_s and not answered:
-                                deadline_ns = self._clock.now_ns() + int(timeout_s * 1e9)
-                            answered.add(left.popleft().key)
-                        case None:  # abandoned: another thread continues with what is left
-                            return
-                        case _ if not patient and worker.refusals and left[0].key in answered:
-                            left.clear()
-                        case _ if worker.refusals >= REFUSED_ENOUGH and left[0].key in answered:
-                            left.popleft()
-                        case _:
-                            interrupted.wait(RETRY_S)
-
-        def launched(worker: Worker, left: deque[Invocation]) -> threading.Thread:
-            thread = threading.Thread(target=read, args=(worker, left), name=f"reader-{worker.process}", daemon=True)
-            thread.start()
-            return thread
-
-        shares: dict[Worker, deque[Invocation]] = {}
-        for node in self.nodes:
-            of_node = [worker for worker in self._workers if worker.node == node]
-            shares |= {worker: deque(requests[index :: len(of_node)]) for index, worker in enumerate(of_node)}
-        reading = {worker: launched(worker, left) for worker, left in shares.items()}
-        while alive := [thread for thread in reading.values() if thread.is_alive()]:
-            if self._clock.now_ns() >= deadline_ns + int(self._join_s * 1e9):
-                break
-            alive[0].join(POLL_S)
-            given_up.update(dead())
-            for worker in reading:
-                if worker.abandon_if_stuck():
-                    reading[worker] = launched(worker, shares[worker])
-            if silent := list(dict.fromkeys(worker.node for worker, left in shares.items() if left)):
-                on_poll(f"{sum(map(len, shares.values())):,} answers from {', '.join(silent)}")
+        reads = FinalReads(
+            requests,
+            self._workers,
+            self._clock,
+            interrupted,
+            timeout_s=timeout_s,
+            first_within_s=first_within_s,
+            one_refusal=not patient,
+        )
         without_worker = [node for node in self.nodes if all(worker.node != node for worker in self._workers)]
-        return sum(map(len, shares.values())) + len(requests) * len(without_worker)
+        return reads.run(self._join_s, on_poll, dead) + len(requests) * len(without_worker)
 
     def close(self) -> None:
         """Disconnect every client. Those that do not return in time are left behind."""

@@ -18,6 +18,7 @@ from capsize.errors import AdapterError, DefiniteError, NotLeader, in_words
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome, Reply, freeze
 from capsize.history.recorder import Recorder
+from capsize.run.machine_watch import note_error
 
 log = logging.getLogger(__name__)
 
@@ -69,6 +70,20 @@ class Worker:
         """The operation that runs now."""
         self._busy_since_ns: int | None = None
         """When the client was called; None unless it asks or disconnects now."""
+        self._newest_client: Client | None = None
+        self._is_retired = False
+
+    def with_timeout(self, timeout_s: float) -> Worker:
+        """Return a new worker of the same node."""
+        return Worker(
+            self.node,
+            processes=self._processes,
+            make=self._make,
+            recorder=self._recorder,
+            reads=self.reads,
+            timeout_s=timeout_s,
+            clock=self._clock,
+        )
 
     @property
     def epoch(self) -> int:
@@ -78,6 +93,8 @@ class Worker:
     def perform(self, op: Invocation, *, final: bool = False) -> Outcome | None:
         """Run `op` and record its outcome; return it, or None if this thread was abandoned meanwhile."""
         with self._lock:
+            if self._is_retired:
+                return None
             epoch, process = self._epoch, self.process
             self._recorder.invoke(process, op, self.node, final=final)
             self._current, self._busy_since_ns = op, self._clock.now_ns()
@@ -88,18 +105,20 @@ class Worker:
         client = self._client
         try:
             if client is None:
-                client = self._make(self.node, process)
+                client = self._newest_client = self._make(self.node, process)
                 client.timeout_s, self.extra_s = self.timeout_s, client.start_s + client.keeps_s
                 self._open(client)
             asked = True
             reply = client.invoke(op)
             outcome, result, meta = "ok", freeze(reply.result), reply.meta
         except DefiniteError as definite:
+            note_error(definite)
             outcome, error = "fail", str(definite)
             is_refused = final and asked and not _never_arrived(definite)
             facts = {"refused": is_refused, "not_leader": isinstance(definite, NotLeader)}
             meta = {name: True for name, holds in facts.items() if holds}
         except BaseException as unknown:  # any other exception, cancellations too: the outcome is unknown
+            note_error(unknown)
             certain = not asked or op.f in self.reads
             outcome = "fail" if certain else "info"
             error = error_text(unknown)
@@ -158,6 +177,12 @@ class Worker:
                 self._recorder.complete(self.process, op, self.node, outcome, error=error)
             self.process = next(self._processes)
             return True
+
+    def retire(self) -> None:
+        """Abandon the operation that runs, and begin no other. `close` then also ends the client that still waits."""
+        self._is_retired = True
+        if self.abandon():
+            self._client = self._newest_client
 
     def close(self) -> None:
         """Disconnect."""

@@ -1,0 +1,119 @@
+"""The final reads: every key on every node, until the node answers or its time is over."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Iterable, Sequence
+
+from capsize.cluster.client import GRACE_S
+from capsize.errors import StoreError
+from capsize.history.clock import Clock
+from capsize.history.operation import Invocation
+from capsize.run.clients.worker import Worker, close_clients
+
+RETRY_S, POLL_S = 0.1, 0.2
+REFUSED_ENOUGH = 30
+"""Refusals in a row, `RETRY_S` apart, after which a node is taken not to serve a read: no election takes longer."""
+SILENT_S = 2.0
+"""A node that gives no answer for this long gets one more client."""
+
+
+class FinalReads:
+    """The `workers` of one node share its `requests`.
+
+    A read that a node keeps refusing is skipped if another node answers it: perhaps only the leader serves reads. With
+    `one_refusal`, the first such refusal is enough for all its keys. `LastRequests` asks again where followers serve.
+    """
+
+    def __init__(
+        self,
+        requests: Sequence[Invocation],
+        workers: Sequence[Worker],
+        clock: Clock,
+        interrupted: threading.Event,
+        *,
+        timeout_s: float,
+        first_within_s: float,
+        one_refusal: bool,
+    ) -> None:
+        self._requests, self._workers, self._clock, self._interrupted = requests, workers, clock, interrupted
+        self._timeout_s, self._first_within_s, self._one_refusal = timeout_s, first_within_s, one_refusal
+        self._deadline_ns = clock.now_ns() + int(max(timeout_s, first_within_s) * 1e9)
+        self._left = {worker.node: set(range(len(requests))) for worker in workers}
+        """The numbers of the requests that each node still has to answer."""
+        self._answered: set[int] = set()
+        self._answered_ns = dict.fromkeys(self._left, clock.now_ns())
+        self._given_up: set[str] = set()
+        self._spares: dict[str, Worker] = {}
+
+    def run(self, join_s: float, on_poll: Callable[[str], object], dead: Callable[[], Iterable[str]]) -> int:
+        """Read, and return the number of missing answers. A request that is under way gets `join_s` more."""
+        shares: dict[Worker, range] = {}
+        for node in self._left:
+            of_node = [worker for worker in self._workers if worker.node == node]
+            shares |= {worker: range(at, len(self._requests), len(of_node)) for at, worker in enumerate(of_node)}
+        reading = {worker: self._launch(worker, share) for worker, share in shares.items()}
+        while alive := [thread for thread in reading.values() if thread.is_alive()]:
+            if self._clock.now_ns() >= self._deadline_ns + int(join_s * 1e9):
+                break
+            alive[0].join(POLL_S)
+            self._given_up.update(dead())
+            for worker, share in shares.items():
+                if worker.abandon_if_stuck():
+                    reading[worker] = self._launch(worker, share)
+                self._add_spare(worker)
+            if silent := [node for node, left in self._left.items() if left]:
+                on_poll(f"{self._missing():,} answers from {', '.join(silent)}")
+        self._given_up.update(self._left)
+        for spare in self._spares.values():
+            with contextlib.suppress(StoreError):  # the recorder keeps it
+                spare.retire()
+        close_clients(list(self._spares.values()))
+        return self._missing()
+
+    def _missing(self) -> int:
+        return sum(map(len, self._left.values()))
+
+    def _add_spare(self, worker: Worker) -> None:
+        """Give a silent node a client that waits until the deadline: the node may be slow, or its old clients stuck.
+
+        A program is started for one timeout, so this client gets a new one even if the others are kept running.
+        """
+        node, now_ns = worker.node, self._clock.now_ns()
+        if self._left[node] and node not in self._spares and now_ns - self._answered_ns[node] >= SILENT_S * 1e9:
+            left_s = max(0.0, (self._deadline_ns - now_ns) / 1e9)
+            self._spares[node] = worker.with_timeout(left_s + GRACE_S)
+            self._launch(self._spares[node], range(len(self._requests)))
+
+    def _launch(self, worker: Worker, share: range) -> threading.Thread:
+        thread = threading.Thread(target=self._read, args=(worker, share), name=f"reader-{worker.process}", daemon=True)
+        thread.start()
+        return thread
+
+    def _read(self, worker: Worker, share: range) -> None:
+        left = self._left[worker.node]
+        with contextlib.suppress(StoreError):  # the recorder keeps it, and the run ends
+            for number in share:
+                while number in left and not self._is_over(worker.node):
+                    match worker.perform(self._requests[number], final=True):
+                        case "ok":
+                            self._note_answer(worker.node, number)
+                        case None:  # abandoned: another thread continues with what is left
+                            return
+                        case _ if self._one_refusal and worker.refusals and number in self._answered:
+                            left.difference_update(share)
+                        case _ if worker.refusals >= REFUSED_ENOUGH and number in self._answered:
+                            left.discard(number)
+                        case _:
+                            self._interrupted.wait(RETRY_S)
+
+    def _is_over(self, node: str) -> bool:
+        return self._clock.now_ns() >= self._deadline_ns or self._interrupted.is_set() or node in self._given_up
+
+    def _note_answer(self, node: str, number: int) -> None:
+        now_ns = self._answered_ns[node] = self._clock.now_ns()
+        if self._first_within_s and not self._answered:
+            self._deadline_ns = now_ns + int(self._timeout_s * 1e9)
+        self._answered.add(number)
+        self._left[node].discard(number)
