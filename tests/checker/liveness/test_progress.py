@@ -2,82 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
 from typing import Any
 
 import pytest
+from service_events import (
+    CUT,
+    EARLIER,
+    ISOLATED,
+    NODES,
+    Events,
+    S,
+    fault,
+    judged,
+    line,
+    probes,
+    reads,
+    stalled,
+    vitals,
+    writes,
+)
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.health import Health
 from capsize.checker.liveness.progress import check_progress
 from capsize.history.columns import History
-from capsize.history.verdict import Axis, Verdict
-
-S = 10**9
-NODES = ("n1", "n2", "n3")
-Events = list[dict[str, Any]]
-ISOLATED = {"n1": ["n2", "n3"], "n2": ["n1"], "n3": ["n1"]}
-EARLIER = {"took_writes": True, "followers": "forward"}
-"""What earlier releases recorded about a failed probe."""
-STATUSES = {
-    "n2": {"role": "leader", "term": 4, "applied_index": 90},
-    "n3": {"role": "follower", "term": 4, "leader": "n2", "applied_index": 90},
-}
-
-
-def line(f: str, at_s: float, **value: Any) -> Events:
-    return [{"time_ns": int(at_s * S), "process": "nemesis", "type": "info", "f": f, "value": value}]
-
-
-def fault(word: str, targets: Sequence[str], start_s: float, end_s: float, **seen: Any) -> Events:
-    does = {"kill": ["restarts"], "bit-flip": ["restarts", "ends", "damages"]}.get(word, [])
-    head = {"id": f"{word} {start_s}", "fault": {"fault": word}, "targets": list(targets), "does": does}
-    phases = {"intend": start_s, "inject": start_s + 0.01, "probe": start_s + 0.02, "heal": end_s}
-    phases["heal-probe"] = end_s + 0.01
-    return [
-        line(word, at_s, **head, phase=phase, **({"landed": True, "detail": seen} if "probe" in phase else {}))[0]
-        for phase, at_s in phases.items()
-    ]
-
-
-def writes(nodes: Iterable[str], start_s: int, end_s: int, outcome: str = "ok") -> Events:
-    events: Events = []
-    for node in nodes:
-        for half in range(2 * start_s, 2 * end_s):
-            head = {"process": 1000 * int(node[1]) + half, "f": "write", "key": 1, "value": half, "node": node}
-            events.append(head | {"type": "invoke", "time_ns": half * S // 2 + 1})
-            events.append(head | {"type": outcome, "time_ns": half * S // 2 + 1000, "result": None})
-    return events
-
-
-def probes(nodes: Iterable[str], start_s: int, end_s: int, **more: Any) -> Events:
-    failed = {"outcome": "fail", "error": "no leader is known", "served_as_follower": True}
-    return [
-        line("write-probe", at_s + 0.5, node=node, call_ns=at_s * S, **(failed | more))[0]
-        for node in nodes
-        for at_s in range(start_s, end_s)
-    ]
-
-
-def vitals(*times_s: float, **more: Any) -> Events:
-    value = {"cpus": 0.9, "fsync_s": 0.01, "down": [], "statuses": STATUSES} | more
-    return [line("vitals", at_s, **value)[0] for at_s in times_s]
-
-
-def judged(*parts: Events, nodes: Sequence[str] = NODES, until_s: int = 30, **terms: Any) -> Verdict:
-    events = line("liveness", 0, **({"election_s": 2.0, "declared": True, "recovery_s": 30.0} | terms))
-    events += line("phase", until_s, phase="recover") + line("phase", until_s + 40, phase="done")
-    events += [event for part in parts for event in part]
-    return check_progress(History.from_events(sorted(events, key=lambda event: event["time_ns"])), nodes, ["read"])
-
-
-def stalled(nodes: Sequence[str] = ("n2", "n3"), **measured: Any) -> Events:
-    """Return a load in which no write succeeds from second 5 to 20."""
-    failing = writes(nodes, 5, 20, "info") + probes(nodes, 7, 20)
-    return writes(NODES, 0, 5) + failing + vitals(8, 12, **measured) + writes(NODES, 21, 30)
-
-
-CUT = fault("partition", ["n1"], 5, 20, dropped=ISOLATED)
+from capsize.history.verdict import Axis
 
 
 @pytest.mark.parametrize("lasting", [CUT, fault("kill", ["n1"], 5, 20), fault("pause-process", ["n1"], 5, 20)])
@@ -381,14 +330,6 @@ def test_every_member_must_reach_the_index_of_the_leader(still_s: float, cpus: f
     verdict = judged(probes(NODES, 31, 32, final=True, outcome="ok"), waited, vitals(40, cpus=cpus))
     assert verdict.valid == valid
     assert all("n3 did not reach the leader's index 6785" in why for why in verdict.axes[Axis.LIVENESS].because)
-
-
-def reads(nodes: Iterable[str], start_s: int, end_s: int, error: str = "") -> Events:
-    events = writes(nodes, start_s, end_s, "fail" if error else "ok")
-    for event in events:
-        event |= {"f": "read", "value": None, "process": event["process"] + 500}
-        event |= {"error": error} if event["type"] == "fail" else {}
-    return events
 
 
 def test_reads_that_stay_refused_beside_writes_are_a_note_or_unknown_until_probes_prove_them() -> None:

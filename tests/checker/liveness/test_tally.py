@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import itertools
 
+import pytest
+
 from capsize.checker.liveness.tally import Tally
 from capsize.history.operation import Invocation
 
@@ -51,3 +53,52 @@ def test_one_turn_is_enough_before_the_first_failure():
 
 def test_nodes_that_each_lead_some_keys_owe_nothing():
     assert not any(map(tally_of(*[(node, key, "ok") for key, node in enumerate(NODES)] * 30).owes, NODES))
+
+
+def served(*nodes, key=0):
+    return [(node, key, "ok") for node in nodes]
+
+
+FAILED = [("n3", 0, "fail")]
+
+
+@pytest.mark.parametrize(
+    ("requests", "followers_serve"),
+    [
+        (FAILED + served("n1", "n2", "n1"), True),
+        (served("n1") + FAILED + served("n2", "n1") * 4, False),
+        (served("n1") + FAILED + served("n2", "n1") * 5, True),
+        (served("n1", "n2", "n1") + FAILED + served("n2"), True),
+        (served("n1", "n2"), False),
+    ],
+)
+def test_after_an_interruption_it_takes_five_turns(requests, followers_serve):
+    assert tally_of(*requests).followers_serve is followers_serve
+
+
+@pytest.mark.parametrize(("max_keys", "followers_serve"), [(1, True), (0, False)])
+def test_old_keys_are_forgotten(monkeypatch, max_keys, followers_serve):
+    monkeypatch.setattr("capsize.checker.liveness.tally.MAX_KEYS", max_keys)
+    assert tally_of(*served("n1", "n2", "n1")).followers_serve is followers_serve
+
+
+@pytest.mark.parametrize(("terms", "each", "expected"), [(4, 5, True), (5, 4, False), (1, 19, False)])
+def test_only_leaders_serve_if_many_successes_seldom_change_the_node(terms, each, expected):
+    assert (
+        tally_of(*served(*(NODES[term % 3] for term in range(terms) for _ in range(each)))).only_leaders_serve
+        is expected
+    )
+
+
+def test_a_node_is_failing_until_its_next_success():
+    tally = tally_of(("n1", 0, "fail"), ("n1", 0, "ok"), ("n2", 0, "ok"), ("n2", 0, "fail"))
+    assert [tally.is_failing(node) for node in NODES] == [False, True, False]
+    assert [tally.last_served_by_ns(nodes) for nodes in (NODES, ["n1"], ["n3"])] == [3, 2, 0]
+
+
+@pytest.mark.parametrize(("second_ns", "since_ns"), [(110, 100), (111, 111)])
+def test_a_long_pause_between_probes_interrupts_the_service(second_ns, since_ns):
+    tally = Tally(10)
+    for now_ns in (100, second_ns):
+        tally.add("n1", "ok", now_ns, None, not_leader=False)
+    assert (tally.serving_since_ns, tally.last_request) == (since_ns, None)
