@@ -17,7 +17,7 @@ from capsize.checker.explain.effects import PLAIN_WRITES, observed, reads_and_wr
 from capsize.checker.explain.revisions import repeats_in
 from capsize.checker.models.model import typed
 from capsize.history.cluster.node_status import integer
-from capsize.history.columns import FAIL, History
+from capsize.history.columns import FAIL, History, Ints
 from capsize.history.edits import as_unknown, backdated, merged, with_cells, without
 from capsize.history.value_table import NONE
 
@@ -249,17 +249,29 @@ def _final(key: Key) -> Mask:
 
 def old_comparisons(recheck: Recheck) -> Fit | None:
     """Let a cas compare before its call, and write within its interval."""
-    result = Search(_comparisons, _with_old_answers, fewest_nodes=True).run(recheck, "old-comparisons")
-    return None if result is None else result[0]
+    return _from_old_states(recheck, "old-comparisons", _comparisons)
 
 
 def old_answers(recheck: Recheck) -> Fit | None:
     """Let reads, comparisons and the previous values in the answers to writes come from an old state."""
     if not any(_reading_changes(key).any() for key in recheck.keys):
         return None
-    search = Search(lambda key: _early_reads(key) | _reading_changes(key), _with_old_answers, fewest_nodes=True)
-    result = search.run(recheck, "old-answers")
-    return None if result is None else result[0]
+    return _from_old_states(recheck, "old-answers", lambda key: _early_reads(key) | _reading_changes(key))
+
+
+def _from_old_states(recheck: Recheck, name: str, candidates: Callable[[Key], Mask]) -> Fit | None:
+    """Return the fit if each change can also read before it writes: the search leaves that order open."""
+    result = Search(candidates, _with_old_answers, fewest_nodes=True).run(recheck, name)
+    if result is None:
+        return None
+    fit, choice = result
+    with recheck.within(STEPS_TO_REDUCE):
+        for key, chosen in choice.items():
+            borders = (key.columns.call, key.columns.ret)
+            if not any(recheck.holds(_with_old_answers(key, chosen, border)) for border in borders):
+                recheck.was_undecided = True  # a moment between call and answer may still do
+                return None
+    return fit
 
 
 def _early_reads(key: Key) -> Mask:
@@ -289,14 +301,20 @@ def _reading_changes(key: Key) -> Mask:
     return _comparisons(key) | (writes & key.where(lambda op: observed(op) and written(op)))
 
 
-def _with_old_answers(key: Key, chosen: list[int]) -> History:
+def _with_old_answers(key: Key, chosen: list[int], border: Ints | None = None) -> History:
     """Return the history in which these operations may observe any earlier state.
 
-    A change becomes two operations: an early read of its old value, and a plain write.
+    A change becomes two operations: an early read of its old value, and a plain write. `border` has for each
+    operation a position in the history that lies between the two.
     """
     history = key.history
     observing = [index for index in chosen if key.observes[index] or key.changed_nothing[index]]
     swaps = sorted(set(chosen) - set(observing))
+    if border is not None:  # make room between the positions
+        columns = history.columns
+        history = history.with_columns(
+            call=3 * columns.call + 2, ret=np.where(columns.ret < 0, -1, 3 * columns.ret + 2)
+        )
     early = history
     if swaps:
         history = replace(history, words=tuple(dict.fromkeys((*history.words, "read", "write"))))
@@ -304,4 +322,7 @@ def _with_old_answers(key: Key, chosen: list[int]) -> History:
         new = history.table.codes([written(key.operations[index])[0] for index in swaps])
         early = with_cells(history, swaps, f=history.words.index("read"), value=NONE, result=old)
         history = with_cells(history, swaps, f=history.words.index("write"), value=new, result=NONE)
+        if border is not None:
+            early = with_cells(early, swaps, ret=3 * border[swaps])
+            history = with_cells(history, swaps, call=3 * border[swaps] + 1)
     return merged(without(history, observing), backdated(early.take(chosen)))

@@ -55,8 +55,8 @@ def rank(
     first, best = ranked[0], scores[ranked[0]]
     rivals = [scores[fit] for fit in ranked if fit.family != first.family]
     is_ahead = all(rival.is_unconfirmed > best.is_unconfirmed or rival.bend >= MARGIN * best.bend for rival in rivals)
-    if first.family in confirmed:
-        return ranked, is_ahead
+    if confirmed:  # a guess must not lead away from the bug that other evidence shows
+        return ranked, is_ahead and first.family in confirmed
     # Without a fault that speaks for it, a wide assumption may be first only because the budget ran out for a rival.
     has_open_rival = any(family_of(name) != first.family for name in undecided)
     is_premature = has_open_rival and not first.narrow and not all(had_occasion[first])

@@ -3,6 +3,7 @@
 x=1  a write    x+1  an add or append    x:1  a read    x:1,2  of a set or list    x:-  of nothing
 x~1>2  a cas that succeeded    x~1>2/no  one that was answered false
 …!  it failed    …?  it has no answer    …$  a final read    …@n2  on this node (default n1)    lead@n2  a new leader
+kill[n1,n2  this fault begins on these nodes    ]  it is healed
 """
 
 from __future__ import annotations
@@ -31,11 +32,21 @@ def _request(model: str, sign: str, text: str, refused: bool) -> tuple[str, Any,
 
 def events_of(model: str, words: str) -> list[dict[str, Any]]:
     events: list[dict[str, Any]] = []
+    fault: dict[str, Any] = {}
     for process, word in enumerate(words.split()):
         now = 2 * SECOND * (process + 1)
         if word.startswith("lead@"):
             events.append(
                 {"time_ns": now, "process": "nemesis", "type": "info", "f": "leader", "value": {"leader": word[5:]}}
+            )
+            continue
+        if "[" in word or word == "]":
+            name, _, targets = word.partition("[")
+            if targets:
+                fault = {"id": process, "targets": targets.split(","), "fault": {"fault": name}}
+            value = fault | ({"phase": "inject", "landed": True} if targets else {"phase": "heal"})
+            events.append(
+                {"time_ns": now, "process": "nemesis", "type": "info", "f": fault["fault"]["fault"], "value": value}
             )
             continue
         parts = WORD.fullmatch(word)

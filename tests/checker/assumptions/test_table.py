@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from capsize.checker.assumptions.fit import Attempt
 from capsize.checker.assumptions.table import try_assumptions
 from capsize.checker.linearizability import check_linearizable
-from capsize.checker.models import CasRegister, KeyValue
+from capsize.checker.models import MODELS, CasRegister, KeyValue
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
+from capsize.history.operation import Operation, Value
+from capsize.history.previous import previous_result
 from tests.checker.rollbacks.notation import history_of
 
 from .stories import events_of, story
@@ -156,3 +160,38 @@ def test_a_value_vanished_only_if_empty_keys_explain_all_and_old_reads_do_not(wo
 @pytest.mark.parametrize("words", ["x=1 x=2 x~1>3/no x:3@n2 x:2", "y=1 x=1@n2 x=2@n2 x:1$@n2"])
 def test_a_node_may_have_skipped_a_write_that_a_cas_needed_or_that_it_passed_on(words: str) -> None:
     assert ("own-state", ("n2",)) in [(fit.assumption, fit.nodes) for fit in attempt(REGISTER, words).fits]
+
+
+def rows_by_name(model_name: str, *operations: tuple[str, Value, Value, int, int]) -> dict[str, tuple[int, ...]]:
+    """Return the fits of operations that are given as (f, value, result, call, return)."""
+    history = History.of(
+        replace(Operation(process, f, 0, value, call_ns, return_ns, "ok"), result=result)
+        for process, (f, value, result, call_ns, return_ns) in enumerate(operations)
+    )
+    model = MODELS[model_name]()
+    fits = try_assumptions(history, model, check_linearizable(history, model)).fits
+    return {fit.assumption: fit.operations for fit in fits}
+
+
+def test_a_lost_write_does_not_explain_its_own_answer() -> None:
+    assert rows_by_name("register", ("write", 1, None, 1, 2), ("write", 2, previous_result(99), 3, 4)) == {}
+
+
+def test_a_lost_increment_may_have_answered_with_its_sum() -> None:
+    assert rows_by_name("kv", ("incr", 1, 1, 1, 2), ("incr", 5, 5, 3, 4))["never-applied"] == (0,)
+
+
+def test_a_dequeue_that_found_nothing_is_an_old_read_and_no_lost_write() -> None:
+    fits = rows_by_name("queue", ("enqueue", 1, None, 1, 2), ("dequeue", None, None, 3, 4), ("dequeue", None, 1, 5, 6))
+    assert (fits["old-reads"], "never-applied" in fits) == ((1,), False)
+
+
+def test_an_old_comparison_comes_before_its_own_write() -> None:
+    fits = rows_by_name(REGISTER, ("cas", (None, 1), True, 1, 3), ("cas", (1, 2), True, 2, 4), ("read", None, 1, 5, 6))
+    assert "old-comparisons" not in fits
+
+
+def test_assumptions_that_were_not_tried_may_still_fit() -> None:
+    result = attempt(REGISTER, "x=1 x=2! x:2@n2")
+    assert result.names == ("failed-but-applied",)
+    assert [name for name in ("wrong-node", "old-reads", "never-applied") if result.may_fit(name)] == ["wrong-node"]
