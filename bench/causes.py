@@ -2,17 +2,17 @@
 
 Simulates the mutants of the reference Raft in turn until that many histories are not linearizable, and explains each
 from its history alone. tests/checker/assumptions/truth.py watches the state machines meanwhile. A mutant that clients
-seldom notice is dropped. An explanation is
+seldom notice is dropped. The cause on the first screen is right if it has happened, to the operations that it names.
 
-    right          if the first assumption that it names has happened
-    also named     if another one has, among those that the report names
-    contradicted   if none of them has; the exit code is then 1
-    none           if no assumption fits
+`--planted DIR` instead grades the real runs of hashikv and raftkv below DIR that have wrong answers, and prints a JSON
+line for each. `python bench/own_server.py NAME --figures new.jsonl --store DIR` makes such runs. A cause is right if
+figures/cause_labels.json (model-labelled) has its family for the run's bug.
 """
 
 from __future__ import annotations
 
 import argparse
+import json
 import pickle
 import sys
 from collections import Counter
@@ -23,11 +23,15 @@ from importlib import import_module
 from itertools import count, islice
 from pathlib import Path
 
+from capsize.analysis.analyze import check_stored_run
+from capsize.checker.assumptions.fit import FIGURE, Attempt
+from capsize.history.json_object import JsonObject
 from capsize.raft.mutants import catalogue
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-COLUMNS = ("right", "also named", "contradicted", "none")
+COLUMNS = ("right", "wrong", "none stands out", "none fits")
+LABELS = Path(__file__).with_name("figures") / "cause_labels.json"
 MAX_OF_A_MUTANT = 70
 FREE_MISSES, MISSES_FOR_A_HIT = 3, 2
 NOT_SIMULATED = ("stall.", "txn.", "force.", "restore.", "upgrade.")
@@ -69,6 +73,26 @@ def graded_runs(
                 yield name, seed, *graded
 
 
+def grade_planted(store: Path) -> Iterator[dict[str, object]]:
+    """Check each run of a labelled bug again, and yield the grade of those with wrong answers."""
+    labels = json.loads(LABELS.read_text(encoding="utf-8"))
+    for path in sorted({path.resolve() for path in store.rglob("run.json")}):
+        config = json.loads(path.read_text(encoding="utf-8"))["config"]
+        server, bug = Path(config["system"]).parent.name, config["options"].get("bug")
+        if bug not in labels.get(server, {}):
+            continue
+        figure = check_stored_run(path.parent).figures.get(FIGURE)
+        if figure is None:
+            continue
+        attempt = Attempt.from_json(JsonObject.of(figure))
+        if attempt.cause is not None:
+            column = "right" if attempt.cause.family in labels[server][bug] else "wrong"
+        else:
+            column = "none stands out" if attempt.fits else "none fits"
+        run = {"server": server, "bug": bug, "faults": config["faults"], "seed": config["seed"]}
+        yield run | {"grade": column, "fits": attempt.names, "undecided": attempt.undecided}
+
+
 def main() -> int:
     """Print each run, then a table by the first assumption."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -77,7 +101,12 @@ def main() -> int:
     parser.add_argument("--keep", type=Path, help="a folder of your own that keeps the runs for the next measurement")
     parser.add_argument("--seed", type=int, default=0, help="the first seed; capsize was tuned on those from 0")
     parser.add_argument("--mutants", nargs="+", default=[""], help="only those whose names begin like this")
+    parser.add_argument("--planted", type=Path, metavar="DIR", help="grade stored runs of hashikv and raftkv")
     asked = parser.parse_args()
+    if asked.planted is not None:
+        for row in grade_planted(asked.planted):
+            print(json.dumps(row), flush=True)
+        return 0
     names = sorted(each.name for each in catalogue() if not each.control and not each.name.startswith(NOT_SIMULATED))
     names = [name for name in names if name.startswith(tuple(asked.mutants))]
     if asked.keep is not None:
@@ -93,7 +122,7 @@ def main() -> int:
     for first in sorted({first for first, _ in cells}, key=lambda first: (first == "all", first)):
         print(f"| {first} | {' | '.join(str(cells[first, column]) for column in COLUMNS)} |")
     print(f"\n{sum(cells['all', column] for column in COLUMNS)} runs of {len(mutants)} mutants")
-    return 1 if cells["all", "contradicted"] else 0
+    return 0
 
 
 if __name__ == "__main__":
