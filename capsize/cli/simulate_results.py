@@ -8,13 +8,16 @@ from typing import Any
 
 from capsize.analysis.simulation.applied_checks import DEADLINES, LABELS, LIVENESS, REASONS, SAFETY
 from capsize.campaign.hunt.never_succeeded import NeverSucceeded
+from capsize.campaign.testbeds.diagnosed import Diagnosed
 from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, validity_name
 from capsize.report.ci_result import Result
-from capsize.report.text import cause_lines, diagnosis_lines
 from capsize.text.formatting import count
+from capsize.text.wrapping import wrapped
 
+KINDS_SHOWN = 2
+"""Further kinds of findings that have a line below the first one's summary."""
 SEEDS_SHOWN = 5
 """Of each kind of finding."""
 
@@ -71,7 +74,7 @@ class Results:
         """The signal that ended the runs, in a sentence."""
         self.gone: str | None = None
         """The finding that a repeated trial no longer shows, in a sentence."""
-        self.diagnosed: Verdict | None = None
+        self.diagnosed: Diagnosed | None = None
         """The verdict of the `shown` trial with its diagnosis, if that trial is invalid."""
         self.checks = CheckCounts()
         self._suspects: list[TrialResult] = []
@@ -129,8 +132,8 @@ class Results:
             "checks": self.checks.as_data(),
             "notes": self.notes,
         }
-        if self.diagnosed is not None and self.diagnosed.diagnosis is not None:
-            data["diagnosis"] = [line.to_json() for line in self.diagnosed.diagnosis]
+        if self.diagnosed is not None and self.diagnosed.verdict.diagnosis is not None:
+            data["diagnosis"] = [line.to_json() for line in self.diagnosed.verdict.diagnosis]
         return data
 
     def as_cases(self, repeating: Callable[[Trial], str]) -> list[Result]:
@@ -147,8 +150,11 @@ class Results:
         together = Verdict("simulate", {Axis.COVERAGE: coverage})
         return cases or [Result("simulate", self.about, together, facts=[("runs", f"{len(self.trials):,}")])]
 
-    def as_text(self, *, complete: bool = False) -> list[str]:
-        """Return the lines for stdout: the findings, the sums, and notes. `complete`: these are all runs of scripts."""
+    def as_text(self, *, complete: bool = False, reserved: int = 0) -> list[str]:
+        """Return the lines for stdout: the findings, the sums, and notes.
+
+        `complete`: these are all runs of scripts. `reserved` lines of the screen follow.
+        """
         trials, weak, ignored = self.trials, self.weak, self.ignored.total()
         valid = len(trials) - len(self._suspects) - ignored
         numbers = {"invalid": len(self.invalid), "valid": valid, "unknown": len(weak), "ignored": ignored}
@@ -161,12 +167,16 @@ class Results:
         if len(trials) == 1:
             which = f"seed {first}"
         kinds = _by_kind(self.invalid if self.proved else [*self.invalid, *weak])
-        lines: list[str] = []
-        for name, alike in kinds.items():
-            lines += [_as_line(name, alike), *_violated_invariant(alike[0])]
-            if self.diagnosed is not None and alike[0].trial is self.shown:
-                diagnosis = [*cause_lines(self.diagnosed), *diagnosis_lines(self.diagnosed, ", with --report")]
-                lines += [f"  {line}" for line in diagnosis]
+        if self.diagnosed is not None and self.diagnosed.summary is not None:
+            from capsize.report.summary_text import HEIGHT, failure_lines
+
+            (_, alike), *others = _by_kind(self.invalid).items()
+            ending = [line for other in others[:KINDS_SHOWN] for line in wrapped("", _as_line(*other), 1)]
+            ending += wrapped("  and     ", ", ".join(anomaly_name(other) for other, _ in others[KINDS_SHOWN:]), 1)
+            ending += wrapped("", f"{count(len(trials), 'simulated run')} of {self.about}, {summary} ({which})", 1)
+            ending += wrapped("  note    ", "; ".join(self.notes), 2)
+            return failure_lines(self.diagnosed.summary, _which(alike), ending, HEIGHT - reserved)
+        lines = [_as_line(name, alike) for name, alike in kinds.items()]
         lines.append(f"{count(len(trials), 'simulated run')} of {self.about}, {summary} ({which}): {sums}")
         if complete and self.proved and not self.invalid and not ignored:
             played = f"{count(len(scripts), 'script')} breaks {self.about}: {count(len(trials), 'run')}"
@@ -187,29 +197,22 @@ def _by_kind(results: Sequence[TrialResult]) -> dict[str, list[TrialResult]]:
     return kinds
 
 
-def _violated_invariant(result: TrialResult) -> list[str]:
-    """Return a line with the first Raft invariant that the run violated, unless its headline is that violation."""
-    violation = next((reason for reason in result.reasons if reason.invariant), None)
-    if violation is None or violation is result.reasons[0]:
-        return []
-    return [f"  rule    {violation.text}"]
+def _which(results: Sequence[TrialResult]) -> str:
+    """Return the first seeds or the first script of these runs."""
+    first = results[0]
+    if first.script:
+        return f"script {first.script}" + (f" (and {len(results) - 1:,} more)" if len(results) > 1 else "")
+    if len(results) == 1:
+        return f"seed {first.trial.seed}"
+    seeds = ", ".join(str(each.trial.seed) for each in results[:SEEDS_SHOWN])
+    return f"{len(results):,} runs, seeds {seeds}{', …' if len(results) > SEEDS_SHOWN else ''}"
 
 
 def _as_line(name: str, results: Sequence[TrialResult]) -> str:
     """Return the line for all runs with the anomaly `name`; for runs that proved too little, `name` is empty."""
     first = results[0]
-    if first.script:
-        which = f"script {first.script}"
-        if len(results) > 1:
-            which += f" (and {len(results) - 1:,} more)"
-    elif len(results) == 1:
-        which = f"seed {first.trial.seed}"
-    else:
-        which = f"{len(results):,} runs, seeds {', '.join(str(each.trial.seed) for each in results[:SEEDS_SHOWN])}"
-        if len(results) > SEEDS_SHOWN:
-            which += ", …"
     what = first.reasons[0].headline if first.reasons else first.missing
     others = [alarm for alarm in dict.fromkeys(alarm for each in results for alarm in each.alarms) if alarm != name]
     if others:
         what += f" (also {', '.join(map(anomaly_name, others))})"
-    return f"{validity_name(first.valid).upper():8} {which}: {what}"
+    return f"{validity_name(first.valid).upper():8} {_which(results)}: {what}"

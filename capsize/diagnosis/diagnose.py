@@ -104,7 +104,7 @@ class _Parts:
         return [
             lambda: describe_cause(self.verdict, self.traces.history),
             self.stopped_nodes,
-            lambda: describe_members(self.verdict, self.traces.history, self.logs),
+            lambda: describe_members(self.verdict, self.traces.history),
             lambda: cause_of_headline(self.root_cause, self.traces),
             self.broken_rule,
             lambda: describe_recovery(self.root_cause.problems[0].lead, self.traces.history),

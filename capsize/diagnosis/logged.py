@@ -14,7 +14,7 @@ MAX_BYTES = 512 << 10
 """What is read of each log."""
 _VARYING = re.compile(r"\w*\d[\w.]*")
 _TROUBLE = re.compile(r"\b(error|fail(ed|ure)?|cannot|unable)\b", re.IGNORECASE)
-_TIMESTAMP = re.compile(r"""^.{0,60}?\d\d:\d\d:\d\d[\d.,:+Z-]*["\],]*\s*""")
+_TIMESTAMP = re.compile(r"(?:\d{4}[-/]\d\d[-/]\d\d[T ]|\d\d? \w{3} \d{4} )?\d\d:\d\d:\d\d[\d.,:+Z-]* ?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +37,7 @@ def unusual_lines(logs: Sequence[NodeLog], nodes: Collection[str], start_ns: int
     counted: dict[tuple[str, str], Logged] = {}
     for log in logs:
         for line in _with_messages(log.around(start_ns, MAX_BYTES)):
-            text = _TIMESTAMP.sub("", line.text.strip())
+            text = _TIMESTAMP.sub("", line.text.strip(), count=1)
             shape = _VARYING.sub("", text)
             if log.node not in nodes or (line.time_ns or 0) < 0:  # before the load, each node was healthy
                 usual.add(shape)

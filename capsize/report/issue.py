@@ -3,26 +3,32 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import shlex
+import textwrap
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from html import escape
 from pathlib import Path
+from typing import Any, NamedTuple
+from urllib.parse import quote
 
 from capsize.config import RunConfig
-from capsize.diagnosis.catalog import meaning_of
-from capsize.diagnosis.kinds import CAUSE, FROM_DRIVERS
+from capsize.diagnosis.kinds import FROM_DRIVERS
 from capsize.diagnosis.known_bugs import matches
-from capsize.diagnosis.root_cause import Problem, RootCause
 from capsize.history import store
-from capsize.history.formats import read_history
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Axis, Diagnosis, Verdict
+from capsize.history.verdict import Anomaly, Diagnosis, Verdict
 from capsize.report.github_summary import plain
 from capsize.report.logs import focus_of, quoted, relevant_lines
-from capsize.report.stored_run import Files, StoredRun, files_in
-from capsize.report.text import client_program, counted_names, upgrade_text
+from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
+from capsize.report.summary import Summary, summarize
+from capsize.report.summary_text import body_lines
+from capsize.report.text import client_program, upgrade_text
 from capsize.text.formatting import command_line, several_lines, visible
-from capsize.trace.logs.reader import NodeLog, open_logs
+from capsize.text.markdown import code_block, inline
+from capsize.trace.logs.reader import NodeLog
 from capsize.version import __version__
 
 MAX_UNFOLDED_LINES = 30
@@ -30,23 +36,38 @@ REPEAT = "## To repeat"
 MAX_REASONS = 12
 MAX_FILE = 12_000
 """Characters of an adapter's file that the issue contains."""
-MAX_GROUPS = 4
-"""Separate problems that are described; further ones are counted."""
+
+
+class Repetition(NamedTuple):
+    """A command that repeats a failure, and the name and text of the file that it reads."""
+
+    command: str
+    file: str | None = None
+    text: str = ""
 
 
 def write_issue(folder: Path) -> None:
     """Write the issue about the run in `folder` from its files; if the run is not invalid, remove an old issue."""
-    stored = StoredRun.read(folder)
-    if stored.verdict.valid is not False:
+    if StoredRun.read(folder).verdict.valid is False:
+        store.write_text(folder / store.ISSUE, issue_text(folder))
+    else:
         (folder / store.ISSUE).unlink(missing_ok=True)
-        return
-    config = RunConfig.from_json(stored.facts.child("config")) if _ran_on_real_nodes(stored.facts) else None
+
+
+def issue_text(
+    folder: Path, *, repetition: Repetition | None = None, how_often: str | None = None, cause: str | None = None
+) -> str:
+    """Return the issue about a stored run, with the user's files that it needs.
+
+    After several runs, `repetition` and `cause` replace the run's own, and `how_often` is a section in Markdown.
+    """
+    stored = StoredRun.read(folder)
+    summary, config = summarize(stored, folder=folder), _config_of(stored.facts)
+    if cause is not None:
+        summary = replace(summary, cause=cause, other_causes=0)
     needed = _own_files(config, stored.facts.child("client").text("command")) if config else {}
-    logged: list[str] = []
-    if any(folder.glob("nodes/*/*.log*")) and (folder / store.HISTORY).is_file():
-        history = read_history(folder / store.HISTORY, problems=[])
-        logged = log_excerpt(stored, open_logs(folder, stored.facts, history))
-    store.write_text(folder / store.ISSUE, issue_text(stored, files_in(folder), needed, logged))
+    repetition = repetition or _repetition(stored, summary, files_in(folder))
+    return _text(stored, summary, repetition, needed, how_often)
 
 
 def log_excerpt(stored: StoredRun, logs: Sequence[NodeLog]) -> list[str]:
@@ -56,7 +77,7 @@ def log_excerpt(stored: StoredRun, logs: Sequence[NodeLog]) -> list[str]:
     return quoted(relevant_lines(logs, focus)) if focus else []
 
 
-def issue_of_page(stored: StoredRun, files: Files, logged: Sequence[str] = ()) -> str:
+def issue_of_page(stored: StoredRun, files: Files, summary: Any = None) -> str:
     """Return the text that a page offers for copying; "" without anomalies or an invalid verdict.
 
     It is the run's `issue.md` if that is about this verdict. Only that has the user's files: a page reads nothing
@@ -64,7 +85,8 @@ def issue_of_page(stored: StoredRun, files: Files, logged: Sequence[str] = ()) -
     """
     if stored.verdict.valid is not False and not stored.verdict.anomalies:
         return ""
-    text = issue_text(stored, files, logged=logged)
+    summary = summary if isinstance(summary, Summary) else summarize(stored)
+    text = _text(stored, summary, _repetition(stored, summary, files), {})
     with contextlib.suppress(OSError):
         written = files(store.ISSUE).decode("utf-8", "replace")
         if written.partition(REPEAT)[0] == text.partition(REPEAT)[0]:
@@ -72,78 +94,70 @@ def issue_of_page(stored: StoredRun, files: Files, logged: Sequence[str] = ()) -
     return text
 
 
-def issue_text(
-    stored: StoredRun, files: Files, needed: Mapping[str, str] | None = None, logged: Sequence[str] = ()
+def _text(
+    stored: StoredRun, summary: Summary, repetition: Repetition, needed: Mapping[str, str], how_often: str | None = None
 ) -> str:
-    """Return the issue about a run, a simulated run or a checked history.
+    run, config = stored.facts, _config_of(stored.facts)
+    named = run.child("config").text("system") or Path(run.child("config").text("history")).name or "A history"
+    system = tested(config, run) if config else visible(named, 200)
+    lines = [f"# {inline(system)}: {inline(visible(summary.headline, 300))}"]
+    if body := textwrap.dedent("\n".join(body_lines(replace(summary, known=()), MAX_UNFOLDED_LINES))):
+        lines += ["", *code_block(body)]
+    lines += known_bugs(stored.root_cause.order)
+    if summary.example is not None:
+        if last_lines := several_lines(summary.example.details.get("last_lines")):
+            lines += ["", "The end of the server's log:", "", *code_block(last_lines)]
+        reasons = (visible(reason, 600) for reason in summary.example.because[:MAX_REASONS])
+        lines += ["", *_folded("The proof in words", "\n".join(reasons))]
+    if how_often is not None:
+        lines += ["", "## How often", "", how_often]
+    lines += [*to_repeat(repetition.command, file=repetition.file, text=repetition.text, others=needed)]
+    lines += where(system, run)
+    if upgrade := upgrade_text(stored.verdict):
+        lines.append(f"- upgrade {inline(upgrade)}")
+    return "\n".join(lines) + "\n"
 
-    `needed` are the user's files, by name. `logged` are the lines to quote from the nodes' logs.
-    """
-    run, config = stored.facts, stored.facts.child("config")
-    if not _ran_on_real_nodes(run):
-        system = visible(config.text("system") or Path(config.text("history")).name or "A history", 200)
-        command = command_line(run.get("repeat") or run.get("argv"))
-        return "\n".join([*_problems(system, stored), *to_repeat(command), *where(system, run)]) + "\n"
-    chosen = replace(RunConfig.from_json(config), name="")
-    system = tested(chosen, run)
-    if chosen.faults or chosen.schedule:
-        schedule = files(store.SCHEDULE).decode("utf-8", "replace")
-        command = replace(chosen, schedule=store.SCHEDULE).command()
-        repeat = to_repeat(command, file=store.SCHEDULE, text=schedule, others=needed)
-    else:
-        repeat = to_repeat(chosen.command(), others=needed)
-    upgraded = [f"- upgrade {text}"] if (text := upgrade_text(stored.verdict)) else []
-    return "\n".join([*_problems(system, stored), *_logs(logged), *repeat, *where(system, run), *upgraded]) + "\n"
 
-
-def _ran_on_real_nodes(run: JsonObject) -> bool:
-    """Return whether `capsize run` repeats the run: it is neither simulated nor only a history."""
+def _config_of(run: JsonObject) -> RunConfig | None:
+    """Return the options with which `capsize run` repeats the run; None if it is simulated or only a history."""
     config = run.child("config")
-    return bool(config) and "history" not in config and run.child("backend").get("name") != "simulator"
+    is_real = bool(config) and "history" not in config and run.child("backend").get("name") != "simulator"
+    return replace(RunConfig.from_json(config), name="") if is_real else None
 
 
-def _problems(system: str, stored: StoredRun) -> list[str]:
-    root_cause = stored.root_cause
-    lines = [f"# {system}: {visible(_title(root_cause), 300).rstrip('.')}", *known_bugs(root_cause.order)]
-    added = stored.verdict.added_diagnosis
-    lines += _paragraphs(line for line in added if line.kind in CAUSE)
-    further = list(_paragraphs(line for line in added if line.kind not in CAUSE))
-    for number, problem in enumerate(root_cause.problems[:MAX_GROUPS]):
-        if number:
-            lines += ["", f"## Also seen: {visible(problem.sentence, 300).rstrip('.')}"]
-        lines += _evidence(problem)
-        if number == 0:
-            lines += further
-    if not root_cause.problems:
-        lines += further
-    if len(root_cause.problems) > 1:
-        more = len(root_cause.problems) - MAX_GROUPS
-        lines += ["", f"{more} more problems are in the report."] if more > 0 else []
-        lines += ["", "Whether these problems have the same cause is unknown."]
-    return lines + _after_that(stored.verdict)
+def _repetition(stored: StoredRun, summary: Summary, files: Files) -> Repetition:
+    config = _config_of(stored.facts)
+    if config is None:
+        return Repetition(command_line(stored.facts.get("repeat") or stored.facts.get("argv")))
+    if not config.faults and not config.schedule:
+        return Repetition(config.command())
+    schedule = JsonObject.of(read_stored(files, store.SCHEDULE, []))
+    steps = _steps_that_struck(schedule.children("steps"), Timeline.of(summary.history))
+    if not steps:
+        return Repetition(config.command())
+    start = json.dumps({key: value for key, value in schedule.items() if key != "steps"} | {"steps": []})
+    text = start.removesuffix("]}") + "\n  " + ",\n  ".join(map(json.dumps, steps)) + "\n]}"
+    return Repetition(replace(config, schedule=store.SCHEDULE).command(), store.SCHEDULE, text)
 
 
-def _logs(logged: Sequence[str]) -> list[str]:
-    """Return the section with quoted lines. Each begins with its time, so none can end the block of code."""
-    if not logged:
-        return []
-    about = "Lines until the end of the anomaly, chosen by time and level, with their time in the run and their node:"
-    return ["", "## What the nodes logged", "", about, "", "```", *logged, "```"]
+def _steps_that_struck(steps: Sequence[JsonObject], timeline: Timeline) -> list[JsonObject]:
+    """Return the steps that were injected, and those that they wait for. A fault's id is the number of its step.
+
+    The schedule is not parsed, because that would import the modules that a stored file names.
+    """
+    struck = {number for number, fault in timeline.faults.items() if "inject" in fault.last or fault.landed}
+    awaited = [value for step in steps for trigger in ("when", "until") for value in step.child(trigger).values()]
+    numbered = enumerate(steps, 1)
+    return [step for number, step in numbered if str(number) in struck or ("name" in step and step["name"] in awaited)]
 
 
 def known_bugs(anomalies: Iterable[Anomaly]) -> list[str]:
     """Return a paragraph for each known bug that these anomalies match, so that it is not reported twice."""
-    doubt = "Another bug may have the same symptoms."
-    return [line for match in matches(anomalies) for line in ("", f"> {match}. {doubt}")]
-
-
-def _title(root_cause: RootCause) -> str:
-    """Return the root cause; for a single anomaly, whose sentence has values and times, what its name means."""
-    if not root_cause.problems:
-        return root_cause.sentence
-    if root_cause.problems[0].sums_up:
-        return root_cause.problems[0].sentence
-    return meaning_of(root_cause.order[0].name, root_cause.order[0].details).sentence or root_cause.sentence
+    lines: list[str] = []
+    for match in matches(anomalies):
+        link = f"<{quote(match.link, safe=':/?&=#%')}>" if match.is_on_the_web else inline(match.link)
+        lines += ["", f"> {inline(match.sentence)}. Another bug may have the same symptoms. {link}".rstrip()]
+    return lines
 
 
 def tested(config: RunConfig, run: JsonObject) -> str:
@@ -172,17 +186,6 @@ def _own_files(config: RunConfig, client: str) -> dict[str, str]:
     return files
 
 
-def _evidence(problem: Problem) -> Iterator[str]:
-    """Yield the proof of a problem, and what clients saw of it."""
-    yield from proof(problem.lead)
-    if again := len(problem.shown_by) - 1:
-        yield from ("", f"The same was seen {'once more' if again == 1 else f'{again} more times'}.")
-    if problem.follow:
-        yield from ("", f"It can explain what came later: {counted_names(problem.follow)}.")
-    if problem.seen:
-        yield from ("", "What clients saw of it:", *proof(problem.seen))
-
-
 def diagnosis_paragraphs(verdict: Verdict) -> Iterator[str]:
     """Yield a paragraph for each sentence of the diagnosis."""
     return _paragraphs(verdict.added_diagnosis)
@@ -207,29 +210,20 @@ def proof(anomaly: Anomaly) -> Iterator[str]:
         yield from ("", "The end of the server's log:", "", "```", lines, "```")
 
 
-def _after_that(verdict: Verdict) -> list[str]:
-    """Return why liveness is broken, if the anomalies are something else."""
-    finding = verdict.axes.get(Axis.LIVENESS)
-    if finding is None or finding.valid is not False or not verdict.anomalies:
-        return []
-    if any("stall" in anomaly.details for anomaly in verdict.anomalies):
-        return []
-    return ["", "The system also did not recover:", "", *(f"- {visible(why, 600)}" for why in finding.because[:3])]
-
-
-def to_repeat(command: str, *, file: str = "", text: str = "", others: Mapping[str, str] | None = None) -> list[str]:
+def to_repeat(command: str, *, file: str | None, text: str, others: Mapping[str, str] | None = None) -> list[str]:
     """Return the section with the command, and with the files that it needs; long ones are folded."""
-    needed = [f"With this as `{file}`:", "", "```json", text.rstrip(), "```", ""] if file else []
-    if file and text.count("\n") > MAX_UNFOLDED_LINES:
-        needed = _folded(file, text, "json")
-    for name, content in (others or {}).items():
-        needed += _folded(name, content)
-    return ["", REPEAT, "", *needed, "```", command, "```"]
+    lines, folded = ["", REPEAT, ""], dict(others or {})
+    if file is not None and text.count("\n") > MAX_UNFOLDED_LINES:
+        folded[file] = text
+    elif file is not None:
+        lines += [f"With this as `{file}`:", "", *code_block(text, "json"), ""]
+    for name, content in folded.items():
+        lines += [*_folded(f"With this as <code>{escape(visible(name))}</code>", content), ""]
+    return [*lines, *code_block(command)]
 
 
-def _folded(name: str, content: str, language: str = "") -> list[str]:
-    summary = f"<details><summary>With this as <code>{name}</code></summary>"
-    return [summary, "", f"```{language}", content.rstrip(), "```", "", "</details>", ""]
+def _folded(title: str, content: str) -> list[str]:
+    return [f"<details><summary>{title}</summary>", "", *code_block(content), "", "</details>"]
 
 
 def where(system: str, run: JsonObject) -> list[str]:
@@ -237,10 +231,10 @@ def where(system: str, run: JsonObject) -> list[str]:
     commit = f" ({run['commit']})" if run.get("commit") else ""
     only_checked = "history" in run.child("config")
     did = "checked the history" if only_checked else "started the servers, the clients and the faults"
-    lines = ["", "## Where", "", f"- {system}", f"- capsize {__version__}{commit} {did}"]
+    lines = [system, f"capsize {__version__}{commit} {did}"]
     if run.child("client"):
-        lines.append(f"- `{client_program(run)}` sent the operations, not capsize's own client")
+        lines.append(f"the program {client_program(run)} sent the operations, not capsize's own client")
     if backend := run.child("backend"):
         kernel = f", kernel {run['kernel']}" if run.get("kernel") else ""
-        lines.append(f"- {len(run.array('nodes'))} nodes on {backend.get('name')}{kernel}")
-    return lines
+        lines.append(f"{len(run.array('nodes'))} nodes on {backend.get('name')}{kernel}")
+    return ["", "## Where", "", *(f"- {inline(line)}" for line in lines)]

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from capsize.checker.bank import amount_text, balances, is_own
+from capsize.diagnosis.bank.operations import transfers_of
 from capsize.diagnosis.root_cause.parts import short_key
-from capsize.history.operation import Value
+from capsize.history.operation import Operation, Value
 from capsize.history.previous import CHANGES, previous_of
 from capsize.text.formatting import answer_text, middle_out, visible
 
@@ -61,3 +63,12 @@ def _part_text(f: Value, key: Value, value: Value) -> str:
     name, shown = visible(middle_out(short_key(key), 24)), _brief(value, 24)
     name = name if name[:1].isalpha() else f"key {name}"
     return f"{name} is {shown}" if f in ("r", "read") else f"{visible(str(f), 20)} {shown} to {name}"
+
+
+def banking_text(op: Operation) -> str:
+    """Return a read of all accounts or a transfer as a short phrase; "" for any other operation."""
+    if amounts := balances(op):
+        overdrawn = f", lowest {amount_text(min(amounts))}" if min(amounts) < 0 and not is_own(op) else ""
+        return f"read → total {amount_text(sum(amounts))}{overdrawn}"
+    moves = (f"transfer {amount_text(t.amount)} from {t.giver} to {t.taker}" for t in transfers_of(0, op))
+    return visible(next(moves, ""), 80)

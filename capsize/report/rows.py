@@ -17,8 +17,8 @@ from capsize.diagnosis.traces.violation_steps import violation_steps
 from capsize.history.cluster.timeline import Leader, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
-from capsize.history.verdict import Anomaly
-from capsize.report.operation_text import describe
+from capsize.history.verdict import Anomaly, facts_of
+from capsize.report.operation_text import banking_text, describe
 from capsize.text.formatting import seconds, size
 from capsize.trace.events import ROLES
 from capsize.trace.nearby_events import SECOND_NS, Trail
@@ -29,6 +29,7 @@ from capsize.trace.single_event import read_event
 MAX_OPERATIONS = 5
 """Of a longer proof, the earlier operations make room for faults."""
 MAX_EVENTS = 4
+OF_BANKS = ("wrong-total", "negative-balance")
 LOST = ("lost-write", "lost-element")
 
 
@@ -73,7 +74,9 @@ def rows_of(anomaly: Anomaly, traces: Traces, suspects: Collection[str] = ()) ->
     """Return all rows of an anomaly. The last restarts of `suspects` are among them, else those of its wrong nodes."""
     proof = [*_operation_rows(anomaly, traces), *_event_rows(anomaly, traces)]
     if not proof:
-        return []
+        facts = facts_of(anomaly)
+        at_ns = facts.time_ns or traces.history.last_ns
+        return [row for row in _fault_rows((), facts.nodes, traces, at_ns, at_ns) if row.rank == Rank.LOSS_OF_STATE]
     if not is_outage(anomaly):  # else the last role that a node showed may be long over
         proof = [replace(row, role=_role_of(row, traces)) for row in proof]
     start_ns, end_ns = min(map(_start_ns, proof)), max(row.time_ns for row in proof)
@@ -122,7 +125,7 @@ def _operation_rows(anomaly: Anomaly, traces: Traces) -> Iterator[Row]:
     for op in operations:
         rank = Rank.WRONG if op in wrong else Rank.PROOF if op in needed else Rank.SAME_NODES
         node = op.meta.get("served_by") or op.node
-        text = _operation_text(op)
+        text = (anomaly.name in OF_BANKS and banking_text(op)) or _operation_text(op)
         if has_many_keys and op.key is not None:
             text = f"key {short_key(op.key)}: {text}"
         nodes = (str(node),) if node else ()
@@ -136,7 +139,7 @@ def _operation_text(op: Operation) -> str:
         return f"{text} → failed: {op.error}" if op.error else f"{text} → failed"
     if op.outcome == "info":
         return f"{text.removesuffix(' ?').removesuffix(' →')} → outcome unknown"
-    return text if " → " in text else f"{text} → ok"
+    return text if " → " in text or op.f == "txn" else f"{text} → ok"
 
 
 def _event_rows(anomaly: Anomaly, traces: Traces) -> list[Row]:
@@ -154,6 +157,9 @@ def _event_rows(anomaly: Anomaly, traces: Traces) -> list[Row]:
 
 
 def _steps(anomaly: Anomaly, traces: Traces) -> Iterator[Step]:
+    for cut in JsonObject(anomaly.details).children("truncations"):  # there a write was lost
+        if cut.text("node"):
+            yield Step(cut.text("node"), round((cut.number("at_s") or 0) * 1e9), "context", "truncates its log")
     if stall := JsonObject(anomaly.details).child("stall"):
         yield from _stall_steps(stall)
     elif events := traces.on_run_clock(anomaly.events):
@@ -184,7 +190,8 @@ def _stall_steps(stall: JsonObject) -> Iterator[Step]:
     for step in steps:
         if step.kind == "violation":
             yield Step(step.node, start_ns, "proof", began)
-            yield step if limit_s is None else replace(step, text=f"{step.text}; the limit is {limit_s:g} s")
+            text = step.text if len(stall.texts("nodes")) == 1 else f"each {step.text}"
+            yield replace(step, text=text if limit_s is None else f"{text}; the limit is {limit_s:g} s")
 
 
 def _role_of(row: Row, traces: Traces) -> str | None:
@@ -254,9 +261,9 @@ def _fault_text(fault: RecordedFault, suspects: Collection[str], is_timed: bool)
     is_open = fault.recorded and fault.facts.layer is None
     if heal_ns is None or not is_timed or is_open or fault.facts.layer == "request":
         return fault.name
-    if fault.facts.state == "down":
-        return f"{fault.name}, restarted at {seconds(heal_ns)}"
-    return f"{fault.name}{', with restarts' if _restarts(fault) else ''} until {seconds(heal_ns)}"
+    name = "disturbed messages" if fault.facts.layer == "messages" else fault.name
+    in_steps = _restarts(fault) and fault.facts.state != "down"
+    return f"{name}{', with restarts' if in_steps else ''} until {seconds(heal_ns)}"
 
 
 def _leader_rows(proof: Sequence[Row], traces: Traces, start_ns: int, end_ns: int) -> Iterator[Row]:

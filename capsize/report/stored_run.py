@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -56,6 +56,11 @@ class StoredRun:
         except RecursionError:
             return cls(facts, Verdict("", {}), word, (*problems, f"{where}{VERDICT} has values nested too deeply"))
         return cls(facts, verdict, word, tuple(problems))
+
+    @classmethod
+    def with_verdict(cls, verdict: Verdict, facts: Mapping[str, Any] | None = None) -> StoredRun:
+        """Return a run whose verdict is at hand."""
+        return cls(JsonObject(facts or {}), verdict, validity_name(verdict.valid), ())
 
     @property
     def state(self) -> str:

@@ -18,14 +18,16 @@ from capsize.diagnosis.known_bugs import Match, matches
 from capsize.diagnosis.logged import Logged, unusual_lines
 from capsize.diagnosis.root_cause import first_sentence
 from capsize.diagnosis.root_cause.answers import SEEN
-from capsize.diagnosis.root_cause.consequences import DISKS
+from capsize.diagnosis.root_cause.consequences import DISKS, STOPPED
 from capsize.history.columns import History
 from capsize.history.formats import read_history
+from capsize.history.imported import is_imported
 from capsize.history.json_object import JsonObject
 from capsize.history.store import HISTORY
-from capsize.history.verdict import Anomaly, Axis, Diagnosis
+from capsize.history.verdict import Anomaly, Axis, Diagnosis, facts_of
 from capsize.report.rows import MAX_OPERATIONS, Rank, Row, is_outage, most_needed, rows_of, wrong_nodes
 from capsize.report.stored_run import FINDING, StoredRun
+from capsize.trace.logs.levels import Level
 from capsize.trace.logs.reader import open_logs
 from capsize.trace.seeking_reader import Traces, open_traces
 
@@ -56,7 +58,7 @@ class Summary:
     cause: str | None = None
     other_causes: int = 0
     others: tuple[str, ...] = ()
-    """The names of the other anomalies that match no known bug."""
+    """The names of the other anomalies that match no known bug, and a lack of liveness that has no anomaly."""
     known: tuple[Match, ...] = ()
     next_step: str | None = None
     nodes: Sequence[str] = ()
@@ -89,8 +91,11 @@ def summarize(
             history = read_history(folder / HISTORY, problems=[]) if folder and has_history else summary.history
         summary = _with_sentences(replace(summary, history=history), run)
         summary = _with_rows(summary, traces or open_traces(folder, run.facts, history))
-        if folder is not None and (summary.example is None or is_outage(summary.example)):
+        if folder is not None:
             summary = replace(summary, logged=_logged(summary, run, folder))
+        if {*_stopped(summary).texts("nodes")} == wrong_nodes(summary.all_rows):  # the rows say the same
+            observed = (line for line in summary.observed if line.kind != "stopped-serving")
+            summary = replace(summary, observed=tuple(observed))
     except Exception:  # the verdict stands without the rest
         log.debug("the summary is incomplete", exc_info=True)
     return summary
@@ -117,6 +122,9 @@ def _with_sentences(summary: Summary, run: StoredRun) -> Summary:
         summary = replace(summary, cause=assumed.text("brief") or None, other_causes=others)
     headline, proof = _headline(example, run).removesuffix("."), first_sentence(example).removesuffix(".")
     unknown = [each.name for each in order if not each.known_bug and (each.name != example.name or example.known_bug)]
+    liveness = verdict.axes.get(Axis.LIVENESS)
+    if liveness and liveness.valid is False and not any(each.name in STOPPED or is_outage(each) for each in order):
+        unknown += liveness.because[:1]
     return replace(
         summary,
         headline=headline,
@@ -163,6 +171,10 @@ def _with_rows(summary: Summary, traces: Traces) -> Summary:
     if example is None or not (rows := rows_of(example, traces, _stopped(summary).texts("nodes"))):
         return summary
     summary = replace(summary, all_rows=tuple(rows), nodes=traces.nodes)
+    # The reasons say whether a user's log may have recorded an unknown outcome as a failure.
+    is_doubtful = is_imported(summary.history) and any(op.outcome == "fail" for op in example.operations)
+    if is_doubtful or all(row.kind == "fault" for row in rows):
+        return summary
     if "cycle" in example.details:
         return replace(summary, proof=None)
     is_plain = example.name in ("stale-read", "lost-write") and len(example.operations) <= MAX_OPERATIONS
@@ -181,12 +193,15 @@ def _stopped(summary: Summary) -> JsonObject:
 
 
 def _logged(summary: Summary, run: StoredRun, folder: Path) -> tuple[Logged, ...]:
-    """Return what only the wrong nodes logged during the rows."""
+    """Return what only the stalled or crashed nodes logged during the rows; for other anomalies, any node's panics."""
     example, logs = summary.example, open_logs(folder, run.facts, summary.history)
     times_ns = [row.time_ns for row in summary.all_rows if row.rank <= Rank.LOSS_OF_STATE]
-    times_ns = times_ns or [0, summary.history.last_ns]
-    nodes = _stopped(summary).texts("nodes") or wrong_nodes(summary.all_rows) or {each.node for each in logs}
-    if example is not None and example.name == "crashed":  # nodes that crashed later are not healthy
-        nodes = {*nodes, *JsonObject(example.details).texts("nodes")}
-    lines = unusual_lines(logs, nodes, min(times_ns) - LOG_SLACK_NS, max(times_ns) + LOG_SLACK_NS)
-    return tuple(each for each in lines if each.text not in summary.headline)
+    if not (wrong := wrong_nodes(summary.all_rows)):
+        times_ns = [0, summary.history.last_ns]
+    period = min(times_ns) - LOG_SLACK_NS, max(times_ns) + LOG_SLACK_NS
+    every_node = {each.node for each in logs}
+    if example is not None and not is_outage(example):
+        return tuple(each for each in unusual_lines(logs, every_node, *period) if each.level == Level.CRASH)
+    named = () if example is None else facts_of(example).nodes  # nodes that crashed later are not healthy either
+    nodes = _stopped(summary).texts("nodes") or {*wrong, *named} or every_node
+    return tuple(each for each in unusual_lines(logs, nodes, *period) if each.text not in summary.headline)

@@ -23,13 +23,13 @@ INDENT = " " * 6
 PLURALS = {"operation": "operations", "event": "events", "fault": "faults", "leader": "changes of leader"}
 
 
-def failure_lines(summary: Summary, facts: str, ending: Sequence[str]) -> list[str]:
-    """Return the `HEIGHT` lines of a failure: its headline with `facts` at the right, its body, and `ending`."""
+def failure_lines(summary: Summary, facts: str, ending: Sequence[str], height: int = HEIGHT) -> list[str]:
+    """Return a failure in `height` lines: its headline with `facts` at the right, its body, and `ending`."""
     lines, facts = wrapped("INVALID  ", summary.headline, 3), middle_out(terminal_line(facts), WIDTH)
     if len(lines[-1]) + 2 + len(facts) > WIDTH:
         lines.append("")
     lines[-1] += facts.rjust(WIDTH - len(lines[-1]))
-    return [*lines, *body_lines(summary, HEIGHT - len(lines) - len(ending)), *map(terminal_line, ending)]
+    return [*lines, *body_lines(summary, height - len(lines) - len(ending)), *map(terminal_line, ending)]
 
 
 def body_lines(summary: Summary, height: int) -> list[str]:
@@ -68,7 +68,11 @@ def _title(summary: Summary) -> list[str]:
         return []
     key = "" if summary.example.key is None else f"  key {short_key(summary.example.key)}"
     proof = "" if summary.proof is None else f": {summary.proof}"
-    return wrapped("  ", f"{summary.example.name}{key}{proof}", 3, INDENT)
+    rule = summary.example.details.get("rule") if summary.example.name == "violation" else None
+    name = f"violation-{rule}" if rule else summary.example.name  # as --ignore takes it
+    if invariant := summary.example.details.get("invariant"):
+        name += f" ({invariant})"
+    return wrapped("  ", f"{name}{key}{proof}", 3, INDENT)
 
 
 def _conclusion(summary: Summary) -> list[str]:

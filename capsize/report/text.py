@@ -1,34 +1,23 @@
-"""The verdict as text: verdict, reasons, notes, the report's path, and last the command that repeats the run.
-
-An invalid run that has a report gets only its cause and a few operations; the report has the rest.
-"""
+"""The verdict of a run as text, and the notes on how it went. `summary_text` writes the failure of an invalid run."""
 
 from __future__ import annotations
 
 import shlex
-import textwrap
-from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
-from capsize.diagnosis.kinds import CAUSE
 from capsize.diagnosis.known_bugs import matches
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
-from capsize.text.formatting import count, middle_out, seconds, visible
+from capsize.text.formatting import count, terminal_line, visible
 from capsize.text.joining import joined
-
-if TYPE_CHECKING:
-    from capsize.diagnosis.root_cause import RootCause
+from capsize.text.wrapping import wrapped
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
-DIAGNOSES_SHOWN = 3
-OPERATIONS_SHOWN = 4
-BRIEF_REASONS = 2
-NOTE_WIDTH = 100
+NOTE_LINES = 10
 MAX_KEYS = 50
 """Anomalies whose keys are shortened in the reasons of an axis; the reasons of later ones are never shown."""
 LOW_RATE = 0.5
@@ -53,12 +42,7 @@ def note_lines(text: str, commands: Sequence[str] = ()) -> list[str]:
     >>> note_lines("not tested: clock jumps", ["capsize run --faults clock-jump"])
     ['  note    not tested: clock jumps', '            capsize run --faults clock-jump']
     """
-    label = "  note    "
-    indent = " " * len(label)
-    wrapped = textwrap.wrap(
-        text, NOTE_WIDTH, initial_indent=label, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
-    )
-    return [*wrapped, *(f"{indent}  {command}" for command in commands)]
+    return [*wrapped("  note    ", text, NOTE_LINES), *(f"            {terminal_line(each)}" for each in commands)]
 
 
 def health_of(verdict: Verdict) -> JsonObject:
@@ -84,7 +68,7 @@ def first_line(word: str, *facts: str) -> str:
     >>> first_line("valid", "register", "", "seed 7")
     'VALID    register · seed 7'
     """
-    return f"{word.upper():<8} {' · '.join(filter(None, facts))}"
+    return terminal_line(f"{word.upper():<8} {' · '.join(filter(None, facts))}")
 
 
 def faults_landed(*verdicts: Verdict) -> str:
@@ -109,30 +93,60 @@ def render(
     seed: int,
     report: Path | None,
     repeat: str,
-    note: str = "",
-    note_commands: Sequence[str] = (),
+    next_step: str | None = None,
+    folder: Path | None = None,
     run: Mapping[str, Any] | None = None,
-    ignored: str = "",
+    notes: Sequence[str] = (),
 ) -> str:
-    """Return the whole text, without a last newline; `run` is the content of run.json.
+    """Return the whole text, without a last newline. Its last line is `next_step`, or else the command `repeat`.
 
-    `note` is one more note, with its `note_commands`. `ignored` says what `--ignore` made of the verdict.
+    `folder` has the run's files, and `run` is the content of its run.json. `notes` are further lines.
     """
-    is_brief = verdict.valid is False and report is not None
-    reasons = brief_problems(verdict) if is_brief else problems(verdict)
-    lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in reasons)]
-    if upgrade := upgrade_text(verdict):
-        lines.append(f"  upgrade {upgrade}")
-    if ignored:
-        lines.append(f"  ignored {ignored}")
-    if not is_brief:
-        for remark in (*unchecked(verdict), suspect_client(verdict, run or {}), *remarks(verdict, run or {}, repeat)):
-            lines += note_lines(remark)
-    lines += [*untested_lines(verdict), *note_lines(note, note_commands)]
+    run = run or {}
+    ending = [*wrapped("  upgrade ", upgrade_text(verdict), 1 if verdict.valid is False else NOTE_LINES), *notes]
+    ending += slow_probe_lines(verdict)
     if report is not None:
-        lines.append(f"  report  {report}")
-    lines.append(f"  repeat  {repeat}")
-    return "\n".join(lines)
+        ending.append(f"  report  {report}")
+    ending.append(f"  repeat  {repeat}" if next_step is None else f"  next    {next_step}")
+    if verdict.valid is False:
+        from capsize.report.stored_run import StoredRun
+        from capsize.report.summary import summarize
+        from capsize.report.summary_text import failure_lines
+
+        summary = summarize(StoredRun.with_verdict(verdict, run), folder=folder)
+        facts = f"{workload} · seed {seed} · {count(operations_of(verdict), 'operation')}"
+        return "\n".join(failure_lines(summary, facts, ending))
+    lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
+    if verdict.valid is True and report is not None:
+        lines += [line for note in warnings(verdict, run) for line in note_lines(note)]
+        lines += gaps_line([verdict], JsonObject.of(verdict.figures.get("untested")).text("summary"))
+    else:
+        lines += [line for note in (*unchecked(verdict), *remarks(verdict, run, repeat)) for line in note_lines(note)]
+        lines += untested_lines(verdict)
+    return "\n".join(map(terminal_line, [*lines, *ending]))
+
+
+def gaps_line(verdicts: Sequence[Verdict], untested: str) -> list[str]:
+    """Return one line on the checks that did not run and on what was not tested; the report has the reasons."""
+    checks = dict.fromkeys(check for verdict in verdicts for check, _ in _unchecked(verdict))
+    gaps = [f"not checked: {', '.join(checks)}" if checks else None, untested]
+    return wrapped("  note    ", "; ".join(filter(None, gaps)), 1)
+
+
+def slow_probe_lines(verdict: Verdict) -> list[str]:
+    """Return the note on a probe that succeeded only after the clients' timeout."""
+    slowest_s = JsonObject.of(verdict.figures.get("progress")).number("slowest_probe_s")
+    if slowest_s is None:
+        return []
+    return note_lines(
+        f"a probe was answered only after {slowest_s:g} s; if answers may take that long, raise --timeout"
+    )
+
+
+def warnings(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
+    """Return the remarks without which a valid verdict would promise too much."""
+    notes = (low_rate(verdict, run), few_succeeded(verdict, below=FEW_SUCCEEDED))
+    return [note for note in notes if note]
 
 
 def remarks(verdict: Verdict, run: Mapping[str, Any], repeat: str) -> list[str]:
@@ -167,76 +181,26 @@ def upgrade_text(verdict: Verdict) -> str:
 
 
 def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report") -> list[str]:
-    """Return why a verdict is not valid, in lines: its anomalies by cause, and the reasons of the other axes.
+    """Return why a verdict is not valid, in lines: the reasons of its axes, its anomalies, and its diagnosis.
 
-    The first `in_full` anomalies get all their reasons. `rest` says where that is which is left out.
+    The first `in_full` anomalies are listed with their reasons. `rest` says where that is which is left out.
     """
+    lines: list[str] = []
+    for anomaly in verdict.anomalies[:in_full]:
+        lines += [anomaly_line(anomaly), *(f"    {reason}" for reason in anomaly.because[1:])]
+    if len(verdict.anomalies) > in_full:
+        lines.append(f"… and {len(verdict.anomalies) - in_full} more{rest}")
+    lines += [f"{line.label}: {line.text}" for line in verdict.added_diagnosis]
+    lines += [f"known   {match}" for match in matches(verdict.anomalies)]
     reasons = _axis_lines(verdict, REASONS_SHOWN, rest)
-    lines = _root_cause_lines(verdict, in_full, rest) if verdict.anomalies else cause_lines(verdict)
-    lines += diagnosis_lines(verdict, rest)
-    lines += _known_lines(verdict)
     # An isolation level may allow the anomalies of an unknown verdict, so its reasons come first.
     return lines + reasons if verdict.valid is False else reasons + lines
 
 
-def brief_problems(verdict: Verdict) -> list[str]:
-    """Return the first problem of an invalid verdict, its cause and a few operations, and how much more there is."""
-    from capsize.diagnosis.root_cause import find_root_cause
-
-    rest, causes = ", in the report", cause_lines(verdict)
-    root_cause = find_root_cause(verdict)
-    if not root_cause.problems:
-        return [*_axis_lines(verdict, BRIEF_REASONS, rest), *causes, *diagnosis_lines(verdict, rest)]
-    problem = root_cause.problems[0]
-    shown = [problem.lead]
-    if is_explained(verdict, root_cause):
-        lines = [*causes, anomaly_line(problem.lead)]
-    else:
-        lines = [problem.sentence] if problem.sums_up else []
-        lines += [anomaly_line(problem.lead), *causes]
-    if problem.seen and not problem.lead.operations:
-        shown.append(problem.seen)
-        lines.append(anomaly_line(problem.seen))
-    if shown[-1].operations:
-        lines += _operation_lines(shown[-1])
-    elif not causes:
-        lines += [f"    {reason}" for reason in problem.lead.because[1 : 1 + BRIEF_REASONS]]
-    lines += [*diagnosis_lines(verdict, rest)[:BRIEF_REASONS], *_known_lines(verdict), *_axis_lines(verdict, 1, rest)]
-    if others := [anomaly for anomaly in root_cause.order if not any(anomaly is one for one in shown)]:
-        lines.append(f"… and {len(others)} more{rest}: {counted_names(others)}")
-    return lines
-
-
-def is_explained(verdict: Verdict, root_cause: RootCause) -> bool:
+def is_explained(verdict: Verdict, root_cause: Any) -> bool:
     """Return whether a proved cause comes first: it says more than a sentence about the answers that clients got."""
     is_proved = any(line.kind == "cause" for line in verdict.added_diagnosis)
     return is_proved and bool(root_cause.problems and root_cause.problems[0].lead.operations)
-
-
-def _operation_lines(anomaly: Anomaly) -> list[str]:
-    """Return the last operations of an anomaly as a table, in the order of their calls; ✗ marks a wrong answer."""
-    from capsize.report.operation_text import describe
-
-    wrong = JsonObject(anomaly.details).child("wrong")
-    operations = sorted(anomaly.operations, key=lambda op: op.call_ns)
-    offending = [op for op in operations if (op.process, op.call_ns) == (wrong.get("process"), wrong.get("call_ns"))]
-    kept = [*offending, *(op for op in reversed(operations) if op not in offending)][:OPERATIONS_SHOWN]
-    rows = [
-        (
-            "✗" if op in offending else " ",
-            f"{seconds(op.call_ns)} to {'?' if op.return_ns is None else seconds(op.return_ns)}",
-            f"p{op.process} on {visible(op.node, 40)}" if op.node else f"p{op.process}",
-            middle_out(describe(op.f, op.value, op.result, op.outcome), 80)
-            + (" (failed)" if op.outcome == "fail" else ""),
-        )
-        for op in operations
-        if op in kept
-    ]
-    time_width, client_width = (max(len(row[column]) for row in rows) for column in (1, 2))
-    lines = [f"  {mark} {when:<{time_width}}  {client:<{client_width}}  {text}" for mark, when, client, text in rows]
-    if len(operations) > len(rows):
-        lines.insert(0, f"    … and {count(len(operations) - len(rows), 'more operation')}")
-    return lines
 
 
 def _axis_lines(verdict: Verdict, limit: int, rest: str) -> list[str]:
@@ -253,28 +217,6 @@ def _axis_lines(verdict: Verdict, limit: int, rest: str) -> list[str]:
             because[limit:] = [f"… and {count(more, 'more reason')}{rest}"]
         reasons += [f"{axis} {'not valid' if finding.valid is False else 'unknown'}: {reason}" for reason in because]
     return reasons
-
-
-def cause_lines(verdict: Verdict) -> list[str]:
-    """Return the sentences of the diagnosis about the cause, each after its label."""
-    return [visible(f"{line.label}: {line.text}", 600) for line in verdict.added_diagnosis if line.kind in CAUSE]
-
-
-def diagnosis_lines(verdict: Verdict, rest: str = ", in the report") -> list[str]:
-    """Return the first of the other sentences of the diagnosis, each after its label."""
-    lines = [visible(f"{line.label}: {line.text}", 600) for line in verdict.added_diagnosis if line.kind not in CAUSE]
-    if len(lines) > DIAGNOSES_SHOWN:
-        lines[DIAGNOSES_SHOWN:] = [f"… and {count(len(lines) - DIAGNOSES_SHOWN, 'more observation')}{rest}"]
-    return lines
-
-
-def _known_lines(verdict: Verdict) -> list[str]:
-    """Return the known bugs that anomalies match, and then the other anomalies; nothing if none matches."""
-    lines = [f"known   {match}" for match in matches(verdict.anomalies)]
-    others = [anomaly for anomaly in verdict.anomalies if anomaly.known_bug is None]
-    if lines and others:
-        lines.append(f"other   no known bug matches {counted_names(others)}")
-    return lines
 
 
 def reasons_of(verdict: Verdict, axis: Axis) -> list[str]:
@@ -299,35 +241,6 @@ def axes_of(verdict: Verdict) -> list[ShownAxis]:
     return [ShownAxis(axis, words.get(axis, "not judged"), reasons_of(verdict, axis)) for axis in Axis]
 
 
-def _root_cause_lines(verdict: Verdict, in_full: int, rest: str) -> list[str]:
-    """Return each cause in one sentence, the anomaly that shows it, then what follows from it.
-
-    Of a cause and what clients saw of it, the latter is explained in full.
-    """
-    from capsize.diagnosis.root_cause import find_root_cause
-
-    lines: list[str] = []
-    shown = 0
-    for problem in find_root_cause(verdict).problems:
-        if shown >= max(ANOMALIES_SHOWN, in_full):
-            break
-        lines += [problem.sentence] if problem.sums_up else []
-        first, *reasons = _explained(problem.lead, in_full=shown < in_full and not problem.seen)
-        lines += [first, *(cause_lines(verdict) if not shown else ()), *reasons]
-        if problem.follow:
-            lines.append(f"follows from this: {counted_names(problem.follow)}")
-        if problem.seen:
-            lines += _explained(problem.seen, in_full=shown < in_full)
-        shown += 2 if problem.seen else 1
-    if len(verdict.anomalies) > shown:
-        lines.append(f"… and {len(verdict.anomalies) - shown} more{rest}")
-    return lines
-
-
-def _explained(anomaly: Anomaly, *, in_full: bool) -> list[str]:
-    return [anomaly_line(anomaly), *(f"    {reason}" for reason in anomaly.because[1:] if in_full)]
-
-
 def anomaly_line(anomaly: Anomaly, sentence: str = "") -> str:
     """Return an anomaly's name, key and first reason, or `sentence`. The time of a violated invariant is added."""
     from capsize.diagnosis.root_cause.parts import short_key, with_short_keys
@@ -337,12 +250,6 @@ def anomaly_line(anomaly: Anomaly, sentence: str = "") -> str:
     at_s = JsonObject(anomaly.details).number("at_s")
     when = "" if at_s is None else f" at {at_s:.3f} s" if at_s >= 0 else f" {-at_s:.3f} s before the load"
     return f"{anomaly.name}{key}{'' if when in first else when}: {first}"
-
-
-def counted_names(anomalies: Iterable[Anomaly]) -> str:
-    """Return "5 stale-read, lost-write"."""
-    counts = Counter(anomaly.name for anomaly in anomalies)
-    return ", ".join(f"{times} {name}" if times > 1 else name for name, times in counts.items())
 
 
 def not_tested(verdict: Verdict) -> str:
@@ -361,10 +268,13 @@ def untested_lines(verdict: Verdict) -> list[str]:
 def unchecked(verdict: Verdict) -> list[str]:
     """Return a note for each reason why checks did not run. Checkers have a figure "unchecked": check -> why."""
     checks: dict[str, list[str]] = {}
-    for figures in verdict.figures.values():
-        for check, why in JsonObject.of(figures).child("unchecked").items():
-            checks.setdefault(str(why), []).append(check)
+    for check, why in _unchecked(verdict):
+        checks.setdefault(str(why), []).append(check)
     return [visible(f"not checked: {joined(names)}, because {why}", 600) for why, names in checks.items()]
+
+
+def _unchecked(verdict: Verdict) -> list[tuple[str, Any]]:
+    return [item for figures in verdict.figures.values() for item in JsonObject.of(figures).child("unchecked").items()]
 
 
 def simulated(verdict: Verdict) -> str:
@@ -428,16 +338,16 @@ def low_rate(verdict: Verdict, run: Mapping[str, Any]) -> str:
     )
 
 
-def few_succeeded(verdict: Verdict) -> str:
-    """Return a note with the reasons if a run is valid but most operations did not succeed, else ""."""
+def few_succeeded(verdict: Verdict, below: float = MANY_FAILED) -> str:
+    """Return a note with the reasons if a run is valid but less than this share of operations succeeded, else ""."""
     outcomes, failures = map(health_of(verdict).child, ("outcomes", "failures"))
     ok, asked = (sum(by.get("ok", 0) for by in outcomes.values()), sum(sum(by.values()) for by in outcomes.values()))
-    if verdict.valid is not True or asked - ok <= MANY_FAILED * asked:
+    if verdict.valid is not True or ok >= below * asked:
         return ""
     from capsize.checker.failure_reasons import NOT_LEADER
 
     if failures.get(NOT_LEADER, 0) > USUAL_REFUSALS * (asked - ok) and ok >= ENOUGH:
-        return f"{failures[NOT_LEADER]:,} of {asked:,} operations asked other nodes than the leader, which refused them"
+        return ""
     why = "; ".join(f"{reason} ({times:,})" for reason, times in failures.items())
     little = ", so this run proves little" if ok < FEW_SUCCEEDED * asked else ""
     return f"only {ok:,} of {asked:,} operations succeeded{little}{why and f': {why}'}"

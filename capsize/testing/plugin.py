@@ -156,11 +156,10 @@ def _finish(item: pytest.Item, cluster: ClusterUnderTest) -> tuple[Verdict | Non
     from capsize.errors import CapsizeError
     from capsize.report.text import render
 
-    stored = f"stored in {cluster.folder}"
     try:
         verdict = cluster.finish()
     except CapsizeError as error:
-        text = f"{_error_line(error)}\n  {stored}"
+        text = f"{_error_line(error)}\n  stored in {cluster.folder}"
         _list_run(item, cluster, "not checked")
         return None, text
     session = cluster.session
@@ -170,9 +169,10 @@ def _finish(item: pytest.Item, cluster: ClusterUnderTest) -> tuple[Verdict | Non
         seed=session.config.seed,
         report=cluster.report,
         repeat=session.record.metadata["repeat"],
+        folder=cluster.folder,
+        run=session.record.metadata,
     )
     _list_run(item, cluster, text.split(maxsplit=1)[0])
-    text = f"{text}\n  {stored}"
     item.add_report_section("call", "capsize", "\n".join(session.messages))
     return verdict, text
 

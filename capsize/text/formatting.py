@@ -19,7 +19,9 @@ from capsize.text.graphemes import middle_out as middle_out
 LONGEST = 400
 """Characters shown of one value; the rest is counted."""
 
-_INVISIBLE = re.compile("[\x00-\x1f\x7f-\x9f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ud800-\udfff]")
+_INVISIBLE = re.compile(
+    "[\x00-\x1f\x7f-\x9f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufffe\uffff\ud800-\udfff]"
+)
 _NULL = re.compile(r'("(?:[^"\\]|\\.)*"?)|null')
 """A text of JSON, or a null outside of one."""
 

@@ -65,7 +65,6 @@ def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> Non
     assert len(note.split(";")[0].split(",")) == 3
     assert "3 faults (the adapter lacks the hooks members, add_member and remove_member)" in note
     assert note.endswith(f" · {command} {more}")
-    assert f" {command} {more}\n" in as_text(finished)
     assert "not tested: cut links" in as_text(finished)
     assert note in render(finished.folder)
     assert note in json.dumps(as_data(finished), ensure_ascii=False)

@@ -89,7 +89,7 @@ def test_a_run_that_passes_says_so_everywhere(
     lines = capfd.readouterr().out.splitlines()
     assert lines[0].startswith("INVALID")
     assert any(mentions_only(line, "ignored", "old-reads", "crashed", "nothing else", "exit code 0") for line in lines)
-    assert lines[-1].endswith("--seed 7 --ignore old-reads --ignore crashed")
+    assert lines[-1].endswith("--system raft --ignore old-reads --ignore crashed")
     (suite,) = ElementTree.parse(junit).getroot()
     assert (suite.get("failures"), suite.get("skipped")) == ("0", "1")
     assert "1 ignored" in summary.read_text()
@@ -115,5 +115,6 @@ def test_a_campaign_passes_a_known_bug_and_still_sees_a_new_one(
     assert invoke(["campaign", "--runs", "2", "--backend", "local", "--ignore", "old-reads"]) == code
     out = capfd.readouterr().out
     assert out.startswith(word)
-    assert "the known bug old-reads: it reads old values (a-link)" in out
+    assert "the known bug old-reads: it reads old values" in out
+    assert "a-link" in out
     assert ("ignored old-reads, but not stale-read: exit code 1" in out) is bool(code)

@@ -31,6 +31,9 @@ from capsize.history.verdict import Anomaly, Axis, BugReference, Finding, Verdic
 from capsize.nemesis.faults import FAULTS
 from capsize.report.html.page import render
 from capsize.report.issue import write_issue
+from capsize.report.stored_run import StoredRun
+from capsize.report.summary import summarize
+from capsize.report.summary_text import body_lines
 from capsize.report.text import problems
 from capsize.run.plan.planner import CreatedCluster, RunPlan
 from capsize.run.runner import run as execute
@@ -122,16 +125,17 @@ def stored(folder: Path, link: str) -> Verdict:
 def test_the_match_and_its_link_are_shown_everywhere(tmp_path: Path) -> None:
     verdict = stored(tmp_path, BUG.link)
     facts = "stale-read", "known bug", "old-reads", BUG.title
-    matched, other = problems(verdict)[-2:]
-    assert (matched.split()[0], other.split()[0]) == ("known", "other")
+    matched = problems(verdict)[-1]
+    screen = body_lines(summarize(StoredRun.with_verdict(verdict)), 12)
+    assert mentions(" ".join(screen), *facts, BUG.link)
     assert mentions(matched, *facts, BUG.link)
-    assert mentions(other, "no known bug", "lost-write")
+    assert mentions(screen[-1], "lost-write", "no known bug")
     known, new = json.loads((tmp_path / "verdict.json").read_text())["anomalies"]
     assert known["known_bug"] == {"name": "old-reads", "title": BUG.title, "link": BUG.link}
     assert "known_bug" not in new
     write_issue(tmp_path)
     sentence = matched.removeprefix("known").strip().removesuffix(f" ({BUG.link})")
-    assert f"> {sentence} ({BUG.link})." in (tmp_path / "issue.md").read_text()
+    assert mentions((tmp_path / "issue.md").read_text(), sentence, f"<{BUG.link}>")
     assert f'{sentence} (<a href="{BUG.link}"' in render(tmp_path)
 
 

@@ -7,7 +7,7 @@ from fake_cluster import FakeSystem, World, cluster_of
 
 from capsize.campaign.family_table import count_families
 from capsize.campaign.matrix import CampaignFile, RunOutcome, matrix
-from capsize.cli.commands.campaign import table
+from capsize.cli.campaign_text import table
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.history.verdict import Verdict
@@ -50,6 +50,6 @@ def test_the_table_sums_what_landed_and_says_what_the_rest_needs(tmp_path: Path)
     assert "remove_member" in rows["membership changes"].needs
     outcome = RunOutcome(config, run)
     page = CampaignFile(tmp_path, 1, ["capsize"], 1).add(outcome).read_text()
-    for text in (page, table([outcome], 1, 0, "capsize", several=False)):
+    for text in (page, "\n".join(table([outcome], [], several=False))):
         assert any("clocks" in line and "linked statically" in line for line in text.splitlines())
     assert count_families([Finished(config, tmp_path, verdict, None)]) == []

@@ -16,8 +16,9 @@ import pytest
 
 from capsize.campaign.matrix import RunOutcome, matrix
 from capsize.cli import invoke, options
+from capsize.cli.campaign_text import ending, run_line
 from capsize.cli.commands import COMMANDS, command_line
-from capsize.cli.commands.campaign import not_tested, table
+from capsize.cli.commands.campaign import not_tested
 from capsize.cli.commands.run import as_text, run_and_print
 from capsize.cli.commands.run import run as run_command
 from capsize.cli.progress import Progress, line
@@ -190,9 +191,9 @@ def test_an_option_goes_to_the_one_system_it_names_or_to_all() -> None:
 
 def test_the_lines_of_a_campaign_name_the_system_where_there_are_several() -> None:
     outcome = RunOutcome(RunConfig(seed=7, system="etcd"), None, CapsizeError("no engine"))
-    told = table([outcome], 1, 255, "capsize campaign", several=True)
+    told = run_line(outcome, several=True)
     assert re.search(r"ERROR +etcd · register · seed 7 · .*not run.*no engine", told)
-    assert "etcd · " not in table([outcome], 1, 255, "capsize campaign", several=False)
+    assert "etcd · " not in run_line(outcome, several=False)
 
 
 def test_the_gravest_of_several_runs_decides() -> None:
@@ -283,13 +284,13 @@ def test_the_last_line_of_a_run_follows_the_removal_of_its_cluster(
         on_finished(finished)
         out = capfd.readouterr().out
         assert out.startswith("VALID    register · seed 7")
-        assert "repeat" not in out
+        assert "next" not in out
         return finished
 
     monkeypatch.setattr("capsize.run.runner.run", execute)
     with Progress() as progress:
         assert run_and_print(finished.config, tmp_path, progress, as_json=False) == 0
-    assert capfd.readouterr().out.startswith("  repeat  capsize run")
+    assert capfd.readouterr().out.startswith("  next    capsize hunt --for 10m --system raft")
 
 
 def judged(folder: Path, valid: Validity) -> Finished:
@@ -310,7 +311,7 @@ def test_the_advice_after_a_repair_tests_the_repaired_program_under_the_earlier_
     earlier = stored(tmp_path / "1-s7", broken, False)
     text = as_text(stored(tmp_path / "2-s7", RunConfig(seed=7), True))
     assert "this seed gave INVALID before" in text
-    (command,) = [shlex.split(line) for line in text.splitlines() if "--schedule" in line]
+    (command,) = [shlex.split(line)[1:] for line in text.splitlines() if "--schedule" in line]
     with run_command.make_context("run", command[2:]) as context:
         plan = plan_run(options.run_config(**options.only_given(context.params)))
     assert "mutant" not in plan.config.options
@@ -322,16 +323,23 @@ def test_the_advice_after_a_repair_names_no_run_of_another_system(tmp_path: Path
     assert "INVALID before" not in as_text(stored(tmp_path / "2-s7", RunConfig(seed=7), True))
 
 
-def test_a_campaign_counts_its_anomalies_and_explains_each_once(tmp_path: Path) -> None:
-    (tmp_path / "issue.md").write_text("# lost")
-    lost = RunOutcome(RunConfig(seed=7), judged(tmp_path, False), None)
-    failed = RunOutcome(RunConfig(seed=8), None, CapsizeError("no engine"))
-    head, seen, *rows = table([lost, lost, failed], 3, 1, "capsize campaign", several=False).splitlines()
-    assert head.startswith("INVALID  campaign · 2 of 3 runs · ")
-    assert seen == "  seen    lost-write in 2 runs"
-    assert sum("INVALID  register" in row for row in rows) == 2
-    assert sum("shrink  capsize replay" in row for row in rows) == 1
-    assert sum("      repeat  capsize run" in row for row in rows) == 2
+def test_a_campaign_ends_with_its_first_failure_and_one_line_on_the_others(tmp_path: Path) -> None:
+    lost = [RunOutcome(RunConfig(seed=seed), judged(tmp_path / "my run", False), None) for seed in (7, 8)]
+    failed = RunOutcome(RunConfig(seed=9), None, CapsizeError("no engine"))
+    head, example, runs, last = ending([*lost, failed], 3, 1, "capsize campaign", [], RunConfig(seed=7))
+    assert (head.startswith("INVALID  it is gone"), example.split()) == (True, ["lost-write", "key", "1"])
+    assert all(part in runs for part in ("2 of 3", "seed 8 lost-write", "seed 9 ERROR"))
+    assert shlex.split(last) == ["next", "capsize", "shrink", str(tmp_path / "my run")]
+    assert "no engine" in ending([failed], 1, 255, "capsize campaign", [], RunConfig(seed=7))[1]
+
+
+def test_after_a_valid_campaign_the_next_step_is_a_hunt_with_only_the_users_options(tmp_path: Path) -> None:
+    given = RunConfig(seed=7, options={"raft.fsync": "off"}, nodes=3, backend="local", time_limit_s=5)
+    valid = RunOutcome(replace(given, options={"fsync": "off", "append_max": "2"}), judged(tmp_path, True), None)
+    head, last = ending([valid], 1, 0, "capsize campaign", [], given)
+    assert head.startswith("VALID    campaign")
+    assert last == "  next    capsize hunt --for 10m --system raft --opt fsync=off --nodes 3 --backend local"
+    assert invoke([*last.split()[2:], "--help"]) == 0
 
 
 def test_a_valid_campaign_says_what_it_did_not_test_or_that_nothing_is_left(tmp_path: Path) -> None:

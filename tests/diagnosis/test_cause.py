@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,12 +11,10 @@ from capsize.analysis.consistency_model import ConsistencyModel
 from capsize.checker.cluster.members import check_members
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models import MODELS
-from capsize.diagnosis.cause.logged import Period, quote_logs
 from capsize.diagnosis.diagnose import with_diagnosis
 from capsize.diagnosis.kinds import CAUSE
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
-from capsize.trace.logs.reader import NodeLog, RunClock
 from tests.checker.assumptions.stories import SECOND, events_of
 
 
@@ -136,42 +133,3 @@ def test_nodes_that_disagree_about_members_show_their_answers_before_and_after()
     assert lines["members-changed"].startswith(
         "n3 named the voters n1, n2, n3 at the start and the voters n3 in the end"
     )
-    assert "kill of n3" in lines["cause-facts"]
-
-
-def logs_of(folder: Path, *lines: str) -> list[NodeLog]:
-    (folder / "node.log").write_text("\n".join(lines))
-    return [NodeLog("n1", folder / "node.log", RunClock(60 * SECOND, 0, 0))]
-
-
-WHOLE_RUN = [Period("n1", 0, 60 * SECOND)]
-NOISE = [f"00:00:0{second} [ERROR] peer {second} is unreachable" for second in range(1, 5)]
-
-
-def test_a_panic_is_quoted_with_its_message(tmp_path: Path) -> None:
-    logs = logs_of(tmp_path, *NOISE, "thread 'raft' panicked at node.rs:4:", "no leader", "00:00:09 [WARN] odd")
-    (line,) = quote_logs(logs, WHOLE_RUN)
-    assert [each["text"] for each in line.details["lines"]] == ["thread 'raft' panicked at node.rs:4: no leader"]
-
-
-def test_rare_warnings_are_preferred_to_repeated_errors(tmp_path: Path) -> None:
-    logs = logs_of(tmp_path, *NOISE, "00:00:05 [WARN] torn file", "00:00:06 [INFO] ready", "00:00:07 [WARN] no header")
-    (line,) = quote_logs(logs, WHOLE_RUN)
-    assert [each["time_ns"] for each in line.details["lines"]] == [5 * SECOND, 7 * SECOND]
-    assert list(quote_logs(logs, [Period("n1", 20 * SECOND, 30 * SECOND)])) == []
-
-
-@pytest.mark.parametrize("work", ["receiving snapshot 7", "[WARN] rewriting the log"])
-def test_what_a_restart_interrupted_is_quoted_before_what_followed_it(work: str, tmp_path: Path) -> None:
-    def quoted_seconds(*between: str) -> list[int]:
-        before, after = ("00:00:00 starting v1", f"00:00:01 {work}"), ("00:00:08 starting v1", "00:00:09 [WARN] empty")
-        (line,) = quote_logs(logs_of(tmp_path, *before, *between, *after), [Period("n1", 0, 60 * SECOND, True)])
-        return [each["time_ns"] // SECOND for each in line.details["lines"]]
-
-    assert quoted_seconds() == [1, 9]
-    assert quoted_seconds(*["00:00:02 serving"] * 8) == [9]
-
-
-def test_a_repeated_first_line_is_no_restart_without_such_a_fault(tmp_path: Path) -> None:
-    (line,) = quote_logs(logs_of(tmp_path, *NOISE, "00:00:05 [WARN] torn file"), WHOLE_RUN)
-    assert "restarted" not in line.text

@@ -74,7 +74,7 @@ def test_the_test_of_the_page_on_pytest_finds_the_stale_read(tmp_path: Path) -> 
     words = [sys.executable, "-m", "pytest", "-q", "-k", "replaced", "--capsize-backend", "local", "test_pebble.py"]
     done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 1, done.stdout + done.stderr
-    assert re.search(r"^INVALID  test_a_leader_that_was_replaced_answers_no_reads", done.stdout, re.MULTILINE)
+    assert re.search(r"^INVALID .*\s+test_a_leader_that_was_replaced_answers_no_reads", done.stdout, re.MULTILINE)
 
 
 def test_every_setting_and_option_of_the_plugin_is_in_the_page() -> None:

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 from pathlib import Path
 
 from capsize.cli import invoke
-from capsize.diagnosis.catalog import CATALOG
 from capsize.history.operation import Operation
 from capsize.history.store import read_json, write_json
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.nemesis.schedule import parse
 from capsize.report.html.page import render
-from capsize.report.issue import to_repeat, write_issue
+from capsize.report.issue import issue_text, to_repeat, write_issue
 from capsize.report.text import suspect_client
 
 from .runs import build
@@ -24,12 +25,9 @@ def test_the_issue_of_an_invalid_run_has_its_evidence_and_the_command_that_repea
     text = (folder / "issue.md").read_text()
     title = text.splitlines()[0]
     assert title.startswith("# raft")
-    assert CATALOG["lost-write"].meaning.removesuffix(".") in title
-    assert re.search(r"^- .*\d+\.\d{3} s", text, re.MULTILINE)
-    (schedule,) = re.findall(r"```json\n(.*?)\n```", text, re.DOTALL)
-    assert schedule == (folder / "schedule.json").read_text().rstrip()
+    assert "write was lost" in title
+    assert re.search(r"^ +✗ .*\d+\.\d{3} s", text, re.MULTILINE)
     (command,) = re.findall(r"```\n(capsize run .*)\n```", text)
-    assert "--schedule schedule.json" in command
     assert invoke([*shlex.split(command)[1:], "--help"]) == 0
 
 
@@ -43,14 +41,18 @@ def test_the_issue_of_a_run_without_faults_needs_no_schedule(tmp_path: Path) -> 
     assert "--faults none" in text
 
 
-def test_what_was_seen_again_is_counted(tmp_path: Path) -> None:
+def test_the_issue_lists_only_the_faults_that_struck(tmp_path: Path) -> None:
     folder = build(tmp_path, "invalid", seconds=5)
-    verdict = read_json(folder / "verdict.json")
-    broken = {"name": "crashed", "because": ["n1 ended."], "details": {"deed": "crashed", "nodes": ["n1"]}}
-    for times, words in ((2, "The same was seen once more."), (3, "The same was seen 2 more times.")):
-        write_json(folder / "verdict.json", verdict | {"anomalies": [broken | {"events": [{"node": "n1"}]}] * times})
-        write_issue(folder)
-        assert words in (folder / "issue.md").read_text()
+    steps = [{"at_s": at_s, "duration_s": 1, "fault": {"fault": "kill"}} for at_s in (1, 2, 3)]
+    write_json(folder / "schedule.json", {"version": 1, "seed": 9, "steps": steps})
+    line = {"process": "nemesis", "type": "info", "f": "kill", "time_ns": 1}
+    lines = [line | {"value": {"id": number, "phase": phase}} for number, phase in ((1, "skip"), (2, "inject"))]
+    header = (folder / "history.jsonl").read_text().splitlines()[0]
+    (folder / "history.jsonl").write_text("\n".join([header, *map(json.dumps, lines), ""]))
+    text = issue_text(folder)
+    schedule = parse(re.findall(r"```json\n(.*?)\n```", text, re.DOTALL)[0], where="issue.md")
+    assert (schedule.seed, [step.at_s for step in schedule.steps]) == (9, [2])
+    assert "--schedule schedule.json" in text
 
 
 def test_no_issue_is_left_beside_a_valid_verdict(tmp_path: Path) -> None:
@@ -90,7 +92,7 @@ def test_a_finding_with_the_users_own_client_names_and_contains_it(tmp_path: Pat
     write_issue(folder)
     text = (folder / "issue.md").read_text()
     assert "serializable = True" in text
-    assert "`python3 client.py` sent the operations, not capsize's own client" in text
+    assert "python3 client.py sent the operations, not capsize's own client" in text
     assert "remove `command` from shop/system.toml" in render(folder)
     verdict = Verdict.from_json(read_json(folder / "verdict.json"))
     assert "capsize's own client for etcd finds nothing" in suspect_client(verdict, run | own)

@@ -40,16 +40,12 @@ def with_logs(folder, lines_per_s=20):
     return focus, other
 
 
-def test_the_issue_quotes_crashes_and_what_the_anomalys_nodes_logged_before_it(build, tmp_path):
+def test_the_issue_of_a_wrong_answer_quotes_only_panics(build, tmp_path):
     folder = build(tmp_path, "invalid", pace_s=0.3)
-    focus, other = with_logs(folder)
+    _, other = with_logs(folder)
     write_issue(folder)
-    quoted = (folder / "issue.md").read_text().partition("## What the nodes logged")[2].partition("\n## ")[0]
-    assert f"{other}  panic: log is empty" in quoted
-    assert f"is missing on {focus.nodes[0]} {MARKUP}" in quoted
-    assert not any(text in quoted for text in (f"missing on {other}", "no swap\n" * 2, "much later"))
-    assert quoted.count("tick") <= len(focus.nodes)
-    assert re.findall(r"^ *```.*", quoted, re.MULTILINE) == ["```", "```"]
+    quoted = re.findall(r"^logged +(.*)", (folder / "issue.md").read_text(), re.MULTILINE)
+    assert quoted == [f"{other}  1 × panic: log is empty"]
     page = write_html(folder).read_text()
     assert '<a href="nodes/n1/node.log">' in page
     assert "<img src=x" not in page

@@ -7,12 +7,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from capsize.diagnosis.kinds import line
-from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, merge
-from capsize.report.text import NOTE_WIDTH, render
+from capsize.report.text import anomaly_line, render
+from capsize.text.wrapping import WIDTH
 
-S = 10**9
+REPORT = Path("store/register/x/report.html")
 REPEAT = "capsize run --system raft --workload register --seed 7"
 HEALTH: dict[str, Any] = {
     "operations": 4812,
@@ -27,14 +26,14 @@ def verdict(safety: Validity, *anomalies: Anomaly, **health: Any) -> Verdict:
     return Verdict("run", axes, anomalies, {"health": HEALTH | health})
 
 
-def text(of: Verdict, report: Path | None = Path("store/register/x/report.html")) -> str:
+def text(of: Verdict, report: Path | None = None) -> str:
     """Return the text with each note in one line."""
     wrapped = render(of, workload="register", seed=7, report=report, repeat=REPEAT)
     return re.sub(r"\n {10}(?! )", " ", wrapped)
 
 
 def test_a_valid_run_is_three_lines() -> None:
-    assert text(verdict(True)).splitlines() == [
+    assert text(verdict(True), REPORT).splitlines() == [
         "VALID    register · seed 7 · 4,812 operations · faults landed 9/9",
         "  report  store/register/x/report.html",
         f"  repeat  {REPEAT}",
@@ -59,7 +58,7 @@ def test_the_usual_rate_which_the_user_did_not_choose_is_a_note_only_if_hardly_a
 def test_the_time_of_a_crash_stands_once_in_its_line() -> None:
     because = "the process of n3 at 11.162 s ended by itself (code 2)."
     crash = Anomaly("crashed", (because,), details={"at_s": 11.162})
-    assert f"  crashed: {because}" in text(verdict(False, crash))
+    assert anomaly_line(crash) == f"crashed: {because}"
 
 
 def test_a_valid_run_of_which_most_operations_failed_says_so_and_why() -> None:
@@ -75,7 +74,7 @@ def test_a_valid_run_of_which_most_operations_failed_says_so_and_why() -> None:
 def test_refusals_by_other_nodes_than_the_leader_are_no_reason_for_doubt() -> None:
     outcomes = {"read": {"ok": 851, "fail": 4_913}}
     of = verdict(True, outcomes=outcomes, failures={"the node was not the leader": 4_903})
-    assert re.search(r"note +4,903 of 5,764\b.*other nodes.*leader.*refused", text(of))
+    assert "note" not in text(of)
 
 
 def test_a_long_silence_under_faults_that_overlap_names_the_mix_that_has_one_at_a_time() -> None:
@@ -100,25 +99,11 @@ def test_why_faults_were_skipped_is_a_note_unless_the_verdict_gives_it_as_a_reas
     assert "partition" not in unknown, "that it never landed is a reason of its own"
 
 
-def test_an_anomaly_is_told_with_its_key_and_its_reasons_once() -> None:
-    lost = Anomaly(
-        "lost-write", ("p1 was told 18 was written at 12.377 s; no read after 12.402 s sees it", "so"), key=3
-    )
-    assert text(verdict(False, lost)).splitlines() == [
-        "INVALID  register · seed 7 · 1 anomaly in 4,812 operations · faults landed 9/9",
-        f"  lost-write  key 3: {lost.because[0]}",
-        f"      {lost.because[1]}",
-        "  report  store/register/x/report.html",
-        f"  repeat  {REPEAT}",
-    ]
-
-
 def test_what_the_nodes_events_show_is_told_with_its_second() -> None:
     late = Anomaly("unsafe-read", ("n3 let it be served",), details={"at_s": 1.25})
     early = Anomaly("two-leaders", ("n1 and n2 led",), details={"at_s": -0.024})
-    output = text(verdict(False, late, early), report=None).splitlines()
-    assert output[1] == "  two-leaders 0.024 s before the load: n1 and n2 led"
-    assert output[2] == "  unsafe-read at 1.250 s: n3 let it be served"
+    assert anomaly_line(early) == "two-leaders 0.024 s before the load: n1 and n2 led"
+    assert anomaly_line(late) == "unsafe-read at 1.250 s: n3 let it be served"
 
 
 def test_an_unknown_verdict_names_the_checker_of_each_reason() -> None:
@@ -132,29 +117,20 @@ def test_an_unknown_verdict_names_the_checker_of_each_reason() -> None:
     assert output[-1] == f"  repeat  {REPEAT}"
 
 
-def test_many_anomalies_are_counted_and_the_first_shown() -> None:
-    many = [Anomaly("stale-read", (f"reason {number}",), key=number) for number in range(12)]
-    output = text(verdict(False, *many))
-    assert "12 anomalies in" in output
-    assert "… and 11 more, in the report: 11 stale-read" in output
+def test_a_valid_run_with_a_report_has_one_line_on_what_it_left_out() -> None:
+    valid = verdict(True, longest_gap_s=42.0)
+    gaps = {
+        "replicas": {"unchecked": {"digests": "no hook"}},
+        "untested": {"summary": "not tested: " + "clocks, " * 30},
+    }
+    of = replace(valid, figures={**valid.figures, **gaps})
+    _, note, _, _ = render(of, workload="kv", seed=7, report=REPORT, repeat=REPEAT).splitlines()
+    assert ("digests" in note, "clocks" in note, len(note) <= WIDTH) == (True, True, True)
 
 
-def test_a_failed_run_is_its_cause_a_few_operations_the_report_and_one_command() -> None:
-    writes = [Operation(1, "write", 3, n, n * S, n * S + 5, "ok", node="n2") for n in range(1, 7)]
-    read = Operation(2, "read", 3, None, 9 * S, 10 * S, "ok", "a #1", node="n1")
-    wrong = {"wrong": {"process": 2, "call_ns": 9 * S}}
-    stale = Anomaly("stale-read", ("p2 read an old value.", "A further reason."), (*writes, read), key=3, details=wrong)
-    invalid = verdict(False, stale, rate={"wanted": 100_000.0, "asked": 5.0})
-    invalid = replace(invalid, diagnosis=(line("cause", "It is linearizable if reads may be old."),))
-    _, cause, anomaly, more, *operations, report, repeat = text(invalid).splitlines()
-    assert "stale-read" in anomaly
-    assert cause.endswith("if reads may be old.")
-    assert "3 more operations" in more
-    assert [row.split("  ")[-1] for row in operations] == ["write 4", "write 5", "write 6", 'read → "a #1"']
-    assert ["✗" in row for row in operations] == [False, False, False, True]
-    assert (report.split()[0], repeat.split()[0]) == ("report", "repeat")
-    without_report = text(invalid, report=None)
-    assert all(part in without_report for part in ("if reads may be old", "A further reason.", "--rate"))
+def test_warnings_stay_in_the_terminal_although_there_is_a_report() -> None:
+    assert "proves little" in text(verdict(True, outcomes={"read": {"ok": 1, "fail": 99}}), REPORT)
+    assert "--timeout" in text(replace(verdict(True), figures={"progress": {"slowest_probe_s": 4.5}}), REPORT)
 
 
 def test_skipped_faults_are_not_counted_as_intended() -> None:
@@ -169,7 +145,7 @@ def test_a_long_note_is_wrapped_and_its_command_stands_alone() -> None:
     verdict = Verdict("run", {Axis.SAFETY: Finding(True)}, figures=figures)
     _, *note, alone, last = render(verdict, workload="kv", seed=1, report=None, repeat="again").splitlines()
     assert " ".join(note).split() == ["note", *summary.split()]
-    assert max(map(len, note)) <= NOTE_WIDTH
+    assert max(map(len, note)) <= WIDTH
     assert (alone.strip(), last) == (command, "  repeat  again")
 
 

@@ -52,7 +52,7 @@ def test_a_mistake_of_the_library_is_a_finding_with_the_command_that_repeats_it(
     expect_same_verdict(tmp_path / library_verdict.FOLDER)
     sums = json.loads((tmp_path / library_verdict.SUMS).read_text())
     assert sums["repeat"] in found.because[-1]
-    assert found.because[0] in render(verdict, workload="register", seed=5, report=None, repeat="")
+    assert found.name in render(verdict, workload="register", seed=5, report=None, repeat="")
     assert invoke([*sums["repeat"].split()[1:], "--json"]) == 1
     (again,) = json.loads(capsys.readouterr().out)["found"]
     assert again in sums["found"]

@@ -77,7 +77,7 @@ def test_shrinking_keeps_the_preemption_that_is_needed_and_the_diagnosis_names_i
     assert shrunk is not None
     assert [step.fault for step in shrunk.trial.schedule.steps] == [Preempt("n1", RACE, 1)]
     assert testbed.execute(Trial.from_json(shrunk.trial.to_json())).valid is False
-    (named,) = [line for line in testbed.diagnose(shrunk.trial, "").added_diagnosis if line.kind == "preempted"]
+    (named,) = [line for line in testbed.diagnose(shrunk.trial, "").verdict.added_diagnosis if line.kind == "preempted"]
     assert named.details["stack"] == racy_core.STACKS[RACE]
     assert "kv.(*Map).Put map.go:41" in named.text
 

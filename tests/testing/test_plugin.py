@@ -129,7 +129,7 @@ def test_a_load_under_a_schedule(capsize):
     result.assert_outcomes(passed=2, failed=4)
 
     stale = block(text, "test_a_replaced_leader_answers_no_reads")
-    assert stale.startswith("INVALID  test_a_replaced_leader_answers_no_reads · seed 4 · 1 anomaly"), stale
+    assert re.match(r"INVALID .* old value\s+test_a_replaced_leader_answers_no_reads · seed 4", stale), stale
     assert "key x" in stale
     assert "isolate-leader" in stale
     assert "repeat  pytest test_own.py::test_a_replaced_leader_answers_no_reads --capsize-seed 4" in stale

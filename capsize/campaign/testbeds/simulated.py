@@ -29,6 +29,7 @@ from capsize.analysis.simulation.core_rules import VIOLATION
 from capsize.campaign.shrink.shrinker import Candidate
 from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
 from capsize.campaign.testbeds.alarms import anomaly_names
+from capsize.campaign.testbeds.diagnosed import Diagnosed
 from capsize.campaign.testbeds.fingerprint import Fingerprint, fingerprint_of
 from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.scripts import promising
@@ -293,20 +294,20 @@ class SimulatedCore(Testbed):
         self._write_run(trial, folder, repeat)
         write_html(folder)
 
-    def diagnose(self, trial: Trial, repeat: str) -> Verdict:
+    def diagnose(self, trial: Trial, repeat: str) -> Diagnosed:
         """Run a trial again with full traces, and return its verdict with the diagnosis."""
         with TemporaryDirectory() as temporary:
             self._write_run(trial, Path(temporary), repeat)
-            return Verdict.from_json(store.read_json(Path(temporary) / store.VERDICT))
+            return Diagnosed.read(Path(temporary))
 
-    def write_report(self, trial: Trial, path: Path, repeat: str) -> Verdict:
+    def write_report(self, trial: Trial, path: Path, repeat: str) -> Diagnosed:
         """Like `diagnose`, and also write the HTML report to this file."""
         with TemporaryDirectory() as temporary:
             folder = Path(temporary) / f"seed-{trial.seed}"
             self.keep(trial, folder, repeat)
             with store.store_errors(path, "write the report"):
                 shutil.copyfile(folder / store.REPORT, path)
-            return Verdict.from_json(store.read_json(folder / store.VERDICT))
+            return Diagnosed.read(folder)
 
     def _write_run(self, trial: Trial, folder: Path, repeat: str) -> None:
         from capsize.campaign.testbeds.simulated_store import keep

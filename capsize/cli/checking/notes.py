@@ -18,7 +18,6 @@ from capsize.history.operation import OK
 from capsize.history.previous import CHANGES, previous_of
 from capsize.history.value_table import NONE
 from capsize.history.verdict import Verdict
-from capsize.report.text import ANOMALIES_SHOWN
 
 if TYPE_CHECKING:
     from capsize.analysis.consistency_model import ConsistencyModel
@@ -52,10 +51,8 @@ def notes_on(
         from capsize.history.formats.mapping.unread import unknown_keys, unread_note
 
         yield unread_note(history.unread or (unknown_keys(path) if format == "capsize" and not history.options else ()))
-    if verdict.valid is not True:
-        from capsize.cli.checking.row_numbers import origins
-
-        yield origins(history, verdict.anomalies[:ANOMALIES_SHOWN])
+    if verdict.valid is not True and history.assumed_unit:
+        yield f"times name no unit and count as {history.assumed_unit}"
     if verdict.valid is not False:
         if _has_coarse_times(history):
             yield COARSE + ("; log finer times" if format == "operations" else ONLY_ORDER)

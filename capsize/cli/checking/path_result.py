@@ -22,7 +22,15 @@ from capsize.history.formats.folders import is_run
 from capsize.history.formats.joined import Joined, files_of
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, validity_name
-from capsize.report.text import ANOMALIES_SHOWN, first_line, problems, unchecked, untested_lines
+from capsize.report.text import (
+    ANOMALIES_SHOWN,
+    first_line,
+    problems,
+    slow_probe_lines,
+    unchecked,
+    untested_lines,
+    warnings,
+)
 from capsize.text.formatting import count
 
 if TYPE_CHECKING:
@@ -32,7 +40,10 @@ if TYPE_CHECKING:
     from capsize.cli.checking.refusal import Refusal
     from capsize.history.formats.mapping.options import Chosen
     from capsize.report.ci_result import Result
+    from capsize.report.summary import Summary
 
+MAX_NOTES_IN_SCREEN = 3
+"""Further notes on how a log was read lengthen the output: they must not push its proof out."""
 Progress = Callable[[int, int], None]
 REQUIRED_PARTS = ("client", "op", "key", "scope", "value", "result", "start", "end", "duration")
 """A log that lacks the field that --field names for one of these would be misread. Other fields and words, such as
@@ -63,6 +74,7 @@ class PathResult:
     report: Path | None = None
     kinds: tuple[Kind, ...] = ()
     """How the log was read, if that took options or a function."""
+    summary: Summary | None = None
     refusal: Refusal | None = None
     traceback: str | None = None
     """The traceback, if the error is a bug of capsize or of the user's checker."""
@@ -84,8 +96,7 @@ class PathResult:
             "+".join(figures.get("engines", {})),
             f"read {self.read_s:.2f} s, checked {self.check_s:.2f} s",
         ]
-        lines = [first_line(self.word, *facts)]
-        lines += [f"  {line}" for line in problems(self.verdict, in_full=ANOMALIES_SHOWN, rest=" (--json has all)")]
+        lines: list[str] = []
         if self.kinds:
             from capsize.cli.checking.reading import reading_lines
 
@@ -95,12 +106,32 @@ class PathResult:
             lines.append(
                 f"  note    the clock ran backwards at {events}; docs/reference/history-format.md explains their order"
             )
-        notes = [figures.get("also_possible", ""), *self.notes, *unchecked(self.verdict)]
+        notes = [figures.get("also_possible", ""), *self.notes]
+        notes += warnings(self.verdict, {}) if self.verdict.valid is True else []
+        notes += unchecked(self.verdict) if self.summary is None else []
         lines += [f"  note    {note}" for note in notes if note]
-        lines += untested_lines(self.verdict)
+        lines += [*slow_probe_lines(self.verdict), *untested_lines(self.verdict)]
         if self.report is not None:
             lines.append(f"  report  {self.report}")
-        return lines
+        if self.summary is None:
+            reasons = problems(self.verdict, in_full=ANOMALIES_SHOWN, rest=" (--json has all)")
+            return [first_line(self.word, *facts), *(f"  {line}" for line in reasons), *lines]
+        from capsize.report.summary_text import HEIGHT, body_lines
+        from capsize.text.wrapping import wrapped
+
+        start = [first_line(self.word, *facts), *wrapped("  ", self.summary.headline, 3)]
+        room = HEIGHT - len(start) - min(len(lines), MAX_NOTES_IN_SCREEN) - 1
+        return [*start, *body_lines(self.summary, room), *lines]
+
+    def summarized(self) -> PathResult:
+        """Return the result with the summary of its failure, if it is invalid."""
+        if self.verdict is None or self.verdict.valid is not False:
+            return self
+        from capsize.report.stored_run import StoredRun
+        from capsize.report.summary import summarize
+
+        run = StoredRun.with_verdict(self.verdict, StoredRun.read(self.run).facts if self.run else None)
+        return replace(self, summary=summarize(run, self.history, self.run))
 
     def to_json(self) -> dict[str, Any]:
         """Return the result for --json."""

@@ -127,8 +127,18 @@ def check_histories(
     else:
         if len(results) > 1:
             print(_tally(results))
-        print(f"  repeat  {repeat}")
+        _print([_last_line(results, repeat)])
     return code
+
+
+def _last_line(results: Sequence[PathResult], repeat: str) -> str:
+    """Return what to do about a single failure; else the command that repeats the check."""
+    if len(results) == 1 and results[0].exit_code == 1:
+        if results[0].run is not None:
+            return f"  next    {shlex.join(['capsize', 'shrink', str(results[0].run)])}"
+        if results[0].report is None:
+            return f"  next    {repeat} --report report.html"
+    return f"  repeat  {repeat}"
 
 
 class Analyzer:
@@ -187,13 +197,13 @@ def _check(
         result = analyzer.result_of(history, alone=alone, on_verdict=print_headline, progress=progress.keys)
     if result.traceback is not None:
         print(result.traceback, end="", file=sys.stderr)
-    result = _with_report(result, report, write=write, alone=alone)
+    result = _with_report(result if as_json else result.summarized(), report, write=write, alone=alone)
     if not as_json:
         _print(result.lines()[len(headline) :])
         seen = result.refusal.lines() if result.refusal else []
         for line in [f"capsize: {result.error}", *seen] if result.error else []:
             print(terminal_line(line), file=sys.stderr, flush=True)
-    return result
+    return replace(result, summary=None)  # it holds the whole history
 
 
 def _chosen(fields: Sequence[str], words: Sequence[str], read: str) -> Chosen | None:

@@ -12,7 +12,7 @@ from capsize.version import __version__
 
 COMMANDS = {
     "run": "Test a cluster once, and check its history.",
-    "campaign": "Run many tests, and print one table.",
+    "campaign": "Run many tests, and print one verdict.",
     "hunt": "Search for bugs for hours, and write them up.",
     "bisect": "Find the versions that introduced and fixed a bug.",
     "list": "List systems, workloads, faults and models.",

@@ -1,4 +1,4 @@
-"""`capsize campaign`: many runs and one table."""
+"""`capsize campaign`: many runs and one verdict."""
 
 from __future__ import annotations
 
@@ -9,21 +9,20 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import asdict, replace
-from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
 from capsize.analysis.coverage_gaps import Note, find_common_gaps
-from capsize.campaign.family_table import FamilyRow, count_families
+from capsize.campaign.family_table import count_families
 from capsize.campaign.matrix import RunOutcome, execute, matrix, replace_unusable_workloads, where
 from capsize.campaign.workers import open_workers
 from capsize.cli import ci_output, options
+from capsize.cli.campaign_text import ending, run_line, table
 from capsize.cli.commands.run import as_data
 from capsize.cli.progress import Progress
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
-from capsize.history.store import ISSUE
 from capsize.history.verdict import most_severe_code
 from capsize.run.interrupts import interruptible
 from capsize.run.runner import Finished
@@ -34,7 +33,6 @@ if TYPE_CHECKING:
 
 VARIED = ("workload", "concurrency", "rate")
 """What differs between the runs of a campaign if the user names neither it nor the faults."""
-VERDICT_BY_CODE = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 
 
 @click.command("campaign")
@@ -60,6 +58,7 @@ VERDICT_BY_CODE = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 @options.store
 @options.junit
 @options.summary
+@click.option("--verbose", "-v", is_flag=True, help="Also list each run, and how often each family of faults landed.")
 @options.as_json
 @options.quiet
 def campaign(
@@ -69,12 +68,13 @@ def campaign(
     store: Path,
     junit: Path | None,
     summary: Path | None,
+    verbose: bool,
     as_json: bool,
     quiet: bool,
     ignore: Sequence[str],
     **settings: Any,
 ) -> int:
-    """Run many tests, and print one table.
+    """Run many tests, and print one verdict.
 
     Tests every combination of systems, workloads, sets of faults and seeds. Separate systems and workloads with commas.
     The exit code is that of the most severe verdict.
@@ -108,7 +108,7 @@ def campaign(
                     ci_output.of_run(outcome.config, outcome.finished, seconds, outcome.error, ignore=ignore)
                 )
                 began = time.monotonic()
-                progress.log(_row(outcome, several=several))
+                progress.log(run_line(outcome, several=several))
     repeat = shlex.join(["capsize", *argv[1:]])
     code = most_severe_code([outcome.exit_code for outcome in outcomes], len(configs))
     notes: list[Note | str] = [*_unchecked(outcomes), *not_tested(outcomes, len(configs))]
@@ -118,7 +118,8 @@ def campaign(
     if as_json:
         print(json.dumps(_data(outcomes, code, repeat) | {"notes": list(map(str, notes))}))
     else:
-        print(table(outcomes, len(configs), code, repeat, several=several, notes=notes))
+        details = table(outcomes, notes, several=several) if verbose else []
+        print("\n".join([*details, *ending(outcomes, len(configs), code, repeat, notes, base)]))
     return code
 
 
@@ -154,84 +155,6 @@ def _all_tested(runs: list[Finished], *, several: bool) -> str:
     return f"{where}together, these runs tested every usual kind of fault that is possible here; {others}"
 
 
-def table(
-    outcomes: list[RunOutcome], planned: int, code: int, repeat: str, *, several: bool, notes: Sequence[Note | str] = ()
-) -> str:
-    """Return the text for stdout. Each line names the system if there are `several`."""
-    from capsize.diagnosis.known_bugs import matches
-    from capsize.report.text import faults_landed, first_line, operations_of
-
-    verdicts = [outcome.finished.verdict for outcome in outcomes if outcome.finished is not None]
-    seen = Counter(name for verdict in verdicts for name in {anomaly.name for anomaly in verdict.anomalies})
-    totals = f"{len(verdicts)} of {planned} runs", f"{operations_of(*verdicts):,} operations", faults_landed(*verdicts)
-    passed = code == 0 and any(verdict.valid is False for verdict in verdicts)
-    lines = [first_line("IGNORED" if passed else VERDICT_BY_CODE.get(code, "ERROR"), "campaign", *totals)]
-    lines += [f"  seen    {name} in {count(runs, 'run')}" for name, runs in seen.most_common()]
-    lines += [f"  known   {match}" for match in matches(a for verdict in verdicts for a in verdict.anomalies)]
-    explained = set[str]()
-    for outcome in outcomes:
-        lines.append(f"  {_row(outcome, several=several)}")
-        if outcome.ignored is not None and outcome.ignored.names:
-            lines.append(f"      ignored {outcome.ignored}")
-        if outcome.finished is not None and outcome.exit_code != 0:
-            names = {anomaly.name for anomaly in outcome.finished.verdict.anomalies}
-            lines += _reasons(outcome.finished, again=bool(names) and names <= explained)
-            explained |= names
-    lines += _family_lines(_families(outcomes), several=several)
-    for note in notes:
-        lines += _note_lines(note)
-    if outcomes and outcomes[-1].page is not None:
-        lines.append(f"  report  {outcomes[-1].page}")
-    lines.append(f"  repeat  {repeat}")
-    return "\n".join(lines)
-
-
-def _families(outcomes: list[RunOutcome]) -> list[FamilyRow]:
-    return count_families(outcome.finished for outcome in outcomes if outcome.finished is not None)
-
-
-def _family_lines(rows: Sequence[FamilyRow], *, several: bool) -> list[str]:
-    """Return the table of each system's families of faults."""
-    lines: list[str] = []
-    width = max((len(row.family) for row in rows), default=0)
-    for system, own in groupby(rows, lambda row: row.system):
-        heading = f"  faults  {'family':{width}}  landed"
-        lines.append(f"{heading}  on {system}" if several else heading)
-        lines += [f"          {row.family:{width}}  {row.landed:6}  {row.needs or ''}".rstrip() for row in own]
-    return lines
-
-
-def _note_lines(note: Note | str) -> list[str]:
-    from capsize.report.text import note_lines
-
-    if isinstance(note, str):
-        return note_lines(note)
-    data = note.to_json()
-    return note_lines(data["summary"], [each["command"] for each in data["commands"]])
-
-
-def _row(outcome: RunOutcome, *, several: bool) -> str:
-    """Return the line of one run."""
-    from capsize.report.text import first_line, headline
-
-    config = outcome.config
-    what = f"{config.system} · {config.workload}" if several else config.workload
-    if outcome.finished is None:
-        return first_line("error", what, f"seed {config.seed}", f"could not run: {outcome.error}")
-    where: Path = outcome.finished.report or outcome.finished.folder
-    return f"{headline(outcome.finished.verdict, workload=what, seed=config.seed)} · {where}"
-
-
-def _reasons(run: Finished, *, again: bool) -> list[str]:
-    """Return what is wrong in one run, and what to do next; if other runs showed it before, only what differs."""
-    from capsize.report.text import problems
-
-    lines = problems(run.verdict, in_full=0)[: 1 if again else 5]
-    if (run.folder / ISSUE).is_file() and not again:
-        lines += [f"issue   {run.folder / ISSUE}", f"shrink  capsize replay {shlex.quote(str(run.folder))} --shrink"]
-    return [f"      {line}" for line in (*lines, f"repeat  {run.config.command()}")]
-
-
 def _data(outcomes: list[RunOutcome], code: int, repeat: str) -> dict[str, object]:
     rows: list[dict[str, object]] = []
     for outcome in outcomes:
@@ -239,7 +162,9 @@ def _data(outcomes: list[RunOutcome], code: int, repeat: str) -> dict[str, objec
             rows.append(as_data(outcome.finished, outcome.ignore))
         else:
             rows.append({"seed": outcome.config.seed, "error": str(outcome.error), "exit_code": outcome.exit_code})
-    families = [asdict(row) for row in _families(outcomes)]
+    families = [
+        asdict(row) for row in count_families(outcome.finished for outcome in outcomes if outcome.finished is not None)
+    ]
     return {
         "version": 1,
         "command": "campaign",

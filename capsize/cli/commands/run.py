@@ -7,7 +7,7 @@ import shlex
 import sys
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -16,13 +16,17 @@ import click
 from capsize.analysis.ignoring import Ignored
 from capsize.cli import ci_output, options
 from capsize.cli.progress import Progress
-from capsize.config import RunConfig, SchedulePattern
+from capsize.config import RunConfig, SchedulePattern, words_of
 from capsize.history.store import SCHEDULE
-from capsize.report.text import not_tested, render, unchecked
+from capsize.report.text import not_tested, note_lines, render, unchecked
+from capsize.text.wrapping import wrapped
 
 if TYPE_CHECKING:
     from capsize.report.stored_run import StoredRun
     from capsize.run.runner import Finished
+
+KEPT_IN_HUNTS = ("nodes", "backend", "disk", "ssh", "timeout_s", "recovery_timeout_s")
+"""Options that a system may need in order to run at all."""
 
 
 @click.command("run")
@@ -77,7 +81,7 @@ def run_and_print(
 ) -> int:
     """Run once, print the answer, and return the exit code.
 
-    The verdict does not wait for the removal of the cluster. Only the last line does: it stays the command to repeat.
+    The verdict does not wait for the removal of the cluster. Only the last line does: it stays the next command.
     """
     from capsize.campaign.matrix import LIBRARY_MODULE
     from capsize.run.runner import run as execute
@@ -90,7 +94,7 @@ def run_and_print(
         if as_json:
             progress.answer(json.dumps(as_data(finished, ignore) | {"command": command}))
         else:
-            text, _, last = as_text(finished, ignore).rpartition("\n")
+            text, _, last = as_text(finished, ignore, config).rpartition("\n")
             progress.answer(text)
 
     finished = execute(
@@ -101,31 +105,49 @@ def run_and_print(
     return Ignored.of(finished.verdict, ignore).exit_code
 
 
-def as_text(finished: Finished, ignore: Sequence[str] = ()) -> str:
-    """Return the text for stdout."""
+def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | None = None) -> str:
+    """Return the text for stdout. `given` has the user's options, without those that were generated for this run."""
     from capsize.report.stored_run import StoredRun
 
     config, run = finished.config, StoredRun.read(finished.folder)
-    note, commands = _note_on_repeating(finished)
+    ignored = Ignored.of(finished.verdict, ignore)
+    notes = wrapped("  ignored ", str(ignored), 2)
+    if again := _earlier_failure(finished):
+        notes += note_lines("this seed gave INVALID before, and one valid run can be luck; repeat it a few times")
+    next_steps = {
+        0: again or hunt_command(given or config, ignore),
+        1: shlex.join(["capsize", "shrink", str(finished.folder)]),
+    }
     return render(
         finished.verdict,
         workload=config.workload,
         seed=config.seed,
         report=finished.report,
         repeat=_repeat(config, ignore),
-        note=note,
-        note_commands=commands,
+        next_step=next_steps.get(ignored.exit_code),
+        folder=finished.folder,
         run=run.facts,
-        ignored=str(Ignored.of(finished.verdict, ignore)),
+        notes=notes,
     )
+
+
+def hunt_command(config: RunConfig, ignore: Sequence[str]) -> str:
+    """Return the command that hunts in the system of `config`."""
+    words = ["capsize", "hunt", "--for", "10m", "--system", config.system]
+    for flag, settings in (("--opt", config.options), ("--then", config.then)):
+        words += [word for key, value in sorted(settings.items()) for word in (flag, f"{key}={value}")]
+    if ":" in config.workload:  # a hunt generates only built-in workloads
+        words += ["--workload", config.workload]
+    words += words_of(config, without=[each.name for each in fields(config) if each.name not in KEPT_IN_HUNTS])
+    return shlex.join([*words, *(word for name in ignore for word in ("--ignore", name))])
 
 
 def _repeat(config: RunConfig, ignore: Sequence[str]) -> str:
     return " ".join([config.command(), *(f"--ignore {shlex.quote(name)}" for name in ignore)])
 
 
-def _note_on_repeating(finished: Finished) -> tuple[str, list[str]]:
-    """Return a note and its command for a valid run whose seed was invalid before: one valid run proves no repair.
+def _earlier_failure(finished: Finished) -> str | None:
+    """Return a command for a valid run whose seed was invalid before: one valid run proves no repair.
 
     The command tests today's program and options under the earlier faults.
     """
@@ -133,7 +155,7 @@ def _note_on_repeating(finished: Finished) -> tuple[str, list[str]]:
 
     folder, config = finished.folder, finished.config
     if finished.verdict.valid is not True:
-        return "", []
+        return None
     now = StoredRun.read(folder)
     for path in sorted(folder.parent.glob(f"*-s{config.seed}"), reverse=True):
         earlier = StoredRun.read(path)
@@ -142,9 +164,8 @@ def _note_on_repeating(finished: Finished) -> tuple[str, list[str]]:
         if config.faults and (path / SCHEDULE).is_file():
             limit_s = earlier.facts.child("config").number("time_limit_s") or config.time_limit_s
             config = replace(config, schedule=str(path / SCHEDULE), pattern=SchedulePattern(), time_limit_s=limit_s)
-        note = "this seed gave INVALID before, and one valid run can be luck; repeat this a few times:"
-        return note, [config.command()]
-    return "", []
+        return config.command()
+    return None
 
 
 def _system_of(run: StoredRun) -> tuple[object, ...]:

@@ -33,7 +33,7 @@ from capsize.history.store import read_json, store_errors
 from capsize.raft.mutants import UnknownMutant, find
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.nemesis import load as load_schedule
-from capsize.text.formatting import count
+from capsize.text.formatting import count, terminal_line
 
 REFERENCE = "raft"
 """The core that stands for the reference Raft."""
@@ -201,8 +201,8 @@ def simulate(
         repeat = repeating(results.shown)
         if report is not None:
             progress.status("writing the report")
-            verdict = testbed.write_report(results.shown, report, repeat)
-            results.diagnosed = verdict if results.invalid else None
+            diagnosed = testbed.write_report(results.shown, report, repeat)
+            results.diagnosed = diagnosed if results.invalid else None
         elif results.invalid and not results.interrupted:
             progress.status("diagnosing the first invalid run")
             with suppress(Interrupted, CapsizeError), interruptible():  # the results stand without a diagnosis
@@ -217,13 +217,11 @@ def simulate(
         print(json.dumps(data))
     else:
         complete = bool(scripts) and (seed, runs, results.interrupted) == (None, None, None)
-        print("\n".join(results.as_text(complete=complete)))
-        if reached is not None:
-            print("\n".join(reached.as_text()))
-        if report is not None:
-            print(f"  report  {report}")
+        ending = [] if report is None else [f"  report  {report}"]
         if results.invalid or results.weak:
-            print(f"  repeat  {repeat}{'' if report else f' --report {REPORT}'}")
+            ending.append(f"  repeat  {repeat}{'' if report else f' --report {REPORT}'}")
+        lines = [*results.as_text(complete=complete, reserved=len(ending)), *(reached.as_text() if reached else ())]
+        print("\n".join(map(terminal_line, [*lines, *ending])))
     return results.exit_code
 
 

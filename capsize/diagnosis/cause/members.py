@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
-from capsize.diagnosis.cause.facts import last_faults_on
 from capsize.diagnosis.kinds import line
-from capsize.history.cluster.active_faults import faults_between
 from capsize.history.cluster.roster import FINAL_MEMBERS, VOTERS
 from capsize.history.cluster.timeline import Timeline, names
 from capsize.history.columns import History
@@ -14,13 +12,12 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Diagnosis, Verdict
 from capsize.text.formatting import seconds
 from capsize.text.joining import joined
-from capsize.trace.logs.reader import NodeLog
 
 ANOMALIES = ("members-differ", "wrong-members")
 
 
-def describe_members(verdict: Verdict, history: History, logs: Sequence[NodeLog]) -> Iterator[Diagnosis]:
-    """Yield how the answers of the nodes changed, and the last faults on the nodes that an anomaly names."""
+def describe_members(verdict: Verdict, history: History) -> Iterator[Diagnosis]:
+    """Yield how the answers of the nodes changed."""
     anomaly = next((each for each in verdict.anomalies if each.name in ANOMALIES), None)
     timeline = Timeline.of(history)
     if anomaly is None or anomaly.facts is None or not timeline.lines(FINAL_MEMBERS):
@@ -46,7 +43,6 @@ def describe_members(verdict: Verdict, history: History, logs: Sequence[NodeLog]
             f" The answer of {polled[-1].value['node']} last changed at {seconds(changed_ns)}." if has_changed else ""
         )
         yield line("members-changed", f"{'; '.join(parts)}.{when}", {"nodes": list(odd)})
-    yield from last_faults_on(odd, faults_between(timeline.landed(), 0, changed_ns), changed_ns, logs)
 
 
 def _listed(answer: JsonObject) -> str:

@@ -4,24 +4,27 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import asdict
 from typing import NamedTuple
 
 import numpy as np
 
-from capsize.diagnosis.cause.logged import AFTER_HEAL_NS, Period, quote_logs, quoted
 from capsize.diagnosis.kinds import line
+from capsize.diagnosis.logged import unusual_lines
 from capsize.history.cluster.active_faults import ActiveFault
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Diagnosis, Verdict
-from capsize.text.formatting import count, seconds
+from capsize.text.formatting import count, seconds, value_text
 from capsize.text.joining import joined
-from capsize.trace.logs.levels import Level
 from capsize.trace.logs.reader import NodeLog
 
 MAX_OUTAGES = 2
+MAX_LOGGED = 2
 LONGEST_ERROR = 100
+AFTER_HEAL_NS = 3_000_000_000
+"""A restarted server may still be reading its files for this long."""
 
 
 class Outage(NamedTuple):
@@ -45,15 +48,12 @@ def describe_stopped_nodes(verdict: Verdict, history: History, logs: Sequence[No
         return
     timeline = Timeline.of(history)
     spans = dict.fromkeys(_silent_at_the_end(timeline), (history.last_ns, history.last_ns))
-    crashed_in: list[Period] = []
     for anomaly in verdict.anomalies:
         if "stall" in anomaly.details and anomaly.facts is not None and anomaly.facts.time_ns is not None:
             nodes, stalled_ns = anomaly.facts.nodes, anomaly.facts.time_ns
             if 2 * len(nodes) < len(history.nodes):
                 end_ns = JsonObject.of(anomaly.details["stall"]).whole("end_ns") or stalled_ns
                 spans |= dict.fromkeys(nodes, (stalled_ns, min(end_ns, history.last_ns)))
-            else:
-                crashed_in += [Period(node, _last_success_ns(history, node, stalled_ns), stalled_ns) for node in nodes]
     alike: dict[tuple[ActiveFault | None, str, bool], list[Outage]] = {}
     for node, (start_ns, end_ns) in sorted(spans.items()):
         outage = _outage(history, timeline, node, start_ns)
@@ -63,9 +63,10 @@ def describe_stopped_nodes(verdict: Verdict, history: History, logs: Sequence[No
         named = [outage.node for outage in outages]
         details = {"nodes": named, "from_ns": outages[0].since_ns, "until_ns": outages[0].until_ns}
         yield line("stopped-serving", _sentence(outages, history), details)
-        yield from quote_logs(logs, [_period(outage) for outage in outages])
-    if not alike:
-        yield from quote_logs(logs, crashed_in, Level.CRASH)
+        first = outages[0]
+        start_ns = first.fault.start_ns if first.fault and _is_near(first) else first.since_ns - AFTER_HEAL_NS
+        for logged in unusual_lines(logs, named, start_ns, first.until_ns)[:MAX_LOGGED]:
+            yield line("cause-log", str(logged), {"lines": [asdict(logged)]})
 
 
 def _silent_at_the_end(timeline: Timeline) -> list[str]:
@@ -129,7 +130,7 @@ def _sentence(outages: Sequence[Outage], history: History) -> str:
         else:
             sentences.append(f"Before that, the last {'restart was in' if restarts else 'fault was'} {first.fault}.")
     requests, times = sum(each.requests for each in outages), sum(each.times for each in outages)
-    got = quoted(first.error, LONGEST_ERROR) if first.error else "no answer"
+    got = value_text(first.error, LONGEST_ERROR) if first.error else "no answer"
     sentences.append(f"{times:,} of {count(requests, 'request')} got {got}.")
     return " ".join(sentences)
 
@@ -137,11 +138,3 @@ def _sentence(outages: Sequence[Outage], history: History) -> str:
 def _is_near(outage: Outage) -> bool:
     fault = outage.fault
     return fault is not None and (fault.end_ns is None or outage.since_ns <= fault.end_ns + AFTER_HEAL_NS)
-
-
-def _period(outage: Outage) -> Period:
-    """Return the time around the beginning of an outage."""
-    fault, end_ns = outage.fault, outage.since_ns + AFTER_HEAL_NS
-    if fault is not None and _is_near(outage):
-        return Period(outage.node, fault.start_ns, end_ns, "restarts" in (fault.facts.does or ()))
-    return Period(outage.node, outage.since_ns - AFTER_HEAL_NS, end_ns)

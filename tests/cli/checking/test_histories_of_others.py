@@ -196,7 +196,7 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
     "a stale read of a register that was only written": (
         lines("0 invoke txn [[:w 1 1]]", "0 ok txn [[:w 1 1]]", "0 invoke txn [[:w 1 2]]", "0 ok txn [[:w 1 2]]",
               "1 invoke txn [[:r 1 nil]]", "1 ok txn [[:r 1 1]]"),
-        "--level strict-serializable", 1, "stale-read  key 1: A transaction read an old version",
+        "--level strict-serializable", 1, "stale-read  key 1",
     ),
     "a table": ("time,client,op,value\n0,0,write,1\n", "", 255, "--field start=<NAME> --field end=<NAME>"),
     "operations with one time": (
@@ -247,7 +247,7 @@ HISTORIES: dict[str, tuple[str, str, int, str]] = {
     "a timeout of a transaction, recorded as a failure": (
         lines("0 invoke txn [[:append 1 1]]", "0 fail txn [[:append 1 1]] & :error :timeout",
               "1 invoke txn [[:r 1 nil]]", "1 ok txn [[:r 1 [1]]]"),
-        "--level serializable", 1, "an operation with an unknown outcome is recorded as info",
+        "--level serializable", 1, "sounds like a missing answer",
     ),
     "everything is lost between two phases": (
         lines("0 invoke write 1 & :phase load", "0 ok write 1", "1 invoke read nil & :phase load", "1 ok read 1",

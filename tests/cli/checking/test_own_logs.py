@@ -107,7 +107,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
         table("0,put,x,a,,1,2,1", "1,get,x,,a,3,4,2", head=f"{HEAD},response_time"), "", 0, "VALID",
     ),
     "times in microseconds": (
-        table("0,put,x,a,,1000000,2000000", "1,get,x,,,3000000,4000000", head=HEAD + "_us"), "", 1, "at 4.000 s",
+        table("0,put,x,a,,1000000,2000000", "1,get,x,,,3000000,4000000", head=HEAD + "_us"), "", 1, "✗ 4.000 s",
     ),
     "answers with a version": (
         VERSIONED, "", 255, "--field result=value.<NAME>",
@@ -158,7 +158,7 @@ LOGS: dict[str, tuple[str, str, int, str]] = {
     ),
     "a table with calls and answers": (
         table("1,0,invoke,write,1", "2,0,ok,write,1", "3,0,invoke,write,2", "4,0,ok,write,2", "5,1,invoke,read,",
-              "6,1,ok,read,1", head="time,process,type,op,value"), "", 1, "#1 is line 4; #2 is line 6",
+              "6,1,ok,read,1", head="time,process,type,op,value"), "", 1, "(line 6)",
     ),
     "what a service that runs tests has printed": (
         "".join(f"2026-01-02T03:04:05.0000000Z {line}\n" for line in (

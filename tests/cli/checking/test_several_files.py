@@ -48,7 +48,7 @@ def test_a_compressed_file_is_read_like_a_plain_one(ending: str, capsys: Capture
     for data in (pack(STALE.encode("utf-16")), pack(STALE[:25].encode()) + pack(STALE[25:].encode())):
         path.write_bytes(data)
         code, output = check(capsys, ".")
-        assert (code, "#2 is line 4" in output) == (1, True), output
+        assert (code, "(line 4)" in output) == (1, True), output
     path.write_bytes(pack(STALE.encode())[:-9])
     code, output = check(capsys, ".")
     assert (code, "compressed file is" in output) == (255, True), output

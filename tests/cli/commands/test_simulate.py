@@ -49,15 +49,17 @@ def test_a_planted_bug_is_printed_with_the_command_that_repeats_it(capsys: pytes
             break
     assert code == 1
     first, *_, last = lines
-    assert first.startswith(f"INVALID  seed {seed}: ")
+    assert first.startswith("INVALID  ")
+    assert len(lines) <= 15
     assert last == f"  repeat  capsize {command} --report report.html"
 
 
 def test_a_stale_read_is_printed_with_its_own_reason_and_the_broken_rule(capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["simulate", "--trial", str(OWN / "quorum.minority--stale-read.json")]) == 1
-    first, second, *_ = capsys.readouterr().out.splitlines()
-    assert first.startswith("INVALID  seed 8: stale-read on key ")
-    assert re.match(r"  rule +n2 .*leader\D*term 2 without entry 3\D*term 1 ", second)
+    first, second, *rest = capsys.readouterr().out.splitlines()
+    assert re.fullmatch(r"INVALID .* old value.* seed 8", first)
+    assert second.startswith("  stale-read  key ")
+    assert any(re.match(r"  possible cause .*leader", line) for line in rest)
 
 
 @pytest.mark.slow
@@ -73,7 +75,7 @@ def test_the_terminal_json_and_the_stored_run_have_the_same_diagnosis(
     assert invoke(["simulate", "--trial", str(path), "--json"]) == 1
     assert json.loads(capsys.readouterr().out)["diagnosis"] == stored["diagnosis"]
     assert invoke(["simulate", "--trial", str(path)]) == 1
-    assert added[0].text in capsys.readouterr().out
+    assert added[0].text in " ".join(capsys.readouterr().out.split())
 
 
 def result(seed: int, *alarms: str, valid: Validity = False) -> TrialResult:

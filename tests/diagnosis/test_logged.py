@@ -1,0 +1,43 @@
+"""Which lines of the nodes' logs are quoted for a stall or a crash."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from capsize.diagnosis.logged import unusual_lines
+from capsize.trace.logs.reader import NodeLog, RunClock
+
+SECOND = 10**9
+NOISE = [f"00:00:11 [ERROR] peer {number} is unreachable" for number in range(200)]
+
+
+def quoted(folder: Path, failing: list[str], healthy: list[str]) -> list[tuple[int, str]]:
+    logs = []
+    for node, lines in (("n1", failing), ("n2", healthy)):
+        (folder / node).write_text("\n".join(lines))
+        logs.append(NodeLog(node, folder / node, RunClock(60 * SECOND, 0, 0)))
+    return [(each.times, each.text) for each in unusual_lines(logs, ["n1"], 10 * SECOND, 30 * SECOND)]
+
+
+@pytest.mark.parametrize("error", ["[ERROR] no entry", "[WARN] no entry", "cannot read entry"])
+def test_a_repeated_error_stands_first_once_and_with_its_count(error: str, tmp_path: Path) -> None:
+    repeated = [f"00:00:12.{index:03} {error} {index}" for index in range(61)]
+    lines = [*NOISE, "00:00:11 [ERROR] broken pipe", *["00:00:11 [INFO] tick failed"] * 99, *repeated]
+    assert quoted(tmp_path, lines, NOISE[:1]) == [(61, f"{error} 0"), (1, "[ERROR] broken pipe")]
+
+
+def test_a_panic_comes_first_with_its_message_even_if_another_node_had_it(tmp_path: Path) -> None:
+    panic = ["thread 'raft' panicked at node.rs:4:", "assertion failed"]
+    assert quoted(tmp_path, [*NOISE, *panic], panic) == [(1, " ".join(panic)), (200, "[ERROR] peer 0 is unreachable")]
+
+
+def test_without_errors_what_is_new_in_the_period_is_quoted(tmp_path: Path) -> None:
+    lines = ["00:00:01 tick", "00:00:12 tick", "00:00:13 waiting for a snapshot", "00:00:50 [ERROR] later"]
+    assert quoted(tmp_path, lines, []) == [(1, "waiting for a snapshot")]
+
+
+def test_a_line_of_json_keeps_its_message(tmp_path: Path) -> None:
+    ((_, text),) = quoted(tmp_path, ['{"level":"error","msg":"no entry","ts":"1970-01-01T00:00:12Z"}'], [])
+    assert "no entry" in text
