@@ -27,6 +27,8 @@ from capsize.history.recorder import Recorder
 BEAT_S = 0.25
 STOOD_STILL_NS = 3_000_000_000
 """Even on a busy machine, a thread that sleeps for `BEAT_S` wakes up earlier than this."""
+COUNTED_NS = 1_000_000_000
+"""This part of a stop counts as running, so that a run ends even if a client keeps blocking the interpreter."""
 MIN_MEMORY_BYTES = 32 << 20
 MIN_DISK_BYTES = 1 << 20
 MAX_CAUSES = 20
@@ -142,7 +144,7 @@ class MachineWatch:
             gap_ns, asleep_ns = now_ns - self._beat_ns, max(0, slept - self._slept_ns)
             self._beat_ns, self._slept_ns = now_ns, slept
             if gap_ns + asleep_ns >= STOOD_STILL_NS and not self._ending.is_set():
-                self._still_ns += gap_ns
+                self._still_ns += max(0, gap_ns - COUNTED_NS)
                 value = {"for_s": round((gap_ns + asleep_ns) / 1e9, 1), "asleep_s": round(asleep_ns / 1e9, 1)}
                 with contextlib.suppress(StoreError):  # kept in the recorder
                     self._recorder.nemesis(STOOD_STILL, value)

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from functools import partial
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -9,11 +10,15 @@ import pytest
 from capsize.analysis.conclusion import CheckResults, conclude
 from capsize.checker.assumptions.fit import FIGURE
 from capsize.checker.budget import Budget
+from capsize.checker.explain import explained
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models import Register
+from capsize.cluster.known_bugs import KnownBug
+from capsize.diagnosis.diagnose import with_diagnosis
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.operation import Operation
-from capsize.history.verdict import merge
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, merge
 
 
 def results_of(read: int) -> CheckResults:
@@ -35,6 +40,31 @@ def test_an_invalid_verdict_is_announced_before_it_is_explained():
     assert verdict.anomalies[0].name != announced[0].anomalies[0].name
     assert FIGURE in verdict.figures
     assert verdict.diagnosis is not None
+
+
+def test_the_evidence_of_a_run_reaches_each_step(tmp_path, monkeypatch):
+    explain, diagnose = Mock(wraps=explained), Mock(wraps=with_diagnosis)
+    monkeypatch.setattr("capsize.checker.explain.explained", explain)
+    monkeypatch.setattr("capsize.diagnosis.diagnose.with_diagnosis", diagnose)
+    system = SimpleNamespace(known_bugs=[KnownBug("old", "it reads old values", "", ("stale-read", "lost-write"))])
+    evidence = SimpleNamespace(
+        system=system, run={}, timeline=Timeline(), logs=list, traces_on_one_clock=tuple, origin_ns=7, folder=tmp_path
+    )
+    assert conclude(replace(results_of(1), evidence=evidence)).anomalies[0].known_bug.name == "old"
+    assert explain.call_args.kwargs == {"traces": (), "origin": 7}
+    assert tmp_path in diagnose.call_args.args
+    conclude(results_of(2))
+    assert explain.call_count == diagnose.call_count == 1, "a valid verdict needs neither"
+
+
+@pytest.mark.parametrize(
+    ("valid", "anomalies", "has_cause"),
+    [(False, (), True), ("unknown", (), False), ("unknown", (Anomaly("crashed", ("It ended.",)),), True)],
+)
+def test_a_cause_is_sought_only_for_a_failure_or_an_anomaly(monkeypatch, valid, anomalies, has_cause):
+    monkeypatch.setattr("capsize.diagnosis.root_cause.in_order", partial(replace, cause="sought"))
+    verdict = Verdict("run", {Axis.LIVENESS: Finding(valid, ("no node answered",))}, anomalies)
+    assert bool(conclude(replace(results_of(2), merge_with=lambda _: verdict)).cause) is has_cause
 
 
 def test_without_a_model_nothing_is_explained_or_assumed(caplog):

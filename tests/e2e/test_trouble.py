@@ -88,7 +88,7 @@ def test_a_suspended_run_says_so_and_gets_its_time_back(tmp_path: Path, habit: s
         time.sleep(5)  # the suspension
     assert "stood still" in finish(run, code)
     lines = [json.loads(line) for line in history.read_text().splitlines()]
-    assert next(line["time_ns"] for line in lines if line.get("value") == {"phase": "recover"}) > 8e9
+    assert next(line["time_ns"] for line in lines if line.get("value") == {"phase": "recover"}) > 7.5e9
 
 
 def with_tmpfs(options: str, command: str) -> str:

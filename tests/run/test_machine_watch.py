@@ -45,11 +45,11 @@ def machine(tmp_path, monkeypatch):
     machine.recorder.close()
 
 
-def test_a_stop_and_a_sleep_are_recorded_and_take_no_time_from_the_run(machine):
+def test_a_stop_and_a_sleep_are_recorded_and_take_at_most_a_second_from_the_run(machine):
     running_s = []
     for machine.time_s, machine.slept_s in [(1, 0), (16, 0), (17, 0), (17, 600), (18, 600)]:
         running_s.append(machine.watch.now_ns() / S)
-    assert running_s == [1, 1, 2, 2, 3]
+    assert running_s == [1, 2, 3, 3, 4]
     assert (machine.recorded("for_s"), machine.recorded("asleep_s")) == ([15, 600], [0, 600])
 
 
