@@ -126,7 +126,6 @@ def page_data(
                 "name": a.name,
                 "key": a.key,
                 "operations": [bar.row for bar in a.bars if bar.row is not None],
-                "causes": [bar.row for bar in a.causes],
                 "bars": len(a.bars),
                 "moments": a.moments,
                 "focus": _focus(a),

@@ -12,7 +12,6 @@ from itertools import product
 from capsize.diagnosis.root_cause.parts import Part, parts_of
 from capsize.history.columns import History
 from capsize.history.imported import is_imported, own_times
-from capsize.report.html.anomaly.drawings import Drawings
 from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
 from capsize.report.html.imported import has_lines, location_text, own_fields, time_text
 from capsize.text.formatting import DECIMALS, seconds
@@ -21,12 +20,11 @@ LETTER_WIDTH = 2.9
 """Percent of the axis that a character of a time takes."""
 
 
-def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly], drawings: Sequence[Drawings]) -> None:
+def use_file_terms(history: History, anomalies: Sequence[ShownAnomaly]) -> None:
     """Rewrite the anomalies of an imported history in place. Those of a run stay as they are."""
     if not is_imported(history):
         return
-    for anomaly, drawn in zip(anomalies, drawings, strict=True):
-        drawn.reasons = [(kind, in_file_times(why, history, [anomaly])) for kind, why in drawn.reasons]
+    for anomaly in anomalies:
         for bar in anomaly.bars:
             bar.line = "" if bar.row is None else location_text(history, bar.row)
             bar.own_fields = "" if bar.row is None else own_fields(history, bar.row)

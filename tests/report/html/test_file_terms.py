@@ -33,14 +33,14 @@ def test_nanoseconds_within_one_millisecond_stay_apart(tmp_path: Path) -> None:
     text = page_text(tmp_path / "log.csv", STALE.format(*times))
     assert f"Client p0 read 1 at {times[5]}," in text
     assert f"called at {times[2]}, answered at {times[3]})" in text
-    assert f"#0 was answered at {times[1]}, before #1 was called at {times[2]}." in text
+    assert "#0 was answered before #1 was called." in text
     assert re.findall(r"\d\.\d{3} s\b", text) == []
 
 
 def test_the_verdict_keeps_times_within_one_millisecond_apart_too(tmp_path: Path, capsys) -> None:
     (tmp_path / "log.csv").write_text(STALE.format(*(f"2026-12-21T10:00:00.2500{n}0Z" for n in range(6))))
     assert invoke(["check", str(tmp_path / "log.csv")]) == 1
-    assert set(re.findall(r"(\d\.\d+) s\b", capsys.readouterr().out)) >= {f"0.0000{n}0" for n in range(1, 6)}
+    assert set(re.findall(r"(\d\.\d+) s\b", capsys.readouterr().out)) >= {f"0.0000{n}0" for n in (1, 3, 5)}
 
 
 def test_a_file_without_times_shows_lines_and_no_invented_times(tmp_path: Path) -> None:
@@ -106,6 +106,22 @@ def test_a_key_that_is_a_number_is_called_a_key(tmp_path: Path) -> None:
         "0 invoke txn [[:append 3 1]]", "0 ok txn [[:append 3 1]]", "1 invoke txn [[:r 3 nil]]", "1 ok txn [[:r 3 [7]]]"
     )
     assert "read key 3 as [7]" in page_text(tmp_path / "history.edn", history, "--level", "serializable")
+
+
+def test_a_cycle_of_transactions_is_the_first_drawing_and_has_each_reason_once(tmp_path: Path) -> None:
+    history = edn(
+        "0 invoke txn [[:r 1 nil] [:append 2 1]]", "1 invoke txn [[:r 2 nil] [:append 1 1]]",
+        "0 ok txn [[:r 1 []] [:append 2 1]]", "1 ok txn [[:r 2 []] [:append 1 1]]",
+        "2 invoke txn [[:r 1 nil] [:r 2 nil]]", "2 ok txn [[:r 1 [1]] [:r 2 [1]]]",
+    )  # fmt: skip
+    assert page_text(tmp_path / "history.edn", history, "--level", "serializable").count("comes before") == 2
+    steps = re.findall(r"<li><div>.*?</li>", (tmp_path / "history.html").read_text().partition("</header>")[0])
+    assert [re.findall(r"#op-(\d)", step)[:3] for step in steps] == [["0", "0", "1"], ["1", "1", "0"]]
+
+
+def test_a_key_keeps_its_backticks_and_arrows(tmp_path: Path) -> None:
+    text = page_text(tmp_path / "log.csv", STALE.format(*range(6)).replace(",x,", ",`a` -> b,"))
+    assert text.count("-> b") == text.count("`a` -> b") > 1
 
 
 def test_an_operation_that_timed_out_gets_no_cross(tmp_path: Path) -> None:

@@ -139,9 +139,9 @@ def test_without_an_origin_the_answers_place_the_traces(build: Callable[..., Pat
 
 def test_a_system_that_never_served_again_is_argued_from_the_recording(reports: dict[str, Path]) -> None:
     page = reports["unavailable"].read_text()
-    article = page[page.index('id="anomaly-1"') : page.index('id="timeline"')]
+    article = page[page.index("<h1>") : page.index('id="timeline"')]
     text = re.sub(r"<[^>]+>", "", article)
-    assert re.search(r'<p class="cause">No node answered\D*30 s after[^<]*healed', page)
+    assert re.search(r'<p class="headline[^>]*>No node answered\D*30 s after[^<]*healed', page)
     last = re.search(r"The last answer was given at (\d+\.\d{3}) s to p\d+ \(#(\d+), by n5 in term 3\)", text)
     assert last is not None
     assert 19.5 < float(last.group(1)) < 20.1
@@ -155,7 +155,7 @@ def test_a_system_that_never_served_again_is_argued_from_the_recording(reports: 
 def test_a_broken_harness_is_told_apart_from_a_broken_system(reports: dict[str, Path]) -> None:
     page = reports["harness"].read_text()
     assert "<h1>unknown</h1>" in page
-    assert "See harness below." in page
+    assert "<dt>Why</dt>" in page
     assert "the tool was killed or broke" in page
     assert 'id="anomalies"' not in page
 
@@ -300,8 +300,8 @@ def test_a_run_that_nobody_judged_says_so_and_complains_of_nothing_else(
     folder = build(tmp_path, "valid")
     (folder / "verdict.json").unlink()
     page = render(folder)
-    assert "This run has not been checked yet." in page
-    assert " below.</p>" not in page
+    assert "This run has not been checked yet" in page
+    assert "<dt>Why</dt>" not in page
     assert "could not be drawn" not in page
 
 

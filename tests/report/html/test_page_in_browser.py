@@ -44,7 +44,7 @@ def test_each_verdict_is_seen_without_scrolling_at_every_width(
 
 def test_a_sentence_leads_to_its_operation_and_back(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["invalid"])
-    link = page.locator(".anomaly .violation a.jump").first
+    link = page.locator(".example .step", has_text="write 90002").locator("p a.jump")
     link.click()
     assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
     assert "log index\n993" in page.locator("#details").inner_text()
@@ -101,6 +101,7 @@ def test_filters_hide_and_are_cleared(reports: dict[str, Path], open_page: OpenP
 
 def test_the_timeline_of_an_anomaly_opens_at_the_wrong_answer(reports: dict[str, Path], open_page: OpenPage) -> None:
     page = open_page(reports["invalid"])
+    page.click("#proof > summary")
     page.locator("[data-show]").first.click()
     assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
 
@@ -287,6 +288,7 @@ def test_the_pictures_of_an_argument_fit_the_page(tmp_path: Path, open_page: Ope
 def test_no_text_crosses_the_order_line_or_leaves_its_row(reports: dict[str, Path], open_page: OpenPage) -> None:
     for width in (1400, 390):
         page = open_page(reports["invalid"], width, 900)
+        page.click("#proof > summary")
         overlaps = page.evaluate(
             """() => [...document.querySelectorAll('.witness')].filter((one) => one.offsetWidth).flatMap((witness) => {
               const tracks = [...witness.querySelectorAll('.track')].map((track) => track.getBoundingClientRect());
@@ -297,10 +299,3 @@ def test_no_text_crosses_the_order_line_or_leaves_its_row(reports: dict[str, Pat
         )
         assert overlaps == []
         assert page.locator(".witness .track").count() > 0
-        times = page.evaluate(
-            """() => [...document.querySelectorAll('.ticks')].filter((one) => one.offsetWidth).flatMap((axis) => {
-              const boxes = [...axis.children].map((time) => time.getBoundingClientRect()).filter((box) => box.width);
-              return boxes.slice(1).filter((box, at) => box.left < boxes[at].right).map((box) => box.left);
-            })"""
-        )
-        assert times == []

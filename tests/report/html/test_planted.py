@@ -127,7 +127,8 @@ def test_pointing_at_an_operation_shows_the_longest_order_that_holds_it(
 ) -> None:
     keep(stored_run("read.follower_local", "stale-register"), tmp_path)
     page = open_page(write_html(tmp_path), 1440, 1400)
-    article = page.locator(".anomaly").first
+    page.evaluate("document.querySelectorAll('#proof, .order').forEach((fold) => { fold.open = true; })")
+    article = page.locator("#proof")
     chain = article.locator(".chain li")
     before = chain.all_inner_texts()
     assert before[0].startswith("initial value")
@@ -144,12 +145,10 @@ def test_pointing_at_an_operation_shows_the_longest_order_that_holds_it(
     link = article.locator(".who a.jump").first
     link.focus()
     assert chain.count() >= 2
-    assert article.locator("svg.cycle").count() == 1
-    talk = article.locator("details.talk summary")
-    assert article.locator("svg.messages").is_visible()
-    talk.focus()
+    assert not page.locator("svg.messages").first.is_visible()
+    page.locator("details.talk summary").first.focus()
     page.keyboard.press("Enter")
-    assert not article.locator("svg.messages").is_visible()
+    assert page.locator("svg.messages").first.is_visible()
 
 
 @pytest.mark.slow
@@ -161,6 +160,7 @@ def test_a_violated_invariant_is_found_on_the_timeline(tmp_path: Path, open_page
     place = next(k for k, one in enumerate(verdict["anomalies"]) if not one["operations"])
     page = open_page(write_html(tmp_path), 1440, 1200)
     page.locator("#fit").click()
+    page.click("#proof > summary")
     page.locator("[data-show]").nth(place).click()
     at = page.evaluate("n => capsize.moments(n)[0][0]", place)
     assert page.evaluate("t => capsize.view.t0 < t && t < capsize.view.t1", at)

@@ -13,7 +13,7 @@ import pytest
 from bytes_read import bytes_read
 
 from capsize.report.html import page as html
-from capsize.report.html.anomaly import cycle, drawings
+from capsize.report.html.anomaly import drawings
 from capsize.report.html.page import render, write_html
 from capsize.trace.reader import events_between
 
@@ -34,9 +34,7 @@ def prove(folder: Path) -> dict[str, Any]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "broken", ["partial_linearizations", "shortest_cycle", "cycle_svg", "around_operations", "as_svg"]
-)
+@pytest.mark.parametrize("broken", ["partial_linearizations", "difference", "scenes_of", "around_operations", "as_svg"])
 def test_a_failing_drawing_is_a_note(
     build: Build, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broken: str
 ) -> None:
@@ -48,7 +46,7 @@ def test_a_failing_drawing_is_a_note(
         raise ZeroDivisionError("the plot thickens")
 
     whole = render(folder)
-    monkeypatch.setattr(drawings if hasattr(drawings, broken) else cycle, broken, fail)
+    monkeypatch.setattr(drawings if hasattr(drawings, broken) else html, broken, fail)
     page = write_html(folder).read_text()
     assert "<h1>invalid</h1>" in page
     assert "ZeroDivisionError: the plot thickens" in page
@@ -61,7 +59,7 @@ def test_everything_is_drawn_of_the_synthetic_run(build: Build, tmp_path: Path) 
     folder = build(tmp_path, "invalid", pace_s=0.5)
     prove(folder)
     page = render(folder)
-    assert 'class="cycle"' in page
+    assert 'class="scene"' in page
     assert 'class="chain"' in page
     assert 'aria-label="Notes"' not in page
 

@@ -17,7 +17,6 @@ from directed import SCENARIOS, play
 from simulated import first_run, keep, keep_simulation
 from stored_trials import stored_run, stored_trial
 from truth import broken_rule, problems
-from truth_of_lines import untrue_lines
 from truth_of_pictures import diagrams, traces_of, untrue_in_diagram, untrue_in_lanes, untrue_in_name
 from truth_of_scene import untrue
 from watched import Watched, watched
@@ -146,7 +145,7 @@ def false_statements(bug: str, source: int | Trial, folder: Path) -> list[str]:
     for anomaly in (one for one in verdict["anomalies"] if one["operations"] and one["details"].get("proven_by")):
         false += problems(anomaly, outcome.history, outcome.recorded) + untrue_in_name(anomaly, outcome.run)
     traces, page = traces_of(outcome, folder), render(folder)
-    false += untrue_lines(page, outcome) + (untrue(page, outcome) if '<figure class="scene"' in page else [])
+    false += untrue(page, outcome)
     return false + [text for made in diagrams(verdict, traces) for text in untrue_in_diagram(made, outcome.run, traces)]
 
 
@@ -222,26 +221,6 @@ def test_a_fault_in_the_explanations_is_noticed(
     monkeypatch.setattr(f"capsize.{where}", fault)
     trial = stored_trial(bug, "short-faults")
     assert any(re.search(noticed, text) for text in false_statements(bug, trial, tmp_path))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("bug", "said", "instead"),
-    [
-        ("dedup.evict_early", "a repeat of entry ", "a repeat of entry 1"),
-        ("sm.map_order", r"(No other entry from \d+ to )\d+", r"\g<1>135"),
-        ("reply.index_only", "appended it as entry 16 of term 3", "appended it as entry 16 of term 4"),
-        ("reply.timeout_as_fail", "with fail after", "with ok after"),
-        ("quorum.unsorted_match", "never without n1", "never without n3"),
-    ],
-)
-@pytest.mark.long
-def test_a_false_opening_line_is_noticed(bug: str, said: str, instead: str, tmp_path: Path) -> None:
-    outcome = watched([bug], stored_trial(bug, "short-faults"))
-    keep(outcome, tmp_path)
-    page = render(tmp_path)
-    assert untrue_lines(page, outcome) == []
-    assert untrue_lines(re.sub(said, instead, page), outcome) != []
 
 
 @pytest.mark.slow

@@ -206,8 +206,7 @@ def _fits(cell: str, index: int, state: Inside) -> bool:
 
 def _of_lane(node: str, standing: tuple[str, str], shown: Any) -> Iterator[str]:
     outage, role, term = shown[:3]
-    letter = {word: letter for letter, word in ROLES.items()}.get(role)
-    words = (outage, f"{outage}, term {term}") if outage else (f"{letter}{term}", f"{role}, term {term}")
+    words = (outage, f"{outage}, term {term}") if outage else (f"{role} {term}", f"{role}, term {term}")
     if standing[0] != (outage or role) or (role and standing[1] not in words):
         yield f"the lane of {node} has {standing}, but it is {outage or role} in term {term}"
 

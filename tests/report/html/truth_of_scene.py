@@ -1,4 +1,4 @@
-"""What the small timeline of a page shows, compared with what the simulator recorded."""
+"""What the lanes and rows of a page show, compared with what the simulator recorded."""
 
 from __future__ import annotations
 
@@ -6,14 +6,18 @@ import html
 import re
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
+from typing import Any
 
 from simulated import Simulated
 
-from capsize.trace.events import TraceEvent
+from capsize.trace.events import ROLES, TraceEvent
 
-MS = 1_000_000
-BAND = re.compile(r'left:([\d.]+)%;width:([\d.]+)%" title="([^"]*), ([\d.]+) s to ([\d.]+) s"')
-STEP = re.compile(r'class="step (\w+) \w+" style="--x:([\d.]+)%.*?<p>(.*?)<b>(.*?)</b> <small>([\d.]+) s(.*?)</small>')
+BAND = re.compile(r'grid-area:(\d+)/\d+/(\d+)" title="([^"]*)"')
+STEP = re.compile(
+    r'class="step (\w+)[^"]*" style="--track:(\d+)"><time><a class="jump" href="#at-([\d.]+)">([\d.]+) s(.*?)'
+    r'<span class="actor">(.*?)</span> <b>(?:✗\s)?(.*?)</b>(?: <a[^>]*>#(\d+)</a>)?(?: <small>(.*?)</small>)?'
+)
+ROUNDING_NS = 2000
 EVENTS = {
     "sends": "send", "receives from": "recv", "receives a request": "client_submit", "becomes leader": "become_leader",
     "becomes follower": "become_follower", "becomes": "become_candidate", "restarts": "recover", "starts": "recover",
@@ -27,7 +31,7 @@ CLAIMS = {
     r"(?:its commit index is|commits up to) (\d+)": lambda event: [event.state.commit],
     r"applied up to (\d+)": lambda event: [event.state.applied],
     r"its vote: (\w+)": lambda event: [event.state.vote or "none"],
-    r"(?:starts in term|than its own,|becomes \w+, term) (\d+)": lambda event: [event.state.term],
+    r"(?:starts in term|than its own,|becomes \w+(?:,| of) term) (\d+)": lambda event: [event.state.term],
     r"^syncs term (\d+)": lambda event: [event.x["term"]],
     r"^sends (\w+):.*?, term (\d+)": lambda event: [event.msg["to"], event.msg["term"]],
     r"^receives from (\w+):.*?, term (\d+)": lambda event: [event.msg["from"], event.msg["term"]],
@@ -36,53 +40,68 @@ CLAIMS = {
 }
 
 
+def lanes_of(figure: str) -> dict[str, list[tuple[int, int, str]]]:
+    """Return the bands of each node: first track, the track after the last, and words."""
+    lanes = re.findall(r'<b class="node[^>]*>(.*?)</b>(.*)', figure)
+    return {node: [(int(a), int(b), text) for a, b, text in BAND.findall(bands)] for node, bands in lanes}
+
+
+def figures_of(page: str) -> list[str]:
+    return [html.unescape(figure) for figure in re.findall(r'(?s)<figure class="scene".*?</figure>', page)]
+
+
 def untrue(page: str, run: Simulated) -> list[str]:
-    """Return what the small timeline shows that did not happen, or not in that order."""
-    drawn = page[page.index('<figure class="scene"') : page.index("<figcaption>Time runs")]
-    wrong: list[str] = []
-    placed: list[tuple[float, float]] = []
-    for lane in html.unescape(drawn).split('<div class="node"><b>')[1:]:
-        node = lane.partition("<")[0]
-        its = [event for event in run.recorded if event.node == node]
-        for x, _, text, start, end in BAND.findall(lane):
-            wrong += _untrue_band(text, round(float(start) * 1e9) + MS, round(float(end) * 1e9) - MS, its, run)
-            placed += [(float(start), float(x))] if float(x) else []
-        for _, x, link, text, at, facts in STEP.findall(lane):
-            wrong += _untrue_step(link, text.removeprefix("✗ "), at, facts, its, run)
-            placed.append((float(at), float(x)))
-    assert placed
-    leaders = {(event.node, event.state.term) for event in run.recorded if event.ev == "become_leader"}
-    for term in re.findall(r'leader rival"[^>]*title="leader, term (\d+)', drawn):
-        wrong += [f"term {term} had one leader"] * (sum(its == int(term) for _, its in leaders) < 2)
-    return wrong + ["out of order"] * ([x for _, x in sorted(placed)] != sorted(x for _, x in placed))
+    """Return what the lanes and rows show that did not happen, or not in that order."""
+    return [wrong for figure in figures_of(page) for wrong in _untrue_figure(figure, run)]
 
 
-def _untrue_band(text: str, start: int, end: int, its: Sequence[TraceEvent], run: Simulated) -> Iterator[str]:
-    inside = [event for event in its if start < event.mono < end]
-    if start >= end:
-        return
-    if role := re.fullmatch(r"([a-z-]+), term (\d+)", text):
-        known = [*[event for event in its if event.mono <= start][-1:], *inside]
-        last = {event.mono: event for event in known}.values()  # a role of no duration has no band
-        if {(event.state.role, event.state.term, event.ev == "stop") for event in last} != {
-            (role[1][0].upper(), int(role[2]), False)
-        }:
-            yield f"not {text} from {start} to {end}"
-    elif text.startswith(("down", "paused")) and any(event.ev not in ("recover", "stop") for event in inside):
-        yield f"not {text} from {start} to {end}"
-    elif deaf := re.search(r"(?:cut off|hears nothing) from ([^;]*)", text):
-        sent = {event.msg["id"] for event in run.recorded if event.ev == "send" and start < event.mono < end}
-        if any(event.ev == "recv" and event.msg["id"] in sent and event.msg["from"] in deaf[1] for event in inside):
-            yield f"not {text} from {start} to {end}"
+def _untrue_figure(figure: str, run: Simulated) -> Iterator[str]:
+    lanes, steps = lanes_of(figure), STEP.findall(figure)
+    assert len(steps) == figure.count('class="step ') - figure.count("<time>at the start")
+    lines = run.run.history().faults
+    events = {node: [event for event in run.recorded if event.node == node] for node in lanes}
+    times = {int(track): round(float(exact) * 1e9) for _, track, exact, *_ in steps}
+    if [times[track] for track in sorted(times)] != sorted(times.values()):
+        yield "out of order"
+    for node, bands in lanes.items():
+        for start, end, text in bands:
+            if end == start + 1:  # a downtime between two rows
+                restarts = (event.mono for event in events[node] if event.ev == "recover")
+                if not any(times[start - 1] - ROUNDING_NS <= at <= times[start + 2] + ROUNDING_NS for at in restarts):
+                    yield f"{node} did not restart before {times[start + 2]}"
+            for at_ns in (times[track] for track in times if start <= track < end):
+                near = (at_ns - ROUNDING_NS, at_ns, at_ns + ROUNDING_NS)
+                if not any(_is_state(text, node, time_ns, events[node], lines) for time_ns in near):
+                    yield f"{node} was not {text} at {at_ns}"
+    for kind, _, _, at, marks, _, text, number, facts in steps:
+        for column in re.findall(r'<i [^>]*grid-column:(\d+)"', marks) if kind != "fault" else ():
+            yield from _untrue_step(number, text, at, f" {facts}", list(events.values())[int(column) - 2], run)
 
 
-def _untrue_step(link: str, text: str, at: str, facts: str, its: Sequence[TraceEvent], run: Simulated) -> Iterator[str]:
-    if row := re.search(r"#(\d+)<", link):
-        op = run.history[int(row[1])]
-        if (op.node, f"{op.call_ns / 1e9:.3f}") != (its[0].node, at) or f"p{op.process} · {op.outcome}" not in facts:
-            yield f"#{row[1]} is {op}"
-    elif text in ("acknowledges its last write", "still takes no write", "is still behind", "runs"):
-        yield from _untrue_stall(text, float(at), facts, its, run)
+def _is_state(text: str, node: str, at_ns: int, its: Sequence[TraceEvent], lines: Sequence[Any]) -> bool:
+    recorded = [line for line in lines if line["f"] == "outages" and line["time_ns"] <= at_ns]
+    outages = recorded[-1]["value"] if recorded else {}
+    dropped, before = outages.get("dropped", {}), [event for event in its if event.mono <= at_ns]
+    following = next((event.ev for event in its if event.mono > at_ns), "recover")
+    true = {"role unknown"}
+    if following in ("recover", "stop") or node in outages.get("down", ()):
+        true.add("down")
+    if before and node not in outages.get("down", ()):
+        true |= {ROLES[before[-1].state.role], f"term {before[-1].state.term}"}
+    if node in outages.get("paused", ()):
+        true.add("paused")
+    if dropped.get(node) or any(node in senders for senders in dropped.values()):
+        true |= {"cut off", "partly cut off"}
+    return true >= set(text.split(", "))
+
+
+def _untrue_step(row: str, text: str, at: str, facts: str, its: Sequence[TraceEvent], run: Simulated) -> Iterator[str]:
+    if row:
+        op = run.history[int(row)]
+        if (op.meta.get("served_by") or op.node, f"{(op.return_ns or op.call_ns) / 1e9:.3f}") != (its[0].node, at):
+            yield f"#{row} is {op}"
+    elif text.startswith(("acknowledges its last write", "still ", "is still behind", "stalled")):
+        yield from _untrue_stall(text.partition(";")[0], float(at), facts, its, run)
     elif fell := re.fullmatch(r"its commit index falls from (\d+) to (\d+)", text):
         changes = [(a.state.commit, b.state.commit) for a, b in pairwise(its) if f"{b.mono / 1e9:.3f}" == at]
         yield from [f"{text} at {at}: {changes}"] * ((int(fell[1]), int(fell[2])) not in changes)

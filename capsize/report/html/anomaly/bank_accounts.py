@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from capsize.checker.bank import amount_text, balances, is_own
+from capsize.checker.bank import amount_text
 from capsize.diagnosis.bank.operations import (
     Balances,
     Read,
@@ -17,7 +17,6 @@ from capsize.diagnosis.bank.operations import (
 from capsize.diagnosis.bank.search import Half, Leg
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.operation import Operation
 from capsize.history.verdict import Diagnosis
 from capsize.report.html.anomaly.difference import Cell, Difference
 from capsize.text.formatting import middle_out, name_text, visible
@@ -65,15 +64,6 @@ def accounts(explanation: Diagnosis, history: History) -> tuple[Difference, list
     heads = ["account", *(visible(middle_out(name, 16)) for name in names), "total of all"]
     others = [each.row for each in (before, half.transfer if half else None, after) if each]
     return Difference(f"{caption} around the wrong read.", heads, rows, [explanation.text]), [*others, *in_part]
-
-
-def banking_text(op: Operation) -> str:
-    """Return a read of all accounts or a transfer as a short phrase; "" for any other operation."""
-    if amounts := balances(op):
-        overdrawn = f", lowest {amount_text(min(amounts))}" if min(amounts) < 0 and not is_own(op) else ""
-        return f"read → total {amount_text(sum(amounts))}{overdrawn}"
-    moves = (f"transfer {amount_text(t.amount)} from {t.giver} to {t.taker}" for t in transfers_of(0, op))
-    return visible(next(moves, ""), 80)
 
 
 def bank_value_text(value: Any) -> str:

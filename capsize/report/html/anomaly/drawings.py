@@ -1,4 +1,4 @@
-"""The drawings beside an anomaly's sentences: possible orders of its operations, the cycle, the nodes' messages.
+"""The drawings beside an anomaly's sentences: a table, possible orders, a cycle of transactions, the nodes' messages.
 
 A drawing that fails becomes a note; the rest of the report is written.
 """
@@ -6,12 +6,10 @@ A drawing that fails becomes a note; the rest of the report is written.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
-
-import numpy as np
+from typing import NamedTuple, TypeVar
 
 from capsize.checker.explain.linearizations import (
     PartialLinearization,
@@ -20,24 +18,27 @@ from capsize.checker.explain.linearizations import (
 )
 from capsize.checker.models import MODELS, infer_model
 from capsize.checker.models.containers import Container, Counter
-from capsize.history.columns import FAIL, History
+from capsize.diagnosis.kinds import PARTIAL_TRANSFERS
+from capsize.diagnosis.root_cause.parts import Part
+from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
-from capsize.history.verdict import Anomaly
-from capsize.report.html.anomaly.witness import Bar, ShownAnomaly
+from capsize.history.verdict import Anomaly, Diagnosis
+from capsize.report.html.anomaly.bank_accounts import accounts
+from capsize.report.html.anomaly.difference import Difference, difference, name_the_gaps
+from capsize.report.html.anomaly.witness import Bar, ShownAnomaly, add_operations
+from capsize.report.html.file_terms import use_file_terms
 from capsize.report.html.sequence.selection import Traces, around_operations, before_a_violation
 from capsize.report.html.sequence.stepping import as_attribute, logs_key, step_data
 from capsize.report.html.sequence.steps import Diagram
 from capsize.report.html.sequence.svg import as_svg, lanes_key
+from capsize.report.operation_text import banking_text
 from capsize.text.formatting import visible
 from capsize.trace.requests import Request
 
-if TYPE_CHECKING:
-    from capsize.report.html.anomaly.cycle import Arrow
-
 log = logging.getLogger(__name__)
 MAX_PICTURES = 6
-"""Anomalies with a drawing of messages: those explained in full, then the first of each other name."""
+"""Anomalies with a drawing of messages: the first of each name."""
 T = TypeVar("T")
 
 
@@ -70,8 +71,9 @@ class Drawings:
     longest: int = 0
     as_writes: tuple[int, ...] = ()
     complete: bool = True
-    cycle: str = ""
-    reasons: list[tuple[str, str]] = field(default_factory=list[tuple[str, str]])
+    table: Difference | None = None
+    cycle: list[tuple[Bar, list[Part]]] = field(default_factory=list[tuple[Bar, list[Part]]])
+    """Transactions, each with the reason why it comes before the next."""
     messages: str = ""
     steps: str = ""
     """The data for stepping through the messages."""
@@ -82,23 +84,22 @@ class Drawings:
 def draw(
     anomalies: Sequence[Anomaly],
     shown: Sequence[ShownAnomaly],
-    opened: Collection[int],
+    diagnosis: Sequence[Diagnosis],
     model: str,
     traces: Traces,
     notes: list[str],
 ) -> list[Drawings]:
-    """Return one `Drawings` for each anomaly. `opened` are the places of those that are shown in full."""
+    """Return one `Drawings` for each anomaly. The shown anomalies get the terms of an imported file."""
     drawn = [Drawings() for _ in anomalies]
     pictures: list[str] = []
-    for index in sorted(range(len(anomalies)), key=lambda index: index not in opened):
-        anomaly, made, bars, name = anomalies[index], drawn[index], shown[index].bars, shown[index].name
+    for index, (anomaly, its, made) in enumerate(zip(anomalies, shown, drawn, strict=True)):
+        made.table = tried(partial(_table, its, diagnosis, traces.history), notes, f"{its.name}: no table made")
+        use_file_terms(traces.history, [its])
+        bars, name, made.cycle = its.bars, its.name, _cycle(its)
         # Only a checked proof has operations that are impossible by themselves.
-        proven = anomaly.details.get("proven_by") and anomaly.operations
-        if proven:
+        if anomaly.details.get("proven_by") and anomaly.operations:
             tried(partial(_draw_orders, made, anomaly, bars, model), notes, f"{name}: no order drawn")
-        if proven or anomaly.details.get("cycle"):
-            tried(partial(_draw_cycle, made, anomaly, bars, traces.history), notes, f"{name}: no cycle drawn")
-        if traces.files and len(pictures) < MAX_PICTURES and (index in opened or name not in pictures):
+        if traces.files and len(pictures) < MAX_PICTURES and name not in pictures:
             messages = partial(_draw_messages, made, anomaly, bars, traces, f"tip{index}")
             tried(messages, notes, f"{name}: no messages drawn")
             pictures += [name] if made.messages else []
@@ -113,6 +114,30 @@ def tried(make: Callable[[], T], notes: list[str], problem: str) -> T | None:
         log.debug("%s", problem, exc_info=True)
         notes.append(f"{problem}: {type(error).__name__}: {visible(str(error), 120)}.")
         return None
+
+
+def _table(anomaly: ShownAnomaly, diagnosis: Sequence[Diagnosis], history: History) -> Difference | None:
+    """Return the anomaly's table. The operations that a bank's table names are added to the anomaly."""
+    if anomaly.name not in ("wrong-total", "negative-balance"):
+        name_the_gaps(anomaly.bars)
+        return difference(anomaly)
+    table, rows = None, list[int]()
+    for line in diagnosis:
+        if line.kind == PARTIAL_TRANSFERS and anomaly.bars and line.details.get("read") == anomaly.bars[0].row:
+            table, rows = accounts(line, history)
+    add_operations(anomaly, {row: history[row] for row in rows})
+    for bar in anomaly.bars:
+        bar.label = banking_text(bar.op)
+    return table
+
+
+def _cycle(anomaly: ShownAnomaly) -> list[tuple[Bar, list[Part]]]:
+    """Return the cycle that the checker of transactions recorded. Its sentences follow the anomaly's first one."""
+    bars = {bar.name: bar for bar in anomaly.bars}
+    names = [step.text("from") for step in anomaly.details.children("cycle")]
+    if len(anomaly.sentences) <= len(names) or not bars.keys() >= set(names):
+        return []
+    return [(bars[name], why) for name, why in zip(names, anomaly.sentences[1:], strict=False)]
 
 
 # -- orders ------------------------------------------------------------------------------------------------------------
@@ -156,53 +181,6 @@ def _line(order: PartialLinearization, bars: Sequence[Bar]) -> OrderLine:
         at = min(max(x, bar.x) + bar.width * 0.2, bar.x + bar.width)
         refused.append(Point(index, round(at, 2), visible(why, 160)))
     return OrderLine(points, refused)
-
-
-# -- the cycle ---------------------------------------------------------------------------------------------------------
-
-
-def _draw_cycle(made: Drawings, anomaly: Anomaly, bars: Sequence[Bar], history: History) -> None:
-    from capsize.report.html.anomaly.cycle import (  # networkx takes longer to load than most pages
-        cycle_svg,
-        shortest_cycle,
-    )
-
-    names = [bar.name for bar in bars]
-    cycle = _cycle_of_transactions(anomaly, names) or shortest_cycle(
-        [bar.op for bar in bars], names, _other_changes(bars, history)
-    )
-    if len(cycle) > 1:
-        made.cycle = cycle_svg(cycle, bars)
-        made.reasons = [(arrow.kind, arrow.why) for arrow in cycle]
-
-
-def _other_changes(bars: Sequence[Bar], history: History) -> Iterator[Operation]:
-    """Yield the other operations on the keys of these bars that may have written before one of them ended."""
-    from capsize.report.html.anomaly.cycle import WRITES
-
-    columns, rows = history.columns, [bar.row for bar in bars if bar.row is not None]
-    words = [code for code, word in enumerate(history.words) if word in (*WRITES, "txn")]
-    chosen = np.isin(columns.key, columns.key[rows]) & np.isin(columns.f, words) & (columns.outcome != FAIL)
-    chosen &= columns.call <= columns.ret[rows].max(initial=-1)
-    chosen[rows] = False
-    return (history[row] for row in np.flatnonzero(chosen).tolist())
-
-
-def _cycle_of_transactions(anomaly: Anomaly, names: Sequence[str]) -> list[Arrow]:
-    """Return the cycle that the checker of transactions recorded, each arrow with its sentence."""
-    from capsize.report.html.anomaly.cycle import OVER, READ, TIME, Arrow
-
-    steps = JsonObject(anomaly.details).children("cycle")
-    if len(anomaly.because) <= len(steps):
-        return []
-    kinds = {"wr": READ, "time": TIME, "session": TIME}
-    try:
-        return [
-            Arrow(names.index(step["from"]), names.index(step["to"]), kinds.get(step["kind"], OVER), why)
-            for step, why in zip(steps, anomaly.because[1:], strict=False)
-        ]
-    except (KeyError, TypeError, ValueError):  # a verdict.json of another tool
-        return []
 
 
 # -- messages ----------------------------------------------------------------------------------------------------------

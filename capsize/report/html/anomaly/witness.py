@@ -5,7 +5,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import Any
@@ -123,8 +124,6 @@ class ShownAnomaly:
     """What a server wrote before it crashed."""
     short_key: str = ""
     focus: Focus | None = None
-    causes: list[Bar] = field(default_factory=list[Bar])
-    """Further operations that the explanation of the run names."""
 
     @property
     def moments(self) -> list[tuple[int, str]]:
@@ -230,6 +229,23 @@ def linked(sentence: str, bars: list[Bar]) -> list[Part]:
     return [
         Part(part.text, "operation", rows[part.text]) if part.target and part.text in rows else part for part in parts
     ]
+
+
+def with_code(sentence: Iterable[Part], operations: Iterable[Operation] = ()) -> Iterator[Part]:
+    """Yield the parts, with text between backticks as "code". Values, keys and errors keep their own backticks.
+
+    >>> [part.text for part in with_code([Part('`x` read "`y`"')]) if part.kind == "code"]
+    ['x']
+    """
+    own = {text for op in operations for text in (op.key, op.error) if isinstance(text, str) and "`" in text}
+    pattern = "|".join([*map(re.escape, sorted(own)), r'"(?:[^"\\]|\\.)*"', "`([^`]+)`"])
+    for part in sentence:
+        position = 0
+        for match in re.finditer(pattern, part.text):
+            if match[1]:
+                yield from (Part(part.text[position : match.start()]), Part(match[1], "code"))
+                position = match.end()
+        yield part._replace(text=part.text[position:])
 
 
 def place(bars: list[Bar], others: Iterable[int] = ()) -> tuple[list[tuple[float, str]], dict[int, float]]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from html import escape
-from itertools import accumulate, groupby, pairwise
+from itertools import accumulate, groupby
 
 from capsize.report.html.sequence.steps import OUTAGE, Diagram, Flight, Step, label
 from capsize.text.formatting import visible
@@ -23,6 +23,7 @@ WIDTH, LETTER = 700, 6.3
 """Pixels, to guess where words fit: the least width at which the page leaves them beside their dots; one letter."""
 PLATES = {"plate": "--card", "red-plate": "--invalid-soft"}
 """Words stand on a plate in the colour of their row, which hides lanes and arrows. Only a filter knows their width."""
+MAX_CENTRED = 72
 PAUSE_NS = 100_000_000
 """A dotted line between two rows stands for a longer time."""
 WHOLE, RIGHTWARDS, LEFTWARDS, PARTLY = "whole", "rightwards", "leftwards", "partly"
@@ -63,12 +64,9 @@ def as_svg(diagram: Diagram, title: str, texts: Sequence[str] = (), name: str = 
 
 
 def lanes_key(diagram: Diagram) -> str:
-    """Return the words for the roles and walls that this diagram has, each after a dot."""
+    """Return the words for the walls that this diagram has, each after a dot."""
     kinds = {kind for step in diagram.steps for kind in walls_of(diagram.nodes, step.outage.cut).values()}
-    changes = [(a, b) for node in diagram.nodes for a, b in pairwise(_standing(step, node) for step in diagram.steps)]
-    badges = {after[0]: after[1] for before, after in reversed(changes) if before != after and after[0] in ROLES}
-    words = [f"{role}{term} {ROLES[role]} of term {term}" for role, term in badges.items() if term is not None]
-    words += dict.fromkeys(text for kind, text in WALLS.items() if kind in kinds)
+    words = dict.fromkeys(text for kind, text in WALLS.items() if kind in kinds)
     return "".join(f" · {word}" for word in words)
 
 
@@ -125,9 +123,17 @@ def _style(role: str) -> str:
     return ROLES.get(role) or (role if role in ("down", "paused") else "")
 
 
+def _badge_text(role: str, term: int | None) -> str:
+    name = _style(role) or visible(role, 12)
+    return name if term is None or role == "paused" else f"{name} {term}"
+
+
+def _badge_width(role: str, term: int | None) -> int:
+    return 12 + 6 * len(_badge_text(role, term))
+
+
 def _badge(x: str, y: float, role: str, term: int | None) -> str:
-    words = role if role in ("down", "paused") else visible(role, 2) + ("" if term is None else str(term))
-    width = 10 + 6 * len(words)
+    words, width = _badge_text(role, term), _badge_width(role, term)
     return (
         f'<g class="standing {_style(role)}"><rect x="{x}" y="{y - 7:g}" width="{width}" height="14" rx="7" '
         f'transform="translate({-width // 2})"/><text x="{x}" y="{y + 3:g}">{escape(words)}</text></g>'
@@ -254,7 +260,8 @@ class Lanes:
         worded, outage = step.worded, step.marks[0].kind == OUTAGE
         node, plate = _owner(step), f'filter="url(#{self._name}-{"red-" if step.offending else ""}plate)"'
         if node not in self._number:
-            text = escape(visible(step.marks[0].text, 90))
+            whole = visible(step.marks[0].text)  # the page shows it beside the diagram
+            text = escape(whole) if len(whole) <= MAX_CENTRED else "the cuts change: select this row to see them"
             return f'<text x="50%" y="{y + 4:g}" class="event-text outage centred" {plate}>{text}</text>'
         lane, labels = self._number[node], [label(mark, step) for mark in worded]
         x, dot = self.x(lane), ""
@@ -267,7 +274,7 @@ class Lanes:
             for mark, text in zip(worded, labels, strict=True)
         )
         badged = number and _standing(step, node) != _standing(self._steps[number - 1], node)
-        away = 28 if outage else 18 if badged else 10
+        away = _badge_width(*_standing(step, node)) // 2 + 6 if badged or outage else 10
         way = self._side(number, lane, (away + LETTER * len(" · ".join(labels))) / WIDTH)
         if self._arrives(number, lane, way):
             away = max(away, 24)  # the tip of the arrow stays visible

@@ -77,8 +77,7 @@ const clientOf = (row) => `p${ops.process[row]}${raw.file?.clients[ops.process[r
 const proves = new Map();
 raw.anomalies.forEach((anomaly, a) => {
   anomaly.rows = anomaly.operations.map((index) => rowOf.get(index)).filter((row) => row !== undefined);
-  anomaly.causes = anomaly.causes.map((index) => rowOf.get(index)).filter((row) => row !== undefined);
-  [...anomaly.rows, ...anomaly.causes].forEach((row) => {
+  anomaly.rows.forEach((row) => {
     if (!proves.has(row)) proves.set(row, []);
     proves.get(row).push(a);
   });

@@ -11,14 +11,16 @@ function toggleTheme(to) {
 
 const paintAll = () => { for (const [, paint] of painters) paint(); placeCursor(); };
 
-function periodOf(anomaly) {                            // the seconds around an anomaly; null if it has no time
-  const times = anomaly.moments.map(([t]) => t);
-  if (!anomaly.rows.length && !times.length && anomaly.focus) times.push(anomaly.focus.cause ?? anomaly.focus.start, anomaly.focus.start, anomaly.focus.end);
-  if (!anomaly.rows.length && !times.length) return null;
-  const [from, to] = anomaly.rows.length ? windowOf([...anomaly.rows, ...anomaly.causes]) : [Math.min(...times), Math.max(...times)];
-  if (raw.file && anomaly.rows.length) return [from, to];
-  const before = anomaly.rows.length ? 1_200_000 : Math.max(1_200_000, (to - from) / 4);     // causes come first
-  return [from - before, to + before / 3];
+const LONGEST_OPENING_US = 6_000_000;
+
+function periodOf({ rows: proof, moments, focus, operations }) {     // the seconds around an anomaly; null if it has no time
+  if (raw.file && proof.length) return windowOf(proof);
+  const times = proof.length ? windowOf(proof) : moments.map(([t]) => t);
+  if (!times.length && !focus) return null;
+  const [from, to] = [Math.min(...times), Math.max(...times)];
+  if (times.length && to - from <= LONGEST_OPENING_US) return [from - 1_200_000, to + 400_000];     // causes come first
+  const at = focus ? logTime({ focus, operations }) : to;      // of a long anomaly: the wrong answer, or where the stall began
+  return [at - LONGEST_OPENING_US / 2, at + LONGEST_OPENING_US / 2];
 }
 
 function showAnomaly(a) {
@@ -74,8 +76,12 @@ document.addEventListener('click', (event) => {
 window.addEventListener('hashchange', follow);
 document.querySelectorAll('[data-show]').forEach((node) => node.addEventListener('click', () => { view.cameFrom = node; showAnomaly(Number(node.dataset.show)); }));
 document.querySelectorAll('[data-copy]').forEach((node) => node.addEventListener('click', async () => {
-  const text = document.getElementById(node.dataset.copy).textContent;
-  try { await navigator.clipboard.writeText(text); node.textContent = 'copied'; } catch { getSelection().selectAllChildren(document.getElementById(node.dataset.copy)); }
+  const source = document.getElementById(node.dataset.copy);
+  try { await navigator.clipboard.writeText(source.textContent); node.textContent = 'copied'; } catch {     // no clipboard: select the text
+    source.closest('details')?.setAttribute('open', '');
+    source.scrollIntoView({ block: 'nearest' });
+    getSelection().selectAllChildren(source);
+  }
 }));
 const tools = { 'zoom-in': () => zoom(0.5), 'zoom-out': () => zoom(2), left: () => pan(-0.4), right: () => pan(0.4), fit, theme: () => toggleTheme(), keys: () => help.showModal() };
 for (const [id, action] of Object.entries(tools)) document.getElementById(id).addEventListener('click', action);
@@ -87,6 +93,7 @@ window.matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () 
 window.addEventListener('resize', () => { density = null; redraw(); });
 new ResizeObserver(redraw).observe(board);
 window.addEventListener('beforeprint', () => { root.dataset.print = root.dataset.theme || 'auto'; root.dataset.theme = 'light'; readTheme(); paintAll(); });
+window.addEventListener('beforeprint', () => document.querySelectorAll('#proof, #diagnosis').forEach((fold) => { fold.open = true; }));
 window.addEventListener('afterprint', () => { if (root.dataset.print === 'auto') delete root.dataset.theme; else root.dataset.theme = root.dataset.print; delete root.dataset.print; readTheme(); paintAll(); });
 
 if (window.innerWidth <= 640) document.getElementById('more').open = false;
@@ -119,7 +126,6 @@ const tests = {
   },
   order: () => { const order = shownOrder(); return order && { ...order, times: timesOf(order.rows) }; },
   ticks: () => ticks(view.t0, view.t1, 8).map(([, text]) => text),
-  fits: (text, room) => fits(board.getContext('2d'), text, room),
   brief,
   inOneColour: (paint) => {
     const kept = ink;

@@ -42,18 +42,21 @@ function paintMarks(pen, width) {                       // search matches, the p
     if (drawn && mine) named.push(drawn);
   }
   if (chosen && !named.some(({ i }) => i === chosen.i)) named.push(chosen);
+  paintBarLabels(pen, paintNames(pen, named, width));
   paintOrder(pen, width, true);
-  paintNames(pen, named, width);
 }
 
 function paintNames(pen, named, width) {                // "#93" beside each bar, where it hides no other name or bar of these
   const taken = named.map(({ x0, x1, y }) => [x0 - 4, x1 + 4, y]);
+  taken.push(...rows.flatMap((row) => (row.labels ?? []).map(([from, to]) => [from, to, row.y + 11])));
+  const others = taken.length;
   pen.font = '700 10px system-ui, sans-serif';
   for (const { i, x0, x1, y, colour } of named) {
     const w = pen.measureText(nameOf(i)).width + 8;
     const places = [0, -14, 14].flatMap((dy) => [[x0 - w - 8, y + dy], [x1 + 8, y + dy], [Math.max(x0, gutter()), y + dy]]);
     const free = ([x, at]) => x >= gutter() && x + w <= width && !taken.some(([from, to, other]) => x < to && x + w > from && Math.abs(at - other) < 13);
-    const [x, at] = places.find(free) ?? places[2];
+    if (!places.some(free)) continue;
+    const [x, at] = places.find(free);
     taken.push([x, x + w, at]);
     pen.fillStyle = colour;
     pen.fillRect(x, at - 6.5, w, 13);
@@ -61,4 +64,5 @@ function paintNames(pen, named, width) {                // "#93" beside each bar
     pen.fillText(nameOf(i), x + 4, at + 0.5);
   }
   pen.font = '11px system-ui, sans-serif';
+  return taken.slice(others);
 }

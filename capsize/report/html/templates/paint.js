@@ -59,7 +59,8 @@ function prepare(canvas, height) {                      // size a canvas to its 
 }
 
 const printing = () => 'print' in document.documentElement.dataset;
-const gutter = () => (window.innerWidth < 700 ? 46 : 64);
+const longestName = Math.max(0, ...[...raw.nodes.map((node) => node.name), ...raw.lanes].map((name) => (name || 'clients').length));
+const gutter = () => Math.max(window.innerWidth < 700 ? 50 : 64, Math.min(9 * longestName + 9, window.innerWidth / 3, 200));
 
 function axis(pen, left, width, top, bottom, label) {   // vertical lines at round times; label: y of the words
   const room = Math.max(80, pen.measureText(time(END)).width + 30);
@@ -76,13 +77,5 @@ function axis(pen, left, width, top, bottom, label) {   // vertical lines at rou
   pen.stroke();
 }
 
-function fits(pen, text, room) {                        // the part of a text that fits, "" if it is too short
-  if (room < 6) return '';
-  if (pen.measureText(text).width <= room) return text;
-  const all = letters(text);
-  for (let most = Math.min(all.length - 1, Math.floor(room / 5)); most >= 2; most -= Math.ceil(most / 12)) {
-    const part = `${all.slice(0, most).join('')}…`;
-    if (pen.measureText(part).width <= room) return part;
-  }
-  return '';
-}
+// The first of these texts that fits, else "". A label is never cut; the pointer shows what has no room.
+const fitting = (pen, room, ...texts) => texts.find((text) => pen.measureText(text).width <= room) ?? '';

@@ -14,6 +14,7 @@ const heights = { full: 0, quiet: 0 };
 const fade = document.getElementById('fade');
 const bands = raw.bands;
 const bandLanes = [];
+const barLabels = [];
 const releasesOf = (name) => (Object.hasOwn(raw.releases, name) ? raw.releases[name] : []);
 
 function shadedPeriods(node) {                          // [from, to] without overlaps, so that shades never add up
@@ -102,7 +103,7 @@ function paintLabel(pen, row, y, left) {
     const at = Math.min(firstAt(list, ops.end_us, view.t0), list.length - 1);
     text = at < 0 ? '' : `p${ops.process[list[at]]}`;
   }
-  pen.fillText(fits(pen, text, left - 9), row.kind === 'node' ? 4 : 8, row.kind === 'node' ? y + 11.5 : y + row.h / 2);
+  pen.fillText(fitting(pen, left - 9, text, brief(text, 12), brief(text, 6)), row.kind === 'node' ? 4 : 8, row.kind === 'node' ? y + 11.5 : y + row.h / 2);
   if (row.kind === 'node' && releasesOf(row.name).length) {
     pen.fillStyle = ink.muted;
     pen.font = '10.5px system-ui, sans-serif';
@@ -122,10 +123,11 @@ function paintHead(pen, width, head) {
   pen.clip();
   raw.phases.forEach(([t, name], k) => {
     const x = xOf(t, width);
-    const room = (k + 1 < raw.phases.length ? Math.min(xOf(raw.phases[k + 1][0], width), width) : width) - x - 8;
+    const until = Math.min(raw.phases[k + 1]?.[0] ?? Infinity, raw.experiments.find(([, end]) => end > t)?.[0] ?? Infinity);
+    const room = Math.min(xOf(until, width), width) - x - 8;
     pen.fillStyle = ink.muted;
     pen.fillRect(x, 2, 1.5, 14);
-    if (x > left - 2) pen.fillText(fits(pen, name, room), x + 5, 9);
+    if (x > left - 2) pen.fillText(fitting(pen, room, name), x + 5, 9);
   });
   for (const [start, end, outcome] of raw.experiments) {  // liveness mode
     const x0 = Math.max(left, xOf(start, width));
@@ -134,7 +136,7 @@ function paintHead(pen, width, head) {
     pen.fillStyle = outcome === 'stalled' ? ink.accent : ink.muted;
     pen.fillRect(x0, 2, x1 - x0, 14);
     pen.fillStyle = ink.card;
-    pen.fillText(fits(pen, `faults held: ${outcome}`, Math.min(x1, width) - x0 - 6), x0 + 4, 9.5);
+    pen.fillText(fitting(pen, Math.min(x1, width) - x0 - 6, `faults held: ${outcome}`, outcome), x0 + 4, 9.5);
   }
   for (const band of view.quiet ? [] : bands) {
     const { text: label, start, end, landed, shades, lane, next } = band;
@@ -153,7 +155,7 @@ function paintHead(pen, width, head) {
     pen.setLineDash([]);
     pen.fillStyle = ink.ink;
     const from = Math.max(x0, left) + 4;                 // as far as the next one of its row
-    const text = fits(pen, label, Math.min(xOf(next, width), width) - from - 2);
+    const text = fitting(pen, Math.min(xOf(next, width), width) - from - 2, label, landed ? band.name : '');
     pen.fillText(text, from, y + BAND / 2 - 1);
     band.right = Math.max(x1, from + pen.measureText(text).width);      // a click on its name counts, too
   }
@@ -209,7 +211,7 @@ function paintReleases(pen, row, width) {               // hollow before the upg
     pen.strokeStyle = ink.muted;
     pen.strokeRect(x0 + 0.5, y + 0.5, x1 - x0 - 1, RELEASE - 3);
     pen.fillStyle = upgraded ? ink.card : ink.ink;
-    pen.fillText(fits(pen, name, x1 - x0 - 8), x0 + 4, y + RELEASE / 2 - 0.5);
+    pen.fillText(fitting(pen, x1 - x0 - 8, name), x0 + 4, y + RELEASE / 2 - 0.5);
   }
 }
 
@@ -236,12 +238,13 @@ function paintNode(pen, row, y, width) {
     for (const [start, end] of assumed) pen.fillRect(start, y + box[0], end - start, box[1]);
     pen.globalAlpha = 1;
     if (role === 'down') { pen.lineWidth = 1; pen.strokeStyle = ink.down; pen.strokeRect(x0 + 0.5, y + 3.5, x1 - x0 - 1, 15); }
-    if (view.quiet || x1 - x0 < 40) continue;
+    if (x1 - x0 < 40) continue;
     const sure = assumed.find(([since, until]) => until > since)?.[0] ?? x1;     // the label stands on the part that is confirmed
     const isSure = sure - x0 >= 40;
-    const label = `${isDown || term < 0 ? role : `${role} · term ${term}`}${isSure ? '' : '?'}`;
+    const label = isDown || term < 0 ? role : `${role} · term ${term}`;
+    pen.font = `${isSure ? '' : 'italic '}11px system-ui, sans-serif`;
     const [start, end] = freeRoom(markers, x0 + 9, (isSure ? sure : x1) - 3, pen.measureText(label).width + 6);
-    const text = end - start < 28 ? '' : fits(pen, label, end - start - 6);
+    const text = fitting(pen, end - start - 6, label, role);
     if (!text) continue;
     row.labels.push([start + 3, start + 3 + pen.measureText(text).width]);
     const middle = y + (ROLE_BOX[role] ? 11.5 : 9);
@@ -249,6 +252,7 @@ function paintNode(pen, row, y, width) {
     pen.fillStyle = role === 'leader' && isSure ? ink.leader_ink : isDown || role === 'leader' ? ink.ink : ink.muted;
     pen.fillText(text, start + 3, middle);
   }
+  pen.font = '11px system-ui, sans-serif';
   let lastX = -10;
   for (const [t, event] of view.quiet ? [] : row.node.marks) {
     const x = xOf(t, width);
@@ -355,11 +359,21 @@ function bar(pen, i, x0, x1, y) {
   const from = Math.max(x0, gutter()) + (c === 2 && x0 >= gutter() ? 10 : 0);
   const room = Math.min(x1, board.clientWidth) - from;
   if (room < 24) return;
-  const text = fits(pen, room > 120 ? `${nameOf(i)} ${describe(i, true)}` : short(i), room - 6);
+  const text = fitting(pen, room - 6, `${nameOf(i)} ${describe(i, true)}`, short(i));
   if (!text) return;
-  if (c === 3) { pen.fillStyle = ink.info_soft; pen.fillRect(from + 3, y + top + 1, Math.min(room - 4, pen.measureText(text).width + 5), h - 2); }
-  pen.fillStyle = c === 0 ? ink.ok_ink : ink.ink;
-  pen.fillText(text, from + 5, y + top + h / 2 + 0.5);
+  barLabels.push({ text, c, x: from + 5, y: y + top + h / 2, alpha: pen.globalAlpha });
+}
+
+function paintBarLabels(pen, names) {                   // last, because the names of an anomaly's operations choose their places first
+  for (const { text, c, x, y, alpha } of barLabels.splice(0)) {
+    const w = pen.measureText(text).width;
+    if (names.some(([from, to, at]) => x < to && x + w > from && Math.abs(y - at) < 12)) continue;
+    pen.globalAlpha = alpha;
+    if (c === 3) { pen.fillStyle = ink.info_soft; pen.fillRect(x - 2, y - 4.5, w + 3, 9); }
+    pen.fillStyle = c === 0 ? ink.ok_ink : ink.ink;
+    pen.fillText(text, x, y + 0.5);
+  }
+  pen.globalAlpha = 1;
 }
 
 const rowAt = (y) => rows.find((row) => y >= row.y && y < row.y + row.h);

@@ -1,17 +1,15 @@
-"""What is drawn of an anomaly: how far its operations can be ordered, and the cycle of reasons."""
+"""What is drawn of an anomaly: how far its operations can be ordered."""
 
 from __future__ import annotations
 
 import itertools
 import json
 import random
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-import networkx as nx
 import pytest
 
 from capsize.checker.explain.linearizations import partial_linearizations
@@ -20,7 +18,6 @@ from capsize.checker.models.model import Inconsistent
 from capsize.diagnosis.catalog import meaning_of
 from capsize.history.operation import Operation, Outcome, Value
 from capsize.history.verdict import Anomaly
-from capsize.report.html.anomaly.cycle import OVER, READ, START, TIME, shortest_cycle
 from capsize.report.html.anomaly.drawings import Drawings, _draw_orders
 from capsize.report.html.anomaly.witness import Bar
 from capsize.report.html.anomaly.witness import place as place_bars
@@ -33,10 +30,6 @@ def op(
     process: int, f: str, value: Value, result: Value, call: int, ret: int | None, outcome: Outcome = "ok"
 ) -> Operation:
     return Operation(process, f, "k", value, call, ret, outcome, result, call, ret, f"n{process}")
-
-
-def named(operations: Sequence[Operation]) -> list[str]:
-    return [f"#{place}" for place in range(len(operations))]
 
 
 STALE = [op(1, "write", 1, None, 0, 1), op(2, "write", 2, None, 2, 3), op(3, "read", None, 1, 4, 5)]
@@ -148,93 +141,6 @@ def _allowed(order: Sequence[int], operations: Sequence[Operation]) -> bool:
         if isinstance(state, Inconsistent):
             return False
     return True
-
-
-# -- the cycle ---------------------------------------------------------------------------------------------------------
-
-
-def test_a_stale_read_is_a_cycle_of_two() -> None:
-    cycle = shortest_cycle(STALE, named(STALE))
-    assert [(arrow.before, arrow.after, arrow.kind) for arrow in cycle] == [(1, 2, TIME), (2, 1, OVER)]
-    assert re.fullmatch(r"#2 read\D*#0\D*#1 replaced\D*", cycle[1].why)
-
-
-def test_a_value_that_a_write_outside_the_witness_may_have_written_makes_no_arrow() -> None:
-    witness = [op(1, "cas", (0, 4), True, 2, 3), op(1, "write", 0, None, 4, 5), op(2, "read", None, 4, 6, 7)]
-    earlier = [op(3, "write", 4, None, -4, -3), op(3, "write", 0, None, 0, 1)]
-    cycle = shortest_cycle(witness, named(witness), earlier)
-    by_time, by_value = cycle
-    assert re.fullmatch(r"#1\D*answered before #2\D*called", by_time.why)
-    assert re.fullmatch(r"#2 read\D*#0\D*#1 replaced\D*", by_value.why)
-
-
-def test_reads_that_disagree_about_two_writes_are_a_cycle() -> None:
-    clash = [
-        op(1, "write", 1, None, 0, 9), op(2, "write", 2, None, 1, 10),
-        op(3, "read", None, 1, 20, 21), op(4, "read", None, 2, 22, 23), op(5, "read", None, 1, 24, 25),
-    ]  # fmt: skip
-    cycle = shortest_cycle(clash, named(clash))
-    assert cycle
-    assert {arrow.kind for arrow in cycle} <= {TIME, READ, OVER}
-    assert [arrow.after for arrow in cycle] == [*[arrow.before for arrow in cycle[1:]], cycle[0].before]
-
-
-def test_possible_histories_have_no_cycle() -> None:
-    fine = [STALE[0], STALE[1], op(3, "read", None, 2, 4, 5), op(4, "read", None, 2, 6, 7)]
-    assert shortest_cycle(fine, named(fine)) == []
-    overlap = [op(1, "write", 1, None, 0, 9), op(2, "write", 2, None, 1, 8), op(3, "read", None, 1, 10, 11)]
-    assert shortest_cycle(overlap, named(overlap)) == []
-
-
-def test_a_read_of_the_initial_value_after_a_write_is_a_cycle() -> None:
-    late = [op(1, "write", 1, None, 0, 1), op(2, "read", None, None, 2, 3)]
-    cycle = shortest_cycle(late, named(late))
-    assert [(arrow.before, arrow.after) for arrow in cycle] == [(0, 1), (1, 0)]
-    assert "initial value" in cycle[1].why
-
-
-@pytest.mark.parametrize("seed", range(120))
-def test_a_cycle_is_found_only_where_no_order_exists(seed: int) -> None:
-    """Values written once each: whatever the cycle says, the slow oracle must say it too."""
-    rng = random.Random(seed)
-    operations: list[Operation] = []
-    for process in range(rng.randint(2, 6)):
-        call, write = rng.randint(0, 8), rng.random() < 0.5
-        ret = call + rng.randint(1, 5)
-        read = rng.choice([None, *range(6)])
-        operations.append(
-            op(process, "write" if write else "read", process if write else None, None if write else read,
-               call * 10 + process, ret * 10 + process)
-        )  # fmt: skip
-    cycle = shortest_cycle(operations, named(operations))
-    possible = any(_allowed(order, operations) for order in itertools.permutations(range(len(operations))))
-    assert not (cycle and possible)
-    graph: nx.DiGraph[int] = nx.DiGraph([(arrow.before, arrow.after) for arrow in cycle])
-    assert not cycle or nx.is_strongly_connected(graph)
-    assert START not in {arrow.after for arrow in cycle}
-
-
-def test_a_transaction_that_saw_half_of_another_one_is_a_cycle() -> None:
-    both = (("write", "x", 1), ("write", "y", 1))
-    torn = [
-        op(1, "txn", both, both, 0, 9),
-        op(2, "txn", (("read", "x", None), ("read", "y", None)), (("read", "x", 1), ("read", "y", None)), 1, 8),
-    ]
-    cycle = shortest_cycle(torn, named(torn))
-    assert [(arrow.before, arrow.after, arrow.kind) for arrow in cycle] == [(0, 1, READ), (1, 0, OVER)]
-    assert "in y" in cycle[1].why
-    whole = [torn[0], op(2, "txn", torn[1].value, (("read", "x", 1), ("read", "y", 1)), 1, 8)]
-    assert shortest_cycle(whole, named(whole)) == []
-
-
-def test_write_skew_over_three_transactions_is_a_cycle() -> None:
-    def txn(process: int, write: str, read: str, call: int, ret: int) -> Operation:
-        return op(process, "txn", (("read", read, None), ("write", write, process)),
-                  (("read", read, None), ("write", write, process)), call, ret)  # fmt: skip
-
-    skew = [txn(1, "x", "y", 0, 9), txn(2, "y", "x", 1, 8)]
-    cycle = shortest_cycle(skew, named(skew))
-    assert sorted((arrow.before, arrow.after, arrow.kind) for arrow in cycle) == [(0, 1, OVER), (1, 0, OVER)]
 
 
 # -- traces ------------------------------------------------------------------------------------------------------------

@@ -17,6 +17,7 @@ from capsize.report.html.page import write_html
 
 pytestmark = [pytest.mark.slow, pytest.mark.long, pytest.mark.browser]
 OpenPage = Callable[..., Any]
+UNFOLD = "(node) => { node.closest('details').open = true; }"
 CONTRAST = """(node) => {
   const light = (colour) => colour.match(/[\\d.]+/g).slice(0, 3).map((part) => (part / 255) ** 2.2)
     .reduce((sum, part, k) => sum + part * [0.2126, 0.7152, 0.0722][k], 0.05);
@@ -28,7 +29,7 @@ OUTSIDE = """(node) => {
   const frame = node.querySelector('.scroll').getBoundingClientRect();
   return [...node.querySelectorAll('svg text')].filter((text) => {
     const box = text.getBoundingClientRect();
-    return box.width && (box.left < frame.left - 1 || box.right > frame.right + 1);
+    return box.width && (box.left < frame.left - 1 || box.right > frame.left + Math.max(frame.width, 620) + 1);
   }).map((text) => text.textContent);
 }"""
 
@@ -51,6 +52,7 @@ def boxes(figure: Any, node: int) -> list[tuple[str, bool]]:
 def test_keys_step_through_the_diagram_and_move_the_timeline(report: Path, open_page: OpenPage, scheme: str) -> None:
     page = open_page(report, 1280, 800, color_scheme=scheme)
     figure = page.locator(".stepper").first
+    figure.evaluate(UNFOLD)
     steps = json.loads(figure.get_attribute("data-steps"))["steps"]
     assert figure.locator(".told.wrong").inner_text() == "n3: #315 returns 2."
     assert figure.evaluate(CONTRAST) > 4.5
@@ -84,6 +86,7 @@ def test_no_words_leave_the_diagram(report: Path, open_page: OpenPage, width: in
     page = open_page(report, width, 800)
     page.emulate_media(media=media)
     figure = page.locator(".stepper").first
+    figure.evaluate(UNFOLD)
     assert figure.evaluate(OUTSIDE) == []
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     assert figure.locator(".logs").bounding_box()["width"] <= figure.locator(".moment").bounding_box()["width"] + 1
@@ -133,6 +136,7 @@ def test_nothing_crosses_the_letters_of_a_label(crowded: Path, open_page: OpenPa
     """The letters have the same pixels when lanes, arrows, badges and every second label are hidden."""
     page = open_page(crowded, width, 1200, color_scheme=scheme)
     svg = page.locator("svg.messages").first
+    svg.evaluate(UNFOLD)
     labels = svg.evaluate(LETTERS)
     assert len(labels) > 5
     assert [label["text"] for label in labels if label["contrast"] < 4.5] == []

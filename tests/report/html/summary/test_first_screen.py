@@ -1,4 +1,4 @@
-"""The first screen: it opens with the finding, names the client impact, and fits at every width."""
+"""The first screen: it opens with the finding, and shows the summary that the terminal has."""
 
 from __future__ import annotations
 
@@ -17,31 +17,34 @@ from stored_trials import stored_run
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.issue import open_report_with
 from capsize.campaign.trial import Trial, TrialResult
-from capsize.diagnosis.kinds import CAUSE
 from capsize.diagnosis.root_cause.violations import KINDS
 from capsize.history.store import read_json, write_json
 from capsize.nemesis.schedule import Schedule
 from capsize.report.html.page import SCRIPTS, render, write_html
 from capsize.report.html.sources import TEMPLATES
 from capsize.report.issue import write_issue
+from capsize.report.stored_run import StoredRun
+from capsize.report.summary import summarize
 
 OpenPage = Callable[..., Any]
 
 
+def text_of(markup: str) -> str:
+    return html.unescape(re.sub(r"<[^>]+>", "", markup))
+
+
 def header(page: str) -> list[str]:
-    lines = re.findall(r'<p class="(?:cause|also)">(.*?)</p>', page)
-    return [html.unescape(re.sub(r"<[^>]+>", "", line)) for line in lines]
+    """Return the headline, and the possible cause if there is one."""
+    lines = re.findall(r'(?:<p class="headline[^>]*>|<dt>Possible cause</dt>)(.*)', page)
+    return [text_of(line) for line in lines]
 
 
-def diagnosis(folder: Path) -> list[dict[str, Any]]:
-    """Return the stored diagnosis without the proved causes, after checking that the page shows its first line."""
-    lines = [line for line in read_json(folder / "verdict.json")["diagnosis"] if line["kind"] not in CAUSE]
-    assert header(render(folder))[1] == f"{lines[0]['label']}: {lines[0]['text']}"
-    return lines
+def diagnosis(page: str) -> list[str]:
+    return [text_of(line) for line in re.findall(r'<p class="also">(.*?)</p>', page)]
 
 
 def first_anomaly(page: str) -> str:
-    return re.findall(r"<article[^>]*>\s*<h3>([\w-]+)", page)[0]
+    return re.findall(r"<h2><strong>([\w-]+)", page)[0]
 
 
 @pytest.fixture(scope="module")
@@ -52,14 +55,14 @@ def lost(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return write_html(folder)
 
 
-def test_a_simulated_run_opens_with_the_finding_that_the_terminal_names_and_then_its_cause(lost: Path) -> None:
-    page = lost.read_text()
-    headline, cause = header(page)
-    assert first_anomaly(page) == "lost-write"
-    assert re.match(r"Client p\d+ on n\d wrote ", headline)
-    assert [line["kind"] for line in diagnosis(lost.parent)] == ["likely-cause"]
-    assert re.search(r"before they were committed\. First: n\d confirmed entry", cause)
-    assert "0x" not in cause
+def test_the_first_screen_has_the_summary_in_its_order_with_one_drawing(lost: Path) -> None:
+    page, summary = lost.read_text(), summarize(StoredRun.read(lost.parent), folder=lost.parent)
+    screen = page[page.index("<h1>") : page.index("</header>")]
+    assert "before they were committed" in summary.cause
+    parts = [summary.headline, "lost-write", *(row.text for row in summary.rows), summary.cause, summary.next_step]
+    assert re.search(".*".join(map(re.escape, parts)), text_of(screen), re.DOTALL)
+    assert re.findall(r'class="(scene|witness|cycle|difference|because|messages)"', screen) == ["scene"]
+    assert not re.search(r"<details[^>]* open", page[: page.index('id="timeline"')])
 
 
 @pytest.mark.slow
@@ -69,11 +72,8 @@ def test_a_hunt_lets_the_report_open_with_its_own_finding(tmp_path: Path) -> Non
     keep(stored_run("reply.before_commit", "lost-write"), finding.run(result))
     report = write_html(finding.run(result))
     open_report_with(finding)
-    headline, impact = header(report.read_text())
     assert first_anomaly(report.read_text()) == "promised-before-durable"
-    assert headline.endswith(f"{KINDS['reply-before-commit'].one}.")
-    assert [line["kind"] for line in diagnosis(report.parent)] == ["client-impact"]
-    assert re.search(r"Client p\d+ on n\d wrote ", impact)
+    assert header(report.read_text())[0].endswith(KINDS["reply-before-commit"].one)
 
 
 def test_a_finding_in_a_later_chapter_comes_first_and_an_unknown_one_changes_nothing(
@@ -92,12 +92,6 @@ def test_a_finding_in_a_later_chapter_comes_first_and_an_unknown_one_changes_not
 
 
 @pytest.mark.slow
-def test_a_violation_after_the_wrong_response_is_not_called_its_cause(tmp_path: Path) -> None:
-    keep(stored_run("dedup.none", "violation-after-response"), tmp_path)
-    assert diagnosis(tmp_path)[0]["kind"] == "seen-later"
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bug", "case", "false"),
     [
@@ -107,7 +101,6 @@ def test_a_violation_after_the_wrong_response_is_not_called_its_cause(tmp_path: 
             "wrote 40001",
         ),  # the answer to that write names the entry of its repeat
         ("reply.index_only", "follower-ahead", "as a follower"),  # the follower had applied more than the missing write
-        ("log.no_tail_truncate", "one-event", "Likely cause"),  # one event broke both rules
     ],
 )
 def test_the_first_lines_blame_no_innocent_part(bug: str, case: str, false: str, tmp_path: Path) -> None:
@@ -122,16 +115,7 @@ def test_a_counter_that_is_too_high_is_shown_with_the_failed_increment_that_was_
     keep(stored_run("reply.timeout_as_fail", "double-increment"), tmp_path)
     page = render(tmp_path)
     assert first_anomaly(page) == "double-increment"
-    line = diagnosis(tmp_path)[0]
-    assert line["kind"] == "response-contradicts-log"
-    assert re.match(r"n\d answered #\d+ with fail .* applied it", line["text"])
     assert re.search(r"would fit[^.<]*failed[^.<]*took effect", page)
-
-
-@pytest.mark.slow
-def test_without_a_wrong_answer_the_page_says_so(tmp_path: Path) -> None:
-    keep(stored_run("commit.regress", "no-client-impact"), tmp_path)
-    assert diagnosis(tmp_path)[0]["kind"] == "no-client-impact"
 
 
 @pytest.mark.slow
@@ -139,11 +123,11 @@ def test_the_page_diagnoses_only_a_verdict_that_has_no_diagnosis(lost: Path, tmp
     folder = Path(shutil.copytree(lost.parent, tmp_path / "run"))
     verdict = read_json(folder / "verdict.json")
     write_json(folder / "verdict.json", verdict | {"diagnosis": [{"kind": "new", "label": "Stored", "text": "As is."}]})
-    assert header(render(folder))[1:] == ["Stored: As is."]
+    assert diagnosis(render(folder)) == ["Stored: As is."]
     write_json(folder / "verdict.json", verdict | {"diagnosis": []})
-    assert header(render(folder))[1:] == []
+    assert diagnosis(render(folder)) == []
     write_json(folder / "verdict.json", {name: value for name, value in verdict.items() if name != "diagnosis"})
-    assert header(render(folder)) == header(lost.read_text())
+    assert diagnosis(render(folder)) == diagnosis(lost.read_text())
 
 
 def test_the_text_to_copy_is_the_issue_and_never_that_of_another_verdict(
@@ -171,17 +155,16 @@ def test_no_string_of_a_script_spans_lines_because_the_page_strips_them() -> Non
 @pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.browser
-def test_the_small_timeline_is_on_the_first_screen_and_the_text_is_copied(lost: Path, open_page: OpenPage) -> None:
+def test_the_drawing_is_on_the_first_screen_and_the_text_is_copied(lost: Path, open_page: OpenPage) -> None:
     page = open_page(lost, 1280, 800, permissions=["clipboard-read", "clipboard-write"])
-    scene = page.locator(".scene").bounding_box()
+    scene = page.locator(".scene").first.bounding_box()
     assert scene["y"] < 400
     assert scene["y"] + scene["height"] < 800
     assert page.locator(".axes").bounding_box()["y"] > scene["y"]
     assert page.evaluate("document.documentElement.scrollHeight") < 4000
-    assert page.locator("#anomalies .badge").count() == 0
     page.get_by_role("button", name="Copy as text").click()
     assert page.evaluate("navigator.clipboard.readText()") == page.locator("#issue").text_content()
-    link = page.locator(".scene a.jump").first
+    link = page.locator(".scene p a.jump").first
     link.click()
     assert link.inner_text() in page.locator("#details").inner_text()
 
@@ -189,17 +172,9 @@ def test_the_small_timeline_is_on_the_first_screen_and_the_text_is_copied(lost: 
 @pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.browser
-@pytest.mark.parametrize(("width", "scheme"), [(360, "light"), (360, "dark"), (1280, "dark")])
-def test_no_words_of_the_small_timeline_overlap_or_leave_the_page(
-    lost: Path, open_page: OpenPage, width: int, scheme: str
-) -> None:
-    page = open_page(lost, width, 740, color_scheme=scheme)
-    boxes = sorted((words.bounding_box() for words in page.locator(".scene .step p").all()), key=lambda box: box["y"])
-    assert len(boxes) > 2
-    assert all(0 <= box["x"] <= box["x"] + box["width"] <= width for box in boxes)
-    assert all(a["y"] + a["height"] <= b["y"] + 1 for a, b in zip(boxes, boxes[1:], strict=False))  # noqa: RUF007
-    assert page.evaluate("document.documentElement.scrollWidth") <= width
-    colours = "node => ['color', 'backgroundColor'].map((name) => getComputedStyle(node)[name])"
-    for text in (".scene .violation b", ".scene .roles .leader"):
-        ink, paper = (sum(json.loads(f"[{rgb[4:-1]}]")) for rgb in page.locator(text).first.evaluate(colours))
-        assert abs(ink - paper) > 300
+@pytest.mark.parametrize("scheme", ["light", "dark"])
+def test_the_wrong_row_is_legible(lost: Path, open_page: OpenPage, scheme: str) -> None:
+    words = open_page(lost, color_scheme=scheme).locator(".step.wrong b").first
+    colours = words.evaluate("b => [getComputedStyle(b).color, getComputedStyle(b.parentElement).backgroundColor]")
+    ink, paper = (sum(json.loads(f"[{rgb[4:-1]}]")) for rgb in colours)
+    assert abs(ink - paper) > 300

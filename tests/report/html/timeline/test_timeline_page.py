@@ -193,10 +193,7 @@ def test_long_keys_are_short_and_stay_apart_and_emoji_stay_whole(tmp_path: Path,
     assert page.evaluate("document.documentElement.scrollWidth") <= 360
     page.get_by_role("button", name="only this key").click()
     assert page.evaluate("capsize.view.shown") == 3
-    cuts = page.evaluate(
-        "text => [capsize.brief(text), ...[70, 85, 100, 115].map((room) => capsize.fits(text, room))]", FAMILY * 50
-    )
-    assert {cut.replace(FAMILY, "") for cut in cuts} == {"…"}
+    assert page.evaluate("text => capsize.brief(text)", FAMILY * 50).replace(FAMILY, "") == "…"
 
 
 @pytest.mark.slow

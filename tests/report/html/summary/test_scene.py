@@ -1,15 +1,16 @@
-"""The small timeline and the table of faults for real nodes, which have polls and probes instead of traces."""
+"""The lanes and the table of faults for real nodes, which have polls and probes instead of traces."""
 
 from __future__ import annotations
 
-import html
 import json
 import re
 from collections.abc import Callable
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 
 import pytest
+from truth_of_scene import figures_of, lanes_of
 
 from capsize.history.formats import read_history
 from capsize.report.html.page import render, write_html
@@ -62,37 +63,43 @@ def store(folder: Path, lines: list[Line], events: tuple[Line, ...] = (), **meta
     return folder
 
 
-def lanes(folder: Path) -> dict[str, str]:
-    """Return the markup of each node's lane."""
-    page = render(folder)
-    figure = html.unescape(page[page.index('<figure class="scene"') : page.index("<figcaption>Time runs")])
-    return {lane.partition("<")[0]: lane for lane in figure.split('<div class="node"><b>')[1:]}
-
-
-def bands(lane: str) -> list[str]:
-    """Return the texts of a lane's bands, without the time of a poll."""
-    return re.findall(r'title="([^"]*?)(?:, when polled at [\d.]+ s)?, [\d.]+ s to [\d.]+ s"', lane)
+def lanes(folder: Path) -> dict[str, list[str]]:
+    """Return the states on each node's lane from top to bottom, without the times of polls."""
+    bands = lanes_of(figures_of(render(folder))[0])
+    return {node: [state for state, _ in groupby(text.partition(";")[0] for *_, text in bands[node])] for node in bands}
 
 
 def test_a_role_that_no_later_poll_confirms_says_when_it_was_polled(tmp_path: Path) -> None:
     polls = [poll(5.6, "n2", "leader", 3, last_s=4.9), poll(5.6, "n3", "follower", 2, last_s=4.9)]
-    shown = lanes(store(tmp_path, polls))
-    assert re.findall(r'<span class="follower assumed"[^>]*><b>([^<]*)', shown["n2"]) == [
-        "follower, term 2, when polled at 4.900 s"
-    ]
-    assert "assumed" not in shown["n3"]
+    shown = lanes_of(figures_of(render(store(tmp_path, polls)))[0])
+    assert [shown[node][-1][2] for node in ("n2", "n3")] == ["follower, term 2; last polled at 4.900 s", "follower"]
 
 
-@pytest.mark.parametrize(("name", "text"), [("kill", "down: kill"), ("kill-again", "down at times: kill-again")])
-def test_a_node_is_shown_down_only_if_its_fault_keeps_it_down(name: str, text: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(("name", "text"), [("kill", "down"), ("kill-again", "down at times")])
+def test_a_lane_has_the_role_that_a_kill_met_and_then_the_downtime(name: str, text: str, tmp_path: Path) -> None:
     kill = fault(name, "n1", 3, 3.1, 8, probed={"n1": {"alive": False}})
-    assert bands(lanes(store(tmp_path, kill))["n1"]) == [text]
+    assert lanes(store(tmp_path, [*kill, poll(9, "n1", "follower", 3, last_s=2.9)]))["n1"] == ["leader, term 2", text]
+
+
+def test_a_downtime_between_two_rows_is_drawn(tmp_path: Path) -> None:
+    lines = [*fault("kill", "n2", 3, 3.1, 4, probed={"n2": {"alive": False}}), poll(4.5, "n2", "leader", 3, last_s=2.9)]
+    assert lanes(store(tmp_path, lines))["n2"] == ["follower", "down", "leader, term 3"]
+
+
+def test_a_fault_that_found_a_leader_between_two_polls_shows_it_as_one(tmp_path: Path) -> None:
+    assert lanes(store(tmp_path, fault("slow-disk", "n3", 3, 3.1, 8, intended={"leader": "n3"})))["n3"][0] == "leader"
+
+
+@pytest.mark.parametrize(("fault_s", "tails"), [(4.9, 0), (5.1, 1)])
+def test_an_operation_has_a_tail_beside_the_rows_since_its_call(fault_s: float, tails: int, tmp_path: Path) -> None:
+    page = render(store(tmp_path, fault("slow-disk", "n2", fault_s, fault_s, 8)))
+    assert figures_of(page)[0].count('class="running"') == tails
 
 
 def test_a_pause_ends_when_the_node_answers_although_its_heal_is_recorded_later(tmp_path: Path) -> None:
     lines = [*fault("pause-process", "n3", 2, 2.1, 8), poll(4, "n3", "follower", 2, last_s=1.9)]
-    assert "paused" not in bands(lanes(store(tmp_path, lines))["n3"])
-    assert "paused" in bands(lanes(store(tmp_path, lines[:-1]))["n3"])
+    assert lanes(store(tmp_path, lines))["n3"][-1] == "follower"
+    assert lanes(store(tmp_path, lines[:-1]))["n3"][-1] == "follower, paused"
 
 
 def test_an_experiment_is_listed_with_its_probes(tmp_path: Path) -> None:
@@ -105,9 +112,7 @@ def test_an_experiment_is_listed_with_its_probes(tmp_path: Path) -> None:
 
 def test_a_step_that_names_its_time_shows_it_once(tmp_path: Path) -> None:
     synced = {"node": "n3", "ev": "had last synced at 5.299 s", "at_s": 5.299}
-    shown = lanes(store(tmp_path, [], (synced,)))
-    assert re.sub(r"<[^>]+>", "", shown["n3"]).count("5.299 s") == 1
-    assert "5.000 s" in re.sub(r"<[^>]+>", "", shown["n2"])
+    assert figures_of(render(store(tmp_path, [], (synced,))))[0].count("5.299 s") == 1
 
 
 @pytest.mark.parametrize(
@@ -123,25 +128,25 @@ def test_a_cut_is_shown_although_no_probe_lists_its_links_for_that_time(
 ) -> None:
     later = fault("partition", "n3", 12, 12.1, 13, probed={"dropped": CUTS})
     shown = lanes(store(tmp_path, [*fault(name, "n1", 3, inject_s, 8, **details), *later]))
-    assert bands(shown["n1"]) == ["leader, term 2", name]
-    assert bands(shown["n3"]) == ["follower, term 2"]
+    assert f"leader, term 2, {name}" in shown["n1"]
+    assert shown["n3"] == ["follower"]
 
 
-def test_a_probed_partition_is_shown_once_with_its_links(tmp_path: Path) -> None:
+def test_a_probed_partition_is_shown_on_its_smaller_side(tmp_path: Path) -> None:
     partition = fault("partition", "n1", 3, 3.1, 8, intended={"cuts": CUTS}, probed={"dropped": CUTS})
-    assert bands(lanes(store(tmp_path, partition))["n1"]) == ["leader, term 2", "cut off from n2 and n3"]
+    assert (lanes(store(tmp_path, partition))["n1"]) == ["leader, term 2", "leader, term 2, cut off"]
 
 
 def test_a_node_that_responds_in_a_newer_term_is_not_shown_in_the_polled_one(tmp_path: Path) -> None:
-    assert bands(lanes(store(tmp_path, [], term=3))["n2"]) == ["term 3, role unknown"]
-    assert bands(lanes(store(tmp_path, [], term=2))["n2"]) == ["follower, term 2"]
-    assert bands(lanes(store(tmp_path, [], term=3, served_by="n3"))["n2"]) == ["follower, term 2"]
+    assert (lanes(store(tmp_path, [], term=3))["n2"]) == ["term 3"]
+    assert (lanes(store(tmp_path, [], term=2))["n2"]) == ["follower, term 2"]
+    assert (lanes(store(tmp_path, [], term=3, served_by="n3"))["n2"]) == ["follower"]
 
 
 def test_a_role_that_changed_in_a_gap_between_polls_is_not_shown_in_the_gap(tmp_path: Path) -> None:
     shown = lanes(store(tmp_path, [poll(6, "n2", "leader", 3, last_s=4), poll(6, "n3", "follower", 2, last_s=4)]))
-    assert bands(shown["n2"]) == []
-    assert bands(shown["n3"]) == ["follower, term 2"]
+    assert shown["n2"] == ["role unknown"]
+    assert shown["n3"] == ["follower"]
 
 
 def test_an_election_stands_only_beside_the_fault_that_led_to_it(tmp_path: Path) -> None:
