@@ -18,7 +18,7 @@ from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, g
 from capsize.cluster.protocols.json_lines import JsonLinesClient, ProgramClient
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream, wait_for_port
-from capsize.cluster.system import Library, NodeStatus, RareState, System, choice, number
+from capsize.cluster.system import GroupStatus, Library, NodeStatus, RareState, System, choice, number
 from capsize.config import FaultProfile, SchedulePattern
 from capsize.errors import AdapterError, DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, Value, freeze
@@ -30,6 +30,7 @@ __all__ = [
     "Completed",
     "DefiniteError",
     "FaultProfile",
+    "GroupStatus",
     "HttpClient",
     "HttpStatusError",
     "Invocation",

@@ -20,6 +20,7 @@ from capsize.cluster.agent.no_proxy import no_proxy_for
 from capsize.cluster.agent.startable import NOEXEC, is_noexec
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client, in_background
+from capsize.cluster.groups import KnownGroups, in_group
 from capsize.cluster.node import SIGTERM, Command, Node
 from capsize.cluster.protocols.routes import configuring_nodes
 from capsize.cluster.setting_up import ClusterSetUp
@@ -69,6 +70,7 @@ class Cluster:
         self._starting = {node.name: threading.Lock() for node in nodes}
         self.backend = backend
         self.nodes: tuple[Node, ...] = tuple(nodes)
+        self.groups = KnownGroups([node.name for node in nodes])
         self.emptied: set[str] = set()
         """Removed members whose data was deleted, until they are added again."""
         self.is_restoring = False
@@ -242,6 +244,7 @@ class Cluster:
                 if error is None:
                     self._wait_for_joins(self.nodes, time.monotonic() + JOIN_S)
                     self._wait_for_clients(self.nodes, min(deadline, time.monotonic() + PORTS_S))
+                    self._wait_for_groups(deadline)
                     return time.monotonic() - began
                 # The last tries have little time and just time out: an earlier error says more.
                 if not isinstance(error, TimeoutError) or not last.startswith("a write"):
@@ -270,6 +273,19 @@ class Cluster:
                 return
             if waiting:
                 time.sleep(0.05)
+
+    def _wait_for_groups(self, deadline: float) -> None:
+        """Wait until every named group has a leader; log those that have none in time."""
+        while self.groups.are_named:
+            answers = [poll.status.groups or {} for poll in self.polls().values() if poll is not None]
+            led = {name for groups in answers for name, status in groups.items() if status.role == "leader"}
+            waiting = [name for name in self.groups.names if name not in led]
+            if not waiting:
+                return
+            if time.monotonic() >= deadline:
+                log.warning("groups without a leader: %s", ", ".join(waiting))
+                return
+            time.sleep(0.1)
 
     def _wait_for_clients(self, nodes: Sequence[Node], deadline: float) -> None:
         """Wait until these nodes, if they run, accept a client; log a warning for one that does not in time."""
@@ -336,24 +352,35 @@ class Cluster:
         )
 
     # -- status and leader -----------------------------------------------------------------------------------
-    def statuses(self, timeout_s: float = 1.0, *, without: Collection[str] = ()) -> dict[str, NodeStatus | None]:
+    @property
+    def main_group(self) -> str | None:
+        """The group that is meant where none is named; None if the system names no groups."""
+        names = self.groups.names
+        return self.system.main_group if self.system.main_group in names else next(iter(names), None)
+
+    def statuses(
+        self, timeout_s: float = 1.0, *, without: Collection[str] = (), group: str | None = None
+    ) -> dict[str, NodeStatus | None]:
         """Request the status of all nodes in parallel; None for a node that does not answer within `timeout_s`.
 
         A node gets no second request before the first has ended, so requests to a frozen node do not pile up.
-        The nodes in `without` are left out.
+        The nodes in `without` are left out. Of several groups, the statuses are those in `group`, or in the main one.
         """
         polls = self.polls(timeout_s, without=without)
-        return {name: None if poll is None else poll.status for name, poll in polls.items()}
+        group = group or self.main_group
+        return {name: None if poll is None else in_group(poll.status, group) for name, poll in polls.items()}
 
     def polls(self, timeout_s: float = 1.0, *, without: Collection[str] = ()) -> dict[str, Poll | None]:
-        """Like `statuses`, with the time of each request: a node that was frozen may answer an old one."""
+        """Like `statuses`, with all groups and the time of each request: a frozen node may answer an old one."""
         nodes = [node for node in self.nodes if node.name not in without]
         if "status" not in self.system.capabilities():
             return {node.name: None for node in nodes}
 
         def ask(node: Node) -> Poll:
             call_ns = time.monotonic_ns()
-            return Poll(self.system_of(node).status(node), call_ns, time.monotonic_ns())
+            poll = Poll(self.system_of(node).status(node), call_ns, time.monotonic_ns())
+            self.groups.hear(node.name, poll.status)
+            return poll
 
         for node in nodes:
             if node.name not in self._polls or self._polls[node.name].done():
@@ -373,9 +400,11 @@ class Cluster:
                 self._status_errors[node.name] = error
         return answers
 
-    def leader(self, timeout_s: float = 1.0, *, without: Collection[str] = ()) -> tuple[Node | None, int | None]:
+    def leader(
+        self, timeout_s: float = 1.0, *, without: Collection[str] = (), group: str | None = None
+    ) -> tuple[Node | None, int | None]:
         """Return the leader and its term; if several nodes claim to lead, the one with the highest term."""
-        name, term = leading(self.statuses(timeout_s, without=without))
+        name, term = leading(self.statuses(timeout_s, without=without, group=group))
         return (self.node(name) if name is not None else None), term
 
     def release(self) -> str | None:

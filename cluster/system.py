@@ -51,6 +51,20 @@ class NodeStatus:
     """The latest things that the adapter's own monitors saw through this node, as JSON objects with a `kind`.
 
     The history records each one once, and `checker/cluster/observations.py` checks them."""
+    groups: Mapping[str, GroupStatus] | None = None
+    """For a system with several Raft groups: the status of each replica on this node, by the name of its group.
+
+    It replaces the role, term and indexes above. A node outside every group gives {}."""
+
+
+@dataclass(frozen=True, slots=True)
+class GroupStatus(NodeStatus):
+    """A node's view of one of its Raft groups (docs/how-to/test-your-server.md)."""
+
+    voters: Sequence[str] = ()
+    """The names of the voting nodes. If no node names them, all nodes that report the group vote."""
+    needs: Sequence[str] = ()
+    """The other groups that must have a quorum before this one owes service, such as that of the metadata."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +133,8 @@ class System(ABC):
 
     Its nodes must still agree on the voters in the end, and have as many as at the start.
     """
+    main_group: str = ""
+    """Of several Raft groups, the one that `members`, `snapshot` and the other hooks mean; "" for the first by name."""
     lacks: frozenset[str] = frozenset()
     """Operations that its clients do not support. `register` works without "cas"; other workloads may be refused."""
     has: frozenset[str] = frozenset()
@@ -251,6 +267,13 @@ class System(ABC):
 
     def status(self, node: Node) -> NodeStatus:
         """Request the current status of `node`; raise any exception if it does not answer."""
+        raise NotImplementedError
+
+    def group_of(self, node: Node, key: Any) -> str | None:
+        """Return the name of the Raft group that holds `key` now, or would hold it; None if that is unknown.
+
+        `node` has just given a status. capsize asks again while a key is in use, so keys may move.
+        """
         raise NotImplementedError
 
     def release(self, node: Node) -> str:
@@ -411,9 +434,10 @@ OPTIONAL = (
     "force_alone",
     "backup",
     "restore",
+    "group_of",
 )
 """The optional hooks, in the order they are listed."""
-ADDED_LATER = frozenset({"release", "learners", "force_alone", "backup", "restore"})
+ADDED_LATER = frozenset({"release", "learners", "force_alone", "backup", "restore", "group_of"})
 
 
 def is_hook(adapter: System | type[System], name: str) -> bool:

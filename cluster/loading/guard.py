@@ -23,7 +23,7 @@ WITHIN_S: Mapping[str, float] = {
     "traces": 10.0, "failpoints": 10.0, "members": 10.0, "replica": 20.0, "arm": 10.0, "transfer_leadership": 30.0,
     "add_member": 30.0, "remove_member": 30.0, "snapshot": 30.0, "shape_messages": 10.0, "dump_log": 60.0,
     "forgets": 10.0, "library": 1500.0, "release": 10.0, "unchecked": 10.0, "set_up_cluster": 30.0,
-    "learners": 10.0, "force_alone": 60.0, "backup": 60.0, "restore": 120.0,
+    "learners": 10.0, "force_alone": 60.0, "backup": 60.0, "restore": 120.0, "group_of": 10.0,
 }  # fmt: skip
 """How long a hook may take before it counts as hanging; callers of `status` have their own limit."""
 
@@ -56,6 +56,7 @@ RETURNS: Mapping[str, tuple[str, Callable[[object], bool]]] = {
     "client": ("a Client", _is(Client)),
     "own_client": ("a Client or None", lambda result: result is None or isinstance(result, Client)),
     "status": ("a NodeStatus", _is(NodeStatus)),
+    "group_of": ("the name of a group, or None", lambda result: result is None or isinstance(result, str)),
     "traces": ("a tuple of file names", _texts),
     "refuses": ("a dict: capability -> why", _lines),
     "forgets": ("a reason, or an empty string", _is(str)),

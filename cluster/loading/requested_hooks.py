@@ -17,7 +17,7 @@ from capsize.cluster.loading.guard import WITHIN_S
 from capsize.cluster.loading.typed_values import WrongValueError, convert
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.json_lines import ProgramClient
-from capsize.cluster.system import NodeStatus, System
+from capsize.cluster.system import GroupStatus, NodeStatus, System
 from capsize.errors import AdapterError, DefiniteError
 
 STATUS_S = 1.0
@@ -50,6 +50,7 @@ class HookRequests:
         self._system = system
         self._connect = connect
         self._status_clients: dict[str, HookClient] = {}
+        self._locating_clients: dict[str, HookClient] = {}
         self._timeouts: dict[str, int] = {}
         """Node that was asked for its status -> how many of the last requests timed out."""
         self._lock = threading.Lock()
@@ -60,6 +61,8 @@ class HookRequests:
             with tempfile.TemporaryDirectory(prefix="capsize-data-") as folder:
                 return WITH_FILES[hook.name](functools.partial(self._send, hook), Path(folder), *arguments)
         node, value = hook.address(self._system, arguments)
+        if hook.name == "group_of":
+            return self._group_of(hook, node, value)
         return self._status(node) if hook.name == "status" else self._send(hook, node, value)
 
     def _send(self, hook: Hook, node: Node, value: Any) -> Any:
@@ -72,6 +75,25 @@ class HookRequests:
                 if hook.name not in OF_STOPPED_NODES:
                     raise
             result = client.request(hook.request, value)
+        return self._parse_result(hook, node, result)
+
+    def _group_of(self, hook: Hook, node: Node, key: Any) -> Any:
+        """Request the group of a key. There are many keys, so the client is kept until it has an error."""
+        kept = self._locating_clients.pop(node.name, None)
+        client = kept or self._connect(node)
+        try:
+            if kept is None:
+                client.timeout_s = STATUS_S
+                client.open()
+            result = client.request(hook.request, key)
+        except BaseException:
+            client.close()
+            raise
+        if self._locating_clients.setdefault(node.name, client) is not client:
+            client.close()
+        return self._parse_result(hook, node, result)
+
+    def _parse_result(self, hook: Hook, node: Node, result: Any) -> Any:
         if hook.result in (NoneType, bytes):
             return None
         try:
@@ -117,14 +139,27 @@ class HookRequests:
         if not isinstance(result, dict):
             shown = json.dumps(result)
             raise AdapterError(f"{name}: {shown} is not a valid answer to status; expected ok with an object as result")
-        if "role" not in result:
+        if "role" in result:  # then `groups` may be the server's own field, with another meaning
+            return NodeStatus(**_status_fields(NodeStatus, node, result))
+        if "groups" not in result:
             raise AdapterError(f"{name}: the client's answer to status has no role; got {json.dumps(result)}")
-        fields: dict[str, Any] = {key: result[key] for key in NodeStatus.__dataclass_fields__ if key in result}
-        fields.pop("observations", None)  # only monitors make these; a server's status may use the name otherwise
-        fields["node"] = node.name
-        if isinstance(fields["role"], str):
-            fields["role"] = fields["role"].lower()  # many servers write "Leader"
-        return NodeStatus(**fields)
+        groups = result["groups"]
+        if not isinstance(groups, dict) or not all(isinstance(each, dict) for each in groups.values()):
+            shown = json.dumps(groups)[:200]
+            raise AdapterError(f"{name}: in the answer to status, groups is {shown}; expected an object of objects")
+        statuses = {group: GroupStatus(**_status_fields(GroupStatus, node, each)) for group, each in groups.items()}
+        return NodeStatus(node.name, wrong=result.get("wrong") or "", groups=statuses)
+
+
+def _status_fields(kind: type[NodeStatus], node: Node, answer: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the arguments of `kind` in a client's answer."""
+    fields = {key: answer[key] for key in kind.__dataclass_fields__ if answer.get(key) is not None}
+    fields.pop("observations", None)  # only monitors make these; a server's status may use the name otherwise
+    fields.pop("groups", None)
+    fields["node"] = node.name
+    if isinstance(fields.get("role"), str):
+        fields["role"] = fields["role"].lower()  # many servers write "Leader"
+    return fields
 
 
 Send = Callable[[Node, Any], Any]
