@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import io
 import re
 import shlex
+from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 
 import pytest
@@ -17,7 +19,7 @@ DOCS = Path(__file__).resolve().parents[2] / "docs"
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "commands"), [("check-a-log.md", 3), ("check-a-history.md", 1)])
 def test_the_commands_print_what_the_page_shows(
-    name: str, commands: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    name: str, commands: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
     page = (DOCS / "how-to" / name).read_text(encoding="utf-8").replace("\\\n", "")
@@ -26,10 +28,11 @@ def test_the_commands_print_what_the_page_shows(
     examples = re.findall(r"```console\n\$ capsize (.*?)\n(.*?)```", page, re.DOTALL)
     assert len(examples) == commands
     for command, shown in examples:
-        assert invoke(shlex.split(command)) == {"VALID": 0, "INVALID": 1, "ERROR": 255}[shown.split()[0]]
-        printed = "".join(capsys.readouterr())
-        for line in shown.splitlines():
-            assert line.removesuffix("…").strip() in printed
+        with redirect_stdout(io.StringIO()) as terminal, redirect_stderr(terminal):
+            assert invoke(shlex.split(command)) == {"VALID": 0, "INVALID": 1, "ERROR": 255}[shown.split()[0]]
+        # A line that is only "…" stands for any lines; elsewhere, "…" stands for a part of its line.
+        lines = (r"(?:.*\n)*" if line.strip() == "…" else re.escape(line) + "\n" for line in shown.splitlines())
+        assert re.match("".join(lines).replace("…", ".*"), terminal.getvalue()), terminal.getvalue()
 
 
 def test_the_reference_has_every_anomaly_with_its_invariant_and_meaning() -> None:
