@@ -65,7 +65,8 @@ def with_reads_for_appends(history: History) -> History:
     pairs = zip(both.columns.process.tolist(), numbered.columns.process.tolist(), strict=True)
     readers = {reader: history.clients.get(client, str(client)) for reader, client in pairs if reader != client}
     columns = replace(both.columns, row=numbered.columns.row)
-    return replace(numbered, columns=columns, clients={**history.clients, **readers})
+    lines = numbered.first_lines.data if history.lines else history.lines
+    return replace(numbered, columns=columns, lines=lines, sessions=None, clients={**history.clients, **readers})
 
 
 def _spread(history: History) -> History:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import json
 import random
+import re
 from pathlib import Path
 from typing import Any
 
@@ -96,3 +97,9 @@ def test_concurrent_appends_are_valid_until_two_of_them_take_the_same_place(seed
         (tmp_path / "log").write_text(json.dumps(records))
         assert invoke(["check", str(tmp_path / "log")]) == code
         del records[2 + seed]["result"][-2]
+
+
+def test_the_answer_of_an_append_has_its_line_and_client(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    write(tmp_path / "log", "records", appends([1, 2, 3], [1], [1, 2], [1, 3]))
+    assert invoke(["check", str(tmp_path / "log")]) == 1
+    assert re.search(r"append 2 .*line 2.*\n.*\(2\) .*line 3", capsys.readouterr().out)
