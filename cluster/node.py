@@ -124,6 +124,9 @@ class Node:
         self.install_dir = f"{root}/install"
         self.data_dir = f"{root}/disk/data"
         self.log_dir = f"{root}/log"
+        self.uploaded: set[Path] = set()
+        """The files and folders of the controller that were copied to this node."""
+        self.started_with: Command | None = None
         self._number = number
         self._why_no_disks = why_no_disks
         self._boot = ""
@@ -160,6 +163,8 @@ class Node:
         """Copy a file or folder of the controller, or these bytes, to `target` on this node."""
         if not isinstance(source, bytes) and not source.is_dir() and not source.is_file():
             raise BackendError(f"{self.name}: cannot upload {source}: there is no such file or folder here")
+        if not isinstance(source, bytes):
+            self.uploaded.add(source)
         file_transfer.upload(
             self.agent, source, target, mode=mode, work_dir=f"{self.root}/run", write_file=self._write_file
         )
@@ -179,6 +184,7 @@ class Node:
     # -- the system's process --------------------------------------------------------------------------------
     def start(self, command: Command) -> int:
         """Start the system unless it is running; return the pid of its main process."""
+        self.started_with = command
         return self.agent.start(
             list(command.argv),
             dict(command.env),

@@ -2,40 +2,19 @@
 
 Starting from the version in which the bug was found, a binary search goes back to the version that introduced it, and
 another one forward to the version that fixed it. One run that shows the bug proves that a version has it. Runs without
-the bug prove nothing for certain: the number of tries follows from how often the bug came back where it was found, and
-the answer is an upper bound of its rate.
+the bug prove nothing for certain, so a version gets as many as `capsize replay` needs to confirm a repair.
 """
 
 from __future__ import annotations
 
-import math
 from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from capsize.campaign.shrink.shrinker import Tally
+from capsize.campaign.finding.rate import Tally
 from capsize.errors import AdapterError, UsageError
 
-CONFIDENCE = 0.95
 MAX_TRIES = 30
-
-
-def tries_for(rate: float) -> int:
-    """Return how many tries without the bug show with confidence `CONFIDENCE` that its rate is lower than `rate`.
-
-    >>> tries_for(1.0), tries_for(0.6), tries_for(0.2), tries_for(0.01)
-    (1, 4, 14, 30)
-    """
-    return 1 if rate >= CONFIDENCE else min(MAX_TRIES, math.ceil(math.log(1 - CONFIDENCE) / math.log(1 - rate)))
-
-
-def rate_upper_bound(tries: int) -> float:
-    """Return the upper bound, with confidence `CONFIDENCE`, of the rate of a bug that never came back in `tries` tries.
-
-    >>> round(rate_upper_bound(1), 2), round(rate_upper_bound(14), 2)
-    (0.95, 0.19)
-    """
-    return 1 - math.pow(1 - CONFIDENCE, 1 / tries)
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,20 +30,18 @@ class Bisected:
 
 @dataclass(slots=True)
 class Bisection:
-    """A search over versions. `attempts(version, max_tries)` repeats the finding and yields whether it came back."""
+    """A search over versions. `attempts(version)` repeats the finding and yields whether it came back."""
 
     versions: Sequence[str]
     """All versions, the oldest first."""
     known: str
     """The version in which the bug was found."""
     tries: int
-    attempts: Callable[[str, int], Generator[bool, None, None]]
+    attempts: Callable[[str], Generator[bool, None, None]]
     tallies: dict[str, Tally] = field(default_factory=dict[str, Tally])
-    """Results by version, including those of earlier searches."""
+    """Results by version."""
     missing: dict[str, str] = field(default_factory=dict[str, str])
-    """Versions that cannot be installed, with the reason."""
-    on_try: Callable[[], object] = lambda: None
-    """Called after each try."""
+    """Versions that cannot be installed or tested, with the reason."""
 
     def search(self) -> Bisected:
         """Find both changes. Raises UsageError if `versions` lacks the known one."""
@@ -98,13 +75,14 @@ class Bisection:
         """Return whether a version has the bug; None if it cannot be installed."""
         tally = self.tallies.get(version, Tally(0, 0))
         if not tally.came_back and tally.tries < self.tries and version not in self.missing:
-            with closing(self.attempts(version, self.tries - tally.tries)) as attempts:
+            with closing(self.attempts(version)) as attempts:
                 try:
                     for came_back in attempts:
                         self.tallies[version] = tally = Tally(tally.came_back + came_back, tally.tries + 1)
-                        self.on_try()
-                        if came_back:
+                        if came_back or tally.tries >= self.tries:
                             break
+                    else:
+                        self.missing[version] = "its runs proved nothing"
                 except AdapterError as error:
                     self.missing[version] = str(error)
         return None if version in self.missing else tally.came_back > 0

@@ -37,10 +37,15 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
         "log.csv --report page.html": "a log of your clients, with a report",
         "store/latest": "the newest run, again",
     },
+    "shrink": {
+        "store/latest": "the failure of the newest run",
+        "store/latest --out tests/bug.json": "keep the finding as a test",
+        "store/latest --for 30m": "give a rare bug more time",
+    },
     "replay": {
-        "store/latest": "the faults of the newest run",
-        "store/latest --resolved": "the same faults on the same nodes",
-        "store/latest --shrink": "the fewest faults that still fail",
+        "tests/bug.json": "is this bug still there?",
+        "tests --junit results.xml": "all findings in a folder",
+        "store/latest": "the faults of the newest run, once",
     },
     "cleanup": {
         "": "what crashed runs left on this machine",

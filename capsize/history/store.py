@@ -203,7 +203,12 @@ def run_folder(given: Path) -> Path:
         raise UsageError(f"{given}: this is the file of a campaign; expected one of the runs that it names")
     if not (given / RUN).is_file():
         raise UsageError(f"{given}: this is no run, it has no {RUN}; expected store/<name>/<time>-s<seed>, or a latest")
-    real = given.resolve()
+    return shown(given)
+
+
+def shown(path: Path) -> Path:
+    """Return a path without links; relative if it is below the working directory."""
+    real = path.resolve()
     return real.relative_to(Path.cwd()) if real.is_relative_to(Path.cwd()) else real
 
 

@@ -17,11 +17,13 @@ from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
+from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models.model import plain
 from capsize.checker.online import PrefixChecker
 from capsize.errors import in_words
-from capsize.history.operation import freeze
+from capsize.history.formats import read_history
+from capsize.history.operation import NEMESIS, freeze
 from capsize.history.verdict import Axis
 
 log = logging.getLogger(__name__)
@@ -65,7 +67,7 @@ class FirstAnomaly:
 class EarlyStop:
     """A thread that watches one file. Call `start`, watch `anomaly`, then call `stop` and `warning`.
 
-    It checks only linearizability: for other checkers, later operations may still explain an answer.
+    It checks only linearizability and crashes: for other checkers, later operations may still explain an answer.
     """
 
     def __init__(self, path: Path, checkers: Sequence[Checker]) -> None:
@@ -107,7 +109,9 @@ class EarlyStop:
                 while self.anomaly is None and not self._ending.wait(REST_S):
                     self._began_s = time.perf_counter()
                     *lines, left = (left + file.read()).split(b"\n")
-                    self._check([json.loads(line) for line in lines])
+                    events = [json.loads(line) for line in lines]
+                    self._check_crashes(events)
+                    self._check(events)
         except Exception as error:  # a bug here must not stop the run
             log.exception("the search for a first anomaly broke")
             self._broke = in_words(error)
@@ -116,6 +120,16 @@ class EarlyStop:
         ending = self._ending.wait(REST_FACTOR * (time.perf_counter() - self._began_s))
         self._began_s = time.perf_counter()
         return ending
+
+    def _check_crashes(self, events: Sequence[Mapping[str, Any]]) -> None:
+        """Ask the checker of crashes when a process has ended: a fault may excuse that."""
+        ended = [event for event in events if event.get("process") == NEMESIS and event.get("f") == "crash"]
+        if not ended:
+            return
+        history = read_history(self.path)
+        for crash in check_crashes(history).anomalies[:1]:
+            at_s = int(ended[0]["time_ns"]) / 1e9
+            self.anomaly = FirstAnomaly(at_s, at_s, int(ended[0]["index"]), len(history), crash.name, crash.because[0])
 
     def _check(self, events: Sequence[Mapping[str, Any]]) -> None:
         for checker in self._checkers:

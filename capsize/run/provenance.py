@@ -41,14 +41,20 @@ def users_program(system: System) -> dict[str, str] | None:
 
 
 def origin() -> dict[str, Any]:
-    """Return versions, machine and commit for run.json; unknown ones are None."""
+    """Return versions, machine, commit and working directory for run.json; unknown ones are None."""
     versions: dict[str, str | None] = {"capsize": __version__, "python": sys.version.split()[0]}
     for name in LIBRARIES:
         try:
             versions[name] = version(name)
         except PackageNotFoundError:
             versions[name] = None
-    return {"versions": versions, "kernel": platform.release(), "machine": platform.machine(), "commit": commit()}
+    return {
+        "versions": versions,
+        "kernel": platform.release(),
+        "machine": platform.machine(),
+        "commit": commit(),
+        "directory": str(Path.cwd()),
+    }
 
 
 def commit() -> str | None:

@@ -9,6 +9,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from capsize.testing.findings import replay_test
     from capsize.testing.fixture import ClusterUnderTest, LiveHistory
     from capsize.testing.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
     from capsize.testing.recorded_client import Answer, NotDone, NotKnown, RecordedClient
@@ -23,12 +24,13 @@ __all__ = [
     "NotKnown",
     "NotLanded",
     "RecordedClient",
+    "replay_test",
 ]
 
 
 def __getattr__(name: str) -> Any:
     if name in __all__:
-        for module in ("fixture", "manual_nemesis", "recorded_client"):
+        for module in ("fixture", "manual_nemesis", "recorded_client", "findings"):
             value = vars(import_module(f"{__name__}.{module}")).get(name)
             if value is not None:
                 return value

@@ -24,7 +24,7 @@ import pytest
 if TYPE_CHECKING:
     from capsize.config import RunConfig, Ssh
     from capsize.history.verdict import Verdict
-    from capsize.testing import ClusterUnderTest
+    from capsize.testing.fixture import ClusterUnderTest
 
 MARKER = "capsize"
 SETTINGS = {
@@ -83,13 +83,13 @@ def capsize(request: pytest.FixtureRequest) -> Generator[ClusterUnderTest, None,
     All operations of its clients are recorded, and checked when the test ends.
     """
     from capsize.errors import CapsizeError
-    from capsize.testing import ClusterUnderTest
+    from capsize.testing.fixture import ClusterUnderTest
 
     cluster = None
     with _own_log():
         try:
             config = _config(request)
-            cluster = ClusterUnderTest(config, _store(request.config), repeat=_repeat(request, config))
+            cluster = ClusterUnderTest(config, store_of(request.config), repeat=_repeat(request, config))
             cluster.open()
         except CapsizeError as error:
             stored = f"\n  stored in {cluster.folder}" if cluster is not None and cluster.folder.exists() else ""
@@ -317,7 +317,7 @@ def _ssh(options: pytest.Config) -> Ssh:
     return Ssh(**given)
 
 
-def _store(config: pytest.Config) -> Path:
+def store_of(config: pytest.Config) -> Path:
     """Return the folder for runs. A path in the ini file is relative to that file."""
     here = Path(config.invocation_params.dir)
     if given := str(config.getoption("capsize_store") or ""):

@@ -16,8 +16,8 @@ def search(guilty: range, known: str, *, missing: tuple[str, ...] = (), every: i
     """A bug in the versions of `guilty`, where it comes back in one of `every` tries."""
     asked: dict[str, int] = {}
 
-    def attempts(version: str, max_tries: int) -> Generator[bool, None, None]:
-        for _ in range(max_tries):
+    def attempts(version: str) -> Generator[bool, None, None]:
+        for _ in range(100):
             if version in missing:
                 raise AdapterError(f"{version} cannot be had")
             asked[version] = asked.get(version, 0) + 1
@@ -54,6 +54,12 @@ def test_versions_that_cannot_be_had_are_left_out() -> None:
     found = bisection.search()
     assert (found.introduced, found.fixed) == (("3.2", "3.4"), ("3.8", "3.10"))
     assert set(bisection.missing) == {"3.3", "3.9", "3.15"}
+
+
+def test_a_version_whose_runs_prove_nothing_is_not_called_fixed() -> None:
+    bisection = Bisection(["1", "2"], "1", 4, lambda version: (came_back for came_back in [False]))
+    assert bisection.search().fixed is None
+    assert set(bisection.missing) == {"2"}
 
 
 def test_the_version_of_the_finding_must_be_among_them() -> None:

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from capsize.analysis.coverage_point import CoveragePoint
+from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, choose_folder, claim_folder
 from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.testbeds.simulated import simulated_testbed
@@ -21,12 +22,14 @@ from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import TRIAL, Trial, TrialResult, read_trial
 from capsize.cli import invoke
 from capsize.cli.commands.hunt import as_text, note_on_unknown_runs
+from capsize.config import RunConfig
 from capsize.diagnosis.catalog import CATALOG
 from capsize.errors import BackendError, StoreError, UsageError
 from capsize.history import store
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule, Step
+from capsize.report.issue import issue_text
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
 from capsize.seed import stream
 
@@ -112,8 +115,7 @@ def test_one_bug_with_two_effects_is_one_finding_of_as_few_faults_as_it_needs(tm
     assert made.exit_code == 1
     assert made.runs == 70
     text = (finding.folder / "issue.md").read_text()
-    assert "event for event" in text
-    assert '"kind": "halves"' in text
+    assert "also showed: stale-read" in text
 
 
 def test_the_crash_of_a_real_server_does_not_hide_behind_another_finding(tmp_path: Path) -> None:
@@ -167,8 +169,7 @@ def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path)
     made = hunt(tmp_path / "hunt", Laid())
     made.run(Limits(3600, runs=70))
     (finding,) = made.findings
-    assert finding.best.trial.options == {"options": {"legs": "3"}, "nodes": 3}
-    assert (finding.folder / "issue.md").read_text().startswith("# a table legs=3: ")
+    assert finding.best.trial.options["options"] == {"legs": "3"}
 
 
 def test_runs_that_proved_nothing_are_counted_with_what_the_last_one_lacked(tmp_path: Path) -> None:
@@ -257,21 +258,19 @@ def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path)
     made.run(Limits(3600, runs=40))
     (finding,) = made.findings
     assert finding.sentence == "n1 and n2 refused committed requests."
-    assert "a table: n1 and n2 refused committed requests\n" in (finding.folder / store.ISSUE).read_text()
     assert hunt(tmp_path, testbed).findings[0].sentence == finding.sentence
 
 
 @pytest.mark.slow
-def test_the_issue_of_a_finding_has_the_diagnosis_of_its_run(tmp_path: Path) -> None:
+def test_the_issue_of_a_finding_has_the_proof_of_its_run(tmp_path: Path) -> None:
     trial = read_trial(Path(__file__).parents[1] / "golden" / "trials" / "vote.no_fsync.json")
     testbed = simulated_testbed("raft")
     made = Hunt(tmp_path, testbed, seed=7, asked={})
     made.triage.add(testbed.execute(trial), run_number=1)
     (finding,) = made.findings
-    added = Verdict.from_json(store.read_json(finding.run(finding.best) / store.VERDICT)).added_diagnosis
-    assert added
     issue = (finding.folder / store.ISSUE).read_text()
-    assert all(line.text in issue for line in added)
+    assert issue.partition("## How often")[0] == issue_text(finding.run(finding.best)).partition("## To repeat")[0]
+    assert read_finding(finding.folder).scenario.trial == trial
 
 
 def test_a_hunt_that_ended_early_says_that_fewer_faults_may_be_enough(tmp_path: Path) -> None:
@@ -296,26 +295,34 @@ def test_an_ignored_finding_hides_no_other(tmp_path: Path) -> None:
     assert made.exit_code == 0
 
 
-def test_what_comes_back_now_and_then_is_told_as_that(tmp_path: Path) -> None:
+def test_what_comes_back_now_and_then_has_its_rate(tmp_path: Path) -> None:
     testbed = Table(flaky=True)
     testbed.root = tmp_path / "hunt"
     made = hunt(tmp_path / "hunt", testbed)
     made.run(Limits(3600, runs=70))
     (finding,) = made.findings
-    assert finding.confirmed.tries == 5
+    assert 0 < finding.tally.came_back < finding.tally.tries == 10
     assert {step.kind for step in finding.best.trial.schedule.steps} == {"kill", "halves"}
     text = (finding.folder / "issue.md").read_text()
-    assert f"came back in {finding.confirmed.came_back} of 5 tries; with those below, in " in text
+    assert f"came back in {finding.tally} tries" in text
 
 
-def test_the_smallest_schedule_is_repeated_as_often_as_the_whole_one(tmp_path: Path) -> None:
-    testbed = Table()
+def test_a_finding_of_a_hunt_is_one_that_replay_takes(tmp_path: Path) -> None:
+    class Stored(Table):
+        def execute(self, trial: Trial) -> TrialResult:
+            result = super().execute(trial)
+            (tmp_path / result.evidence / store.RUN).write_text(json.dumps({"config": RunConfig(seed=1).to_json()}))
+            (tmp_path / result.evidence / store.SCHEDULE).write_text(trial.schedule.to_text())
+            return result
+
+    testbed = Stored()
     testbed.root = tmp_path
-    made = hunt(tmp_path, testbed)
-    made.run(Limits(3600, runs=70))
-    (finding,) = made.findings
-    assert not finding.open
-    assert re.search(r"came back\D*5 of 5\b.*below\D*5 of 5\b", (finding.folder / "issue.md").read_text())
+    hunt(tmp_path, testbed).run(Limits(3600, runs=70))
+    folder = tmp_path / FINDINGS / "lost-write"
+    finding = read_finding(folder)
+    assert str(finding.tally) == "10 of 10"
+    assert sorted(step.kind for step in finding.scenario.schedule.steps) == ["halves", "kill"]
+    assert re.search(r'(?s)10 of 10.*needs: kill.*"kind": "halves".*capsize replay', (folder / store.ISSUE).read_text())
 
 
 def test_a_finding_counts_each_repetition_as_soon_as_it_ended(tmp_path: Path) -> None:

@@ -61,7 +61,7 @@ PAGES_THAT_RUN = (
     "reference/schedules",
     "explanation/disks",
     "how-to/run-a-campaign",
-    "how-to/replay-and-shrink",
+    "how-to/confirm-a-repair",
 )
 
 
@@ -80,11 +80,11 @@ def test_every_command_of_a_page_is_run_with_a_shorter_load(
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
     lines = [line for block in BLOCK.findall(page.read_text()) for line in SHOWN.findall(block)]
-    if lines[0].startswith("replay"):
+    if lines[0].startswith("shrink"):
         lines.insert(0, "run")  # a replay needs a stored run
     for line in lines:
         words = shlex.split(line, comments=True)
-        if words[0] == "init" or any(word.startswith(("capsize-tests", "--shrink")) for word in words):
+        if words[0] in ("init", "shrink") or any(word.startswith(("capsize-tests", "tests/")) for word in words):
             continue  # tests/cli/commands/test_init.py fills in what is marked; what is shrunk must have failed
         if words[0] in ("run", "campaign"):
             long = any(word.startswith("--quiet-") for word in words)

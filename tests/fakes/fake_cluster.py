@@ -80,6 +80,7 @@ class FakeNode:
         self.address = self.advertised_host = "127.0.0.1"
         self.log_dir, self.data_dir, self.install_dir = "/log", "/data", "/install"
         self.agent = self.disk = self.clock = self.limits = self
+        self.uploaded, self.started_with = set(), None
 
     def _order(self, what: str) -> None:
         if self.name in self.world.gone:

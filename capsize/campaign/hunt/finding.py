@@ -1,48 +1,44 @@
 """A finding of a hunt: an anomaly, how often it comes back, and the smallest schedule that shows it.
 
 A finding has the name of the first anomaly in the first run that showed it. Every later run with that anomaly belongs
-to it, whatever else it shows, because one bug has many effects. Between other trials the hunt repeats each finding with
-fewer and fewer faults. Every try is on disk before the next one, so an interrupted hunt continues where it was.
+to it, whatever else it shows, because one bug has many effects. Between other trials the hunt shrinks each finding, as
+`capsize shrink` does. Every try is on disk before the next one, so an interrupted hunt continues where it was.
 
 findings/<name>/  finding.json  shrink.json  schedule.json  issue.md
 """
 
 from __future__ import annotations
 
-import math
+import json
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.shrink.shrinker import Candidate, Shrinker, Tally, TryLog
-from capsize.campaign.shrink.stored_run import seen_at_s
-from capsize.campaign.trial import TRIAL, Trial, TrialResult
+from capsize.campaign.finding.file import FILE as FILE
+from capsize.campaign.finding.file import Finding
+from capsize.campaign.finding.outcome import Outcome, observe
+from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.sources import finding_of_run
+from capsize.campaign.shrink import tries
+from capsize.campaign.shrink.candidate import Candidate
+from capsize.campaign.shrink.conclusion import conclude
+from capsize.campaign.shrink.search import Search
+from capsize.campaign.shrink.tries import PlannedTry, Purpose, Try, TryLog, tally_of
+from capsize.campaign.trial import TRIAL, TrialResult
 from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
+from capsize.errors import CapsizeError
 from capsize.history import store
+from capsize.report.stored_run import StoredRun
 from capsize.text.formatting import count
 
-FILE = "finding.json"
 TIMING_ANOMALIES = STALLS - {LEFT_BEHIND}
 """Anomalies that a busy machine can also cause. All others are contradictions in the recorded history."""
-CONFIRMING_TRIES = 5
-"""Repetitions of the whole schedule, and of the smallest one, that measure how often a finding comes back; one on the
-simulator."""
-MAX_MISS_RATE = 0.1
-"""Accepted probability that the shrinker rejects a smaller schedule which fails as often as the whole one."""
-MAX_TRIES_PER_CANDIDATE = 8
-MAX_TRIES = 120
-"""Of all schedules of a finding."""
-UNTRIED = Tally(0, 0)
-
-
-class _NeedsTryError(Exception):
-    """The shrinker cannot continue without a try of `candidate`."""
-
-    def __init__(self, candidate: Candidate) -> None:
-        super().__init__()
-        self.candidate = candidate
+SEARCH_S, SEARCH_RUNS = 600.0, 30
+"""The tries of a finding get this time, or that of this many runs if the system is slow."""
+UNTRIED = Tally()
 
 
 @dataclass(slots=True)
@@ -58,9 +54,9 @@ class HuntFinding:
     smallest: TrialResult | None = None
     """The smallest try that showed it again."""
     confirmed: Tally = UNTRIED
-    """How often it came back with the whole schedule."""
+    """How often it came back in all tries."""
     tally: Tally = UNTRIED
-    """How often it came back with the smallest schedule."""
+    """How often it came back in fresh tries of the best candidate."""
     open: bool = True
     """Whether there are more tries to make."""
     sentence: str = ""
@@ -69,6 +65,8 @@ class HuntFinding:
     """The fingerprint of a simulated testbed."""
     gone: str | None = None
     """Why its trial no longer shows it, if it does not."""
+    _search: Search | None = field(default=None, init=False, compare=False)
+    _planned: PlannedTry | None = field(default=None, init=False, compare=False)
 
     @property
     def name(self) -> str:
@@ -79,6 +77,12 @@ class HuntFinding:
     def best(self) -> TrialResult:
         """The smallest result that shows it."""
         return self.smallest or self.first
+
+    @property
+    def faults(self) -> int:
+        """The number of faults in the smallest result; those of a loop count once."""
+        is_searched = (self.folder / tries.FILE).exists() and self.search.log.tries
+        return len((self.search.best if is_searched else self.best.trial).schedule.steps)
 
     @property
     def exact(self) -> bool:
@@ -103,7 +107,8 @@ class HuntFinding:
             return "not tried again yet"
         if self.exact:
             return "comes back each time" if self.confirmed.came_back else "did not come back"
-        return f"came back in {self.confirmed.came_back} of {count(self.confirmed.tries, 'try', 'tries')}"
+        tally = self.tally if self.tally.tries else self.confirmed
+        return f"came back in {tally.came_back} of {count(tally.tries, 'try', 'tries')}"
 
     def record_smallest(self, result: TrialResult | None) -> None:
         """Save the smallest result that the testbed found by itself; None: the finding did not come back."""
@@ -114,47 +119,60 @@ class HuntFinding:
         self.write()
 
     # -- tries -------------------------------------------------------------------------------------------------------
-    def next_trial(self) -> Trial | None:
-        """Return the next try; None if the finding is as small as possible or does not come back."""
-        if not self.open:
-            return None
-        memory = TryLog(self.folder / "shrink.json")
-        whole = Candidate.of(self.first.trial)
-        repeated = _shrinker(memory, 1 if self.exact else CONFIRMING_TRIES)
+    @property
+    def search(self) -> Search:
+        """The search of `capsize shrink`, with the tries so far."""
+        if self._search is None:
+            whole = Candidate.of(self.first.trial)
+            limit_s = StoredRun.read(self.run(self.first)).facts.child("config").number("time_limit_s")
+            whole = replace(whole, time_limit_s=limit_s or whole.time_limit_s)
+            first = Try(whole, Purpose.SEARCH, observe(self.name, self.first, self.folder.parents[1]))
+            self._search = Search(
+                whole, first, TryLog(self.folder / tries.FILE, about={"trial": self.first.trial.name})
+            )
+        return self._search
+
+    @property
+    def evidence(self) -> set[str]:
+        """The names of the runs that it needs: the latest failure of each candidate may become the best."""
+        names = {self.run(self.first).name, self.run(self.best).name}
+        if self.open and not self.exact:
+            failures = [each for each in self.search.log.tries if each.outcome.came_back]
+            names.update({each.candidate.digest: each.outcome.run for each in failures}.values())
+        return names
+
+    def next_try(self) -> PlannedTry | None:
+        """Return the next try; None if the search is over."""
+        total_s = max(SEARCH_S, SEARCH_RUNS * self.first.seconds)
+        spent_s = sum(each.outcome.seconds for each in self.search.log.tries)
+        self._planned = self.search.next_try(total_s - spent_s, total_s)
+        self.open = self._planned is not None
+        return self._planned
+
+    def record_try(self, result: TrialResult) -> Outcome:
+        """Save the result of the try that `next_try` returned last."""
+        assert self._planned is not None, "no try was planned"
+        search, outcome = self.search, observe(self.name, result, self.folder.parents[1])
+        search.record(self._planned, outcome)
+        self.confirmed = Tally(tally_of(search.log.tries).came_back, len(search.log.tries))
+        self.tally = tally_of(search.log.of(search.best, Purpose.MEASURE))
+        best = search.failures_of_best[-1]
+        trial = best.candidate.applied_to(self.first.trial)
+        self.smallest = TrialResult(trial, False, best.outcome.related, (), best.outcome.seconds, best.outcome.run)
+        return outcome
+
+    def as_finding(self) -> Finding | None:
+        """Return what `capsize replay` needs; None if its run is not in the store."""
         try:
-            self.confirmed = repeated.tally(whole, all_tries=True)
-            if self.confirmed.came_back and memory.count < MAX_TRIES:
-                small, _ = _shrinker(memory, self._tries()).smallest(whole, seen_at_s=self._seen_at_s())
-                self.tally = repeated.tally(small, all_tries=True)
-        except _NeedsTryError as needed:
-            return needed.candidate.applied_to(self.first.trial)
-        self.open = False
-        return None
-
-    def _seen_at_s(self) -> float | None:
-        folder = self.run(self.first)
-        return seen_at_s(folder) if not self.exact and (folder / store.VERDICT).exists() else None
-
-    def _tries(self) -> int:
-        """Return how many tries each smaller schedule gets: more if the whole schedule fails rarely."""
-        missing = 1 - self.confirmed.came_back / self.confirmed.tries
-        return (
-            1
-            if missing <= MAX_MISS_RATE
-            else min(MAX_TRIES_PER_CANDIDATE, math.ceil(math.log(MAX_MISS_RATE) / math.log(missing)))
-        )
-
-    def record_try(self, result: TrialResult) -> None:
-        """Save the result of a try."""
-        came_back = self.name in result.names
-        candidate = Candidate.of(result.trial)
-        if came_back and _size(candidate) <= _size(Candidate.of(self.best.trial)):
-            self.smallest = result
-            self.write()
-        memory = TryLog(self.folder / "shrink.json")
-        memory.add(candidate, came_back)
-        self.confirmed = memory.tally(Candidate.of(self.first.trial))
-        self.tally = memory.tally(Candidate.of(self.best.trial))
+            finding = finding_of_run(self.run(self.best), self.name)
+        except CapsizeError:
+            return None
+        scenario = finding.scenario
+        if not isinstance(scenario, RealScenario):
+            return finding
+        if not self.search.log.tries:  # a hunt of an earlier release has only the counts
+            return replace(finding, tally=self.tally if self.tally.came_back else self.confirmed)
+        return conclude(self.search, self.name, scenario, finding.directory)
 
     # -- on disk -----------------------------------------------------------------------------------------------------
     def write(self) -> None:
@@ -167,8 +185,10 @@ class HuntFinding:
         store.write_json(self.folder / FILE, self.to_json())
 
     def to_json(self) -> dict[str, Any]:
-        """Return the content of finding.json."""
+        """Return the content of finding.json: the keys of every finding, and those of the hunt."""
+        finding = self.as_finding()
         return {
+            **({} if finding is None else json.loads(finding.to_text(self.folder))),
             "version": 1,
             "name": self.name,
             "sentence": self.sentence,
@@ -201,14 +221,3 @@ class HuntFinding:
             found_with=data.get("found_with", {}),
             gone=data.get("gone") or None,
         )
-
-
-def _shrinker(memory: TryLog, tries: int) -> Shrinker:
-    def attempt(candidate: Candidate) -> bool:
-        raise _NeedsTryError(candidate)
-
-    return Shrinker(attempt, k=1, n=tries, memory=memory)
-
-
-def _size(candidate: Candidate) -> tuple[int, int, float]:
-    return len(candidate.schedule.steps), len(candidate.settings), candidate.time_limit_s

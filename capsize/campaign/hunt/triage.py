@@ -7,9 +7,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from capsize.campaign.finding.issue import open_report_with
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.folder import HuntFolder
-from capsize.campaign.hunt.issue import describe_finding, issue_text, open_report_with
+from capsize.campaign.hunt.issue import describe_finding, issue_text
 from capsize.campaign.hunt.state import HuntState
 from capsize.campaign.testbeds.fingerprint import GONE, why_gone
 from capsize.campaign.testbeds.testbed import Testbed
@@ -17,7 +18,6 @@ from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import Task
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly
-from capsize.text.formatting import count
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ class Triage:
     @property
     def evidence(self) -> set[str]:
         """The names of the runs that the findings need."""
-        return {finding.run(result).name for finding in self.findings for result in (finding.first, finding.best)}
+        return {name for finding in self.findings for name in finding.evidence}
 
     def command(self, finding: HuntFinding) -> str:
         """Return the command that repeats a finding in its smallest form."""
@@ -124,27 +124,26 @@ class Triage:
             if task is not None:
                 self._log(f"confirm   {finding.name}: repeating it with fewer faults, messages and requests")
                 return Repetition(task, finding.first.trial, finding, shrinks_completely=True)
-            trial = finding.next_trial()  # this may also load earlier tries into `confirmed`
-            if trial is None:
+            planned = finding.next_try()
+            if planned is None:
                 self._store_run_and_write_up(finding)
-            elif ending and finding.confirmed.tries:
-                self._write_up(finding)
-            else:
-                return Repetition(testbed, trial, finding, shrinks_completely=False)
+                continue
+            trial = planned.candidate.applied_to(finding.first.trial)
+            return Repetition(testbed.for_variants(), trial, finding, shrinks_completely=False)
         return None
 
     def record_try(self, finding: HuntFinding, result: TrialResult) -> None:
-        """Record the result of one try, and remove the run that the finding no longer needs."""
+        """Record the result of one try, and remove the runs that no finding needs any more."""
         self._state.tries += 1
-        before = finding.best
-        finding.record_try(result)
-        steps = len(finding.best.trial.schedule.steps)
-        if steps < len(before.trial.schedule.steps):
-            self._log(f"smaller   {finding.name}: {count(steps, 'fault')}")
-        needless = before if finding.best is result else result
-        if needless.evidence and needless is not finding.first:
-            self._folder.remove_run(needless.evidence)
+        before, runs = finding.search.best, {*finding.evidence, result.evidence}
+        outcome = finding.record_try(result)
+        if outcome.unrelated and not outcome.came_back:
+            self.add(result, self._state.runs)
+        if finding.search.best.complexity < before.complexity:
+            self._log(f"smaller   {finding.name}: {finding.search.best}")
         self._write_up(finding)
+        for name in filter(None, runs - self.evidence):
+            self._folder.remove_run(name)
 
     def record_smallest(self, finding: HuntFinding, result: TrialResult | None) -> None:
         """Record the smallest trial that the testbed found; None if the finding did not come back."""
@@ -189,9 +188,7 @@ class Triage:
 
     def _write_up(self, finding: HuntFinding) -> None:
         """Write the files of a finding, including its issue.md."""
-        open_report_with(finding)
+        open_report_with(finding.name, finding.run(finding.best))
         finding.sentence = describe_finding(finding)
         finding.write()
-        testbed = self._testbed_of(finding)
-        command = testbed.command(finding.best.trial, Path())
-        store.write_text(finding.folder / store.ISSUE, issue_text(finding, testbed.about, command))
+        store.write_text(finding.folder / store.ISSUE, issue_text(finding))

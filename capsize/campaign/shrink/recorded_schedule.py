@@ -12,26 +12,31 @@ from capsize.nemesis.schedule import Schedule, Step, by_time
 from capsize.nemesis.trigger import Failpoint
 
 
-def pin_times(schedule: Schedule, history: Path) -> Schedule:
-    """Return `schedule` with the times at which its queued steps were injected, and without the others.
+def read_timeline(history: Path) -> Timeline:
+    """Return what the nemesis did in a run. A run that was killed may end in half a line, or have no history."""
+    if not history.exists():
+        return Timeline()
+    with store.store_errors(history, "read the history"), history.open("rb") as lines:
+        events = [json.loads(line) for line in lines if b'"nemesis"' in line and line.endswith(b"\n")]
+    return Timeline(event for event in events if event.get("process") == "nemesis")
 
-    A queue is longer than a run, and its times are only the earliest ones: the rest would move up if steps went.
-    """
-    if not any(step.queue for step in schedule.steps):
-        return schedule
-    injected = _injected_faults(history)
-    steps = [
-        _pin_time(step, injected[str(number)]) if step.queue else step
-        for number, step in enumerate(schedule.steps, start=1)
-        if not step.queue or str(number) in injected
-    ]
-    return schedule.only(by_time(steps))
+
+def require_only_struck(schedule: Schedule, history: Path) -> Schedule:
+    """Return `schedule` with those steps optional that did not land: the stored run did not need them either."""
+    landed = {id for id, fault in read_timeline(history).faults.items() if fault.landed}
+    steps = enumerate(schedule.steps, start=1)
+    return schedule.only([step if str(number) in landed else replace(step, optional=True) for number, step in steps])
+
+
+def only_struck(schedule: Schedule, history: Path) -> Schedule:
+    """Return `schedule` without the steps that were skipped, or never had their turn."""
+    injected, steps = _injected_faults(history), require_only_struck(schedule, history).steps
+    return schedule.only([step for number, step in enumerate(steps, start=1) if str(number) in injected])
 
 
 def _injected_faults(history: Path) -> dict[str, RecordedFault]:
     """Return the faults of a run that began and were not skipped, by the positions of their steps."""
-    with store.store_errors(history, "read the history"), history.open("rb") as lines:
-        faults = Timeline(json.loads(line) for line in lines if b'"nemesis"' in line).faults
+    faults = read_timeline(history).faults
     return {id: fault for id, fault in faults.items() if "intend" in fault.last and not fault.skipped}
 
 

@@ -1,4 +1,4 @@
-"""Shrinks a failing simulated run: its faults and settings like those of a real run, then requests and messages.
+"""Shrinks a failing simulated run: its faults and settings by delta debugging, then requests and messages.
 
 A simulated run repeats exactly, so one try decides. Faults that disturb many messages at random are replaced by a list
 of the messages that they disturbed, and that list is shrunk, too.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from capsize.campaign.shrink.shrinker import Candidate, Shrinker
+from capsize.campaign.shrink.candidate import Candidate
 from capsize.checker.explain.minimize.ddmin import fewest
 from capsize.history.cluster.fault_table import faults_where
 from capsize.nemesis.faults.preemption import Preempt
@@ -38,8 +38,8 @@ class SimulatedShrinker:
 
     def __init__(self, attempt: Callable[[Candidate], Failing | None], whole: Candidate, failing: Failing) -> None:
         self._attempt = attempt
-        self._shrinker = Shrinker(self._try, k=1, n=1)
-        self._fails = self._shrinker.fails
+        self._tried: dict[str, bool] = {}
+        """Whether each candidate failed, by its digest."""
         self._max_tries = MAX_TRIES
         self.best, self.failing = whole, failing
         """The latest candidate that failed, which is the smallest, and its run."""
@@ -49,9 +49,10 @@ class SimulatedShrinker:
         self._shorten()
         self._try_without_preemptions()
         self._drop_drills()
-        self._shrinker.drop_faults(self.best)
+        self._drop_faults()
         self._unify_settings()
-        self._shrinker.drop_settings(self.best)
+        for name in self.best.settings:
+            self._fails(self.best.without_setting(name))
         for name in ("spare", "echoes", "voters", "waits_for_checks", "learners", "addresses"):
             if self.best.others.get(name):
                 self._fails(self.best.with_options(**{name: 0}))
@@ -60,17 +61,23 @@ class SimulatedShrinker:
                 self._fails(self.best.with_options(**{name: ""}))
         self._drop_requests()
         self._drop_messages()
-        self._shrinker.drop_faults(self.best)
+        self._drop_faults()
         self._shorten()
         self._max_tries += MAX_TRIES  # the report names the preemptions, so none may stay for lack of tries
         self._drop_preemptions()
         self._pin_preemptions()
 
-    def _try(self, candidate: Candidate) -> bool:
-        failing = self._attempt(candidate) if self._shrinker.tried <= self._max_tries else None
-        if failing is not None:
-            self.best, self.failing = candidate, failing
-        return failing is not None
+    def _fails(self, candidate: Candidate) -> bool:
+        if candidate.digest not in self._tried:
+            failing = self._attempt(candidate) if len(self._tried) < self._max_tries else None
+            self._tried[candidate.digest] = failing is not None
+            if failing is not None:
+                self.best, self.failing = candidate, failing
+        return self._tried[candidate.digest]
+
+    def _drop_faults(self) -> None:
+        whole = self.best
+        fewest(whole.schedule.steps, lambda steps: self._fails(whole.only(steps)))
 
     def _shorten(self) -> None:
         """End the load soon after the anomaly."""

@@ -26,7 +26,12 @@ def any_succeeded(verdict: Verdict) -> bool:
     >>> any_succeeded(Verdict("run", {}, figures={"health": {"outcomes": {"txn": {"fail": 9}}}}))
     False
     """
-    return any(by.get("ok") for by in verdict.figures.get("health", {}).get("outcomes", {}).values())
+    return count_successes(verdict) > 0
+
+
+def count_successes(verdict: Verdict) -> int:
+    """Return how many operations succeeded."""
+    return sum(int(by.get("ok", 0)) for by in verdict.figures.get("health", {}).get("outcomes", {}).values())
 
 
 def why_unknown(verdict: Verdict) -> str:

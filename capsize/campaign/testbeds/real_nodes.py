@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +17,7 @@ from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.loading.find import make
 from capsize.cluster.system import System
 from capsize.config import DEFAULT, RunConfig, SchedulePattern
-from capsize.errors import Refused
+from capsize.errors import NotReady, Refused, UsageError
 from capsize.history import store
 from capsize.history.cluster import rollbacks
 from capsize.nemesis.fault import Fault
@@ -68,6 +68,7 @@ class RealNodes(Testbed):
     root: Path
     left_out: tuple[str, ...] = ()
     """Faults that are left out unless the user names them, with the reason."""
+    tries_variants: bool = field(default=False, kw_only=True)
 
     @property
     def faults(self) -> tuple[str, ...]:
@@ -141,15 +142,24 @@ class RealNodes(Testbed):
         """Return the command that repeats the trial whose schedule is in `folder`."""
         return replace(self.config(trial, folder / store.SCHEDULE), name="").command()
 
+    def for_variants(self) -> RealNodes:
+        """Return the testbed for trials that the system may not support, such as those with fewer nodes."""
+        return replace(self, tries_variants=True)
+
     def execute(self, trial: Trial) -> TrialResult:
         """Run a trial and check it. Raises CapsizeError if it cannot run, EndedEarly after a signal."""
         schedule = self.root / self.base.folder_name / "schedules" / f"{trial.name}.json"
         with store.store_errors(schedule.parent, "make the folder"):
             schedule.parent.mkdir(parents=True, exist_ok=True)
         store.write_text(schedule, trial.schedule.to_text())
-        config = self.config(trial, schedule)
+        config = replace(self.config(trial, schedule), stop_at_anomaly=True)
         began = time.monotonic()
-        finished = run(config, self.root, argv=(config.command(),), campaign=self.base.folder_name)
+        try:
+            finished = run(config, self.root, argv=(config.command(),), campaign=self.base.folder_name)
+        except (NotReady, Refused, UsageError) as error:
+            if not self.tries_variants:
+                raise
+            return TrialResult(trial, "unknown", seconds=time.monotonic() - began, missing=str(error))
         alarms, valid = anomaly_names(finished.verdict), finished.verdict.valid
         if not any_succeeded(finished.verdict):  # perhaps it does not support these requests, which is no bug
             alarms, valid = (), "unknown"

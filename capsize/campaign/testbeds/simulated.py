@@ -13,7 +13,7 @@ import shlex
 import shutil
 import threading
 import time
-from collections.abc import Collection, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -26,7 +26,7 @@ from capsize.analysis.conclusion import explain
 from capsize.analysis.ignoring import finding_name, names_of
 from capsize.analysis.simulation import applied_checks
 from capsize.analysis.simulation.core_rules import VIOLATION
-from capsize.campaign.shrink.shrinker import Candidate
+from capsize.campaign.shrink.candidate import Candidate
 from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.testbeds.diagnosed import Diagnosed
@@ -227,7 +227,9 @@ class SimulatedCore(Testbed):
         """Return the task that calls `shrink`."""
         return ShrinkTask(self, anomaly)
 
-    def shrink(self, trial: Trial, name: str) -> TrialResult | None:
+    def shrink(
+        self, trial: Trial, name: str, *, on_smaller: Callable[[Trial], object] = lambda trial: None
+    ) -> TrialResult | None:
         """Return the smallest trial that still shows the anomaly `name`; None if the trial itself does not."""
         if isinstance(trial, ScriptTrial):  # with one fault at most
             return self.execute(trial)
@@ -243,9 +245,12 @@ class SimulatedCore(Testbed):
         def attempt(candidate: Candidate) -> Failing | None:
             run = self.run_unchecked(with_all_settings(candidate), record=True)
             verdict = check_simulation(run)
-            return None if alike.isdisjoint(anomaly_names(verdict)) else Failing(run, *_evidence(verdict, alike))
+            if alike.isdisjoint(anomaly_names(verdict)):
+                return None
+            on_smaller(with_all_settings(candidate))
+            return Failing(run, *_evidence(verdict, alike))
 
-        began, whole = time.monotonic(), Candidate.of(trial, simulated=True)
+        began, whole = time.monotonic(), Candidate.of(trial)
         failing = attempt(whole)
         if failing is None:
             return None
@@ -292,6 +297,7 @@ class SimulatedCore(Testbed):
         from capsize.report.html.page import write_html
 
         self._write_run(trial, folder, repeat)
+        store.write_json(folder / TRIAL, {**trial.as_file(), "found_with": dict(self.fingerprint())})
         write_html(folder)
 
     def diagnose(self, trial: Trial, repeat: str) -> Diagnosed:

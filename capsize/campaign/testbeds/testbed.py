@@ -52,6 +52,10 @@ class Testbed(ABC):
         """Return the testbed that runs this trial: itself, unless it combines several."""
         return self
 
+    def for_variants(self) -> Testbed:
+        """Return the testbed for the candidates of shrinking. One that cannot run is then unknown, and no error."""
+        return self
+
     def fingerprint(self) -> Fingerprint | None:
         """Return digests of the code that decides the result of a trial; None if trials do not repeat exactly."""
         return None

@@ -239,7 +239,7 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
     word = ("NOTHING", "FOUND", "UNKNOWN")[hunt.exit_code]
     lines = [f"{word:<8} {hunt.status()} · ended after {timedelta(seconds=round(took_s))}: {ended}"]
     for finding in hunt.confirmed:
-        steps = count(len(finding.best.trial.schedule.steps), "fault")
+        steps = count(finding.faults, "fault")
         if finding.open:
             steps += " · not fully minimized"
         lines.append(f"  {finding.name}  {finding.status} · seen in {count(finding.runs, 'run')} · {steps}")

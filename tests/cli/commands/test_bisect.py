@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from capsize.campaign.finding.rate import Tally
 from capsize.campaign.hunt.finding import HuntFinding
-from capsize.campaign.shrink.shrinker import Tally
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cli import invoke
 from capsize.config import RunConfig
@@ -24,6 +24,7 @@ def test_a_system_without_versions_gets_an_error_with_its_options(
     run.mkdir()
     config = RunConfig(seed=1, system="maelstrom", options={"bin": "./raft-2"})
     store.write_json(run / store.RUN, {"version": 1, "config": config.to_json()})
+    store.write_text(run / store.SCHEDULE, Schedule((), 1).to_text())
     result = TrialResult(Trial(1, {}, Schedule((), 1)), False, ("lost-write",), evidence="run")
     HuntFinding(folder, result, confirmed=Tally(5, 5)).write()
     assert invoke(["bisect", str(folder), "--versions", "1,2", "--store", str(tmp_path)]) == 254

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from capsize.cli.commands.replay import config_of
+from capsize.campaign.finding.sources import config_of
 from capsize.cluster.fetch import debian
 from capsize.cluster.loading.find import make
 from capsize.cluster.systems import dqlite, ovsdb

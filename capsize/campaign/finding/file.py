@@ -1,0 +1,122 @@
+"""A finding, and the file that users commit or send. docs/how-to/confirm-a-repair.md lists its keys."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.scenario import RealScenario, Scenario, SimulatedScenario
+from capsize.errors import CapsizeError, UsageError
+from capsize.history import store
+from capsize.history.json_object import JsonObject
+from capsize.history.versions import check_version
+
+FILE = "finding.json"
+MARK = "finding"
+"""The value of the key `capsize`. It tells findings from the other JSON files of a folder."""
+VERSION = 1
+MAX_TRIES = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A failure, the way to cause it, and how often that works."""
+
+    anomaly: str
+    scenario: Scenario
+    directory: Path
+    """The absolute path of the folder at which the scenario's paths and modules start."""
+    fingerprint: str | None = None
+    """Of the program with the bug; None if an earlier release tested it."""
+    tally: Tally = field(default_factory=Tally)
+    """Of fresh tries only."""
+    after_s: float | None = None
+    """The usual time of load until the anomaly shows."""
+    after_faults: int = 0
+    after_answers: int = 0
+    """The usual numbers of faults and of successful operations until then."""
+    without: Mapping[str, Tally] = field(default_factory=dict[str, Tally])
+    """For kinds of faults and for settings, the tries without each."""
+    causes: tuple[str, ...] = ()
+    """The assumptions that fit every failing history."""
+
+    @property
+    def exact(self) -> bool:
+        """Whether every run of the same program is the same, as on the simulator."""
+        return isinstance(self.scenario, SimulatedScenario)
+
+    def in_directory(self) -> contextlib.AbstractContextManager[None]:
+        """Return a context in which the scenario's paths are right. Raises UsageError if their folder is missing."""
+        if not self.directory.is_dir():
+            raise UsageError(
+                f"the finding expects its system in {self.directory}, but there is no such folder; "
+                "name the system with --system, or correct `directory` in the file"
+            )
+        return contextlib.chdir(self.directory)
+
+    def to_text(self, folder: Path) -> str:
+        """Return the content of its file in `folder`, with one key or fault on each line."""
+        directory, scenario = self.scenario.anchored(self.directory)
+        data = {
+            "capsize": MARK,
+            "version": VERSION,
+            "anomaly": self.anomaly,
+            "came_back": self.tally.came_back,
+            "tries": self.tally.tries,
+            "after_s": self.after_s,
+            "after_faults": self.after_faults,
+            "after_answers": self.after_answers,
+            "without": {name: [tally.came_back, tally.tries] for name, tally in self.without.items()},
+            "causes": self.causes,
+            "fingerprint": self.fingerprint,
+            "directory": os.path.relpath(directory, folder.resolve()),
+            **scenario.to_json(),
+        }
+        lines = [f" {json.dumps(key)}: {_value_text(value)}" for key, value in data.items() if value is not None]
+        return "{\n" + ",\n".join(lines) + "\n}\n"
+
+    def write(self, path: Path) -> None:
+        """Write the file, completely or not at all."""
+        with store.store_errors(path.parent, "make the folder"):
+            path.parent.mkdir(parents=True, exist_ok=True)
+        store.write_text(path, self.to_text(path.parent))
+
+    @classmethod
+    def from_json(cls, data: JsonObject, path: Path) -> Finding:
+        """Return the finding in the file at `path`. Raises UsageError if the file is damaged."""
+        check_version(data, str(path), name=FILE)
+        try:
+            return cls(
+                str(data["anomaly"]),
+                SimulatedScenario.from_json(data) if "trial" in data else RealScenario.from_json(data),
+                (path.resolve().parent / data.text("directory")).resolve(),
+                data.text("fingerprint") or None,
+                _tally(data["came_back"], data["tries"]),
+                data.number("after_s"),
+                data.whole("after_faults") or 0,
+                data.whole("after_answers") or 0,
+                {name: _tally(*counts) for name, counts in data.child("without").items()},
+                tuple(data.texts("causes")),
+            )
+        except KeyError as error:
+            raise UsageError(f"{path}: the finding lacks the key {error}") from error
+        except (AttributeError, TypeError, ValueError, CapsizeError) as error:
+            raise UsageError(f"{path}: the finding cannot be read: {error}") from error
+
+
+def _tally(came_back: Any, tries: Any) -> Tally:
+    if type(came_back) is not int or type(tries) is not int or not 0 <= came_back <= tries <= MAX_TRIES:
+        raise ValueError(f"{came_back!r} of {tries!r} is no count of up to {MAX_TRIES} tries")
+    return Tally(came_back, tries)
+
+
+def _value_text(value: Any) -> str:
+    if isinstance(value, list) and value:
+        return "[\n" + ",\n".join(f"  {json.dumps(item, ensure_ascii=False)}" for item in value) + "\n ]"
+    return json.dumps(value, ensure_ascii=False)

@@ -1,0 +1,157 @@
+"""What one run shows about a finding: whether its anomaly came back, when, and after which faults."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from capsize.analysis.ignoring import finding_name
+from capsize.campaign.shrink.recorded_schedule import read_timeline
+from capsize.campaign.testbeds.alarms import count_successes
+from capsize.campaign.trial import TrialResult
+from capsize.checker.assumptions.fit import FIGURE, Attempt
+from capsize.checker.cluster.trouble import troubles_of
+from capsize.checker.liveness.stall import STALLS
+from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
+from capsize.history import store
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Anomaly
+from capsize.report.stored_run import StoredRun
+
+
+def are_related(name: str, other: str) -> bool:
+    """Return whether one bug commonly shows under both names of anomalies.
+
+    >>> are_related("stale-read", "lost-write"), are_related("node-stalled", "did-not-recover")
+    (True, True)
+    >>> are_related("stale-read", "node-stalled"), are_related("crashed-nil-map", "crashed-bad-index")
+    (False, False)
+    """
+    return _family(name) == _family(other)
+
+
+def _family(name: str) -> str | Stage:
+    if name in STALLS:
+        return "stall"
+    if name.startswith(("crashed", "violation", "never-succeeded")):  # the rest of the name tells bugs apart
+        return name
+    stage = stage_of(name)
+    return Stage.DATA if stage is None else stage
+
+
+class Strike(NamedTuple):
+    """A fault that landed. `step` is its index in the schedule; the times are those of the run."""
+
+    kind: str
+    step: int
+    start_s: float
+    end_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """The result of one run, as far as it concerns one anomaly."""
+
+    related: tuple[str, ...] = ()
+    """The names under which the anomaly came back."""
+    unrelated: tuple[str, ...] = ()
+    doubt: str | None = None
+    """Why the run proves nothing, although the anomaly did not come back."""
+    seconds: float = 0.0
+    """The wall time of the whole run."""
+    seen_s: float | None = None
+    """When the anomaly showed during the load; None if it showed only afterwards, or has no time."""
+    strikes: tuple[Strike, ...] = ()
+    """The faults that began before that."""
+    answers: int = 0
+    """The operations that succeeded."""
+    fits: tuple[str, ...] | None = None
+    """The assumptions that explain the history, the best first; None if the history needs no explanation."""
+    fingerprint: str | None = None
+    run: str = ""
+    """The name of the run's folder."""
+
+    @property
+    def came_back(self) -> bool:
+        """Whether the run showed the anomaly."""
+        return bool(self.related)
+
+    def __str__(self) -> str:
+        if self.related:
+            return self.related[0] if self.seen_s is None else f"{self.related[0]} after {self.seen_s:.0f} s"
+        if self.unrelated:
+            return f"another failure, {self.unrelated[0]}"
+        return "clean" if self.doubt is None else f"does not count: {self.doubt}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the outcome as one JSON object."""
+        return asdict(self)
+
+    @classmethod
+    def from_json(cls, data: Mapping[str, Any]) -> Outcome:
+        """Return the outcome that `to_json` wrote."""
+        values: dict[str, Any] = {
+            key: tuple(value) if isinstance(value, list) else value for key, value in data.items()
+        }
+        return replace(cls(**values), strikes=tuple(Strike(*strike) for strike in data["strikes"]))
+
+
+def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
+    """Return what a result shows about `anomaly`. The folder `runs` holds its run, if it left one."""
+    related = tuple(name for name in result.names if are_related(anomaly, name))
+    unrelated = tuple(name for name in result.names if name not in related)
+    steps = result.trial.schedule.steps
+    outcome = Outcome(related, unrelated, seconds=result.seconds, run=result.evidence)
+    if not related and result.valid is not True:  # another failure may have ended the run before this one could show
+        doubt = f"it showed {unrelated[0]}" if unrelated else result.missing or "its verdict is unknown"
+        outcome = replace(outcome, doubt=doubt)
+    folder = runs / result.evidence
+    if not (folder / store.HISTORY).is_file():
+        planned = (Strike(step.kind, index, step.at_s, step.at_s + step.duration_s) for index, step in enumerate(steps))
+        return replace(outcome, strikes=tuple(planned))
+
+    run, timeline = StoredRun.read(folder), read_timeline(folder / store.HISTORY)
+    if not related and (troubles := troubles_of(run.verdict)):
+        outcome = replace(outcome, doubt=troubles[0].reason)
+    shown = [each for each in run.verdict.anomalies if anomaly_name(finding_name(each)) in related]
+    seen_ns, healed_ns = _first_seen_ns(shown, run.facts.whole("origin_ns")), timeline.began_ns("recover")
+    if seen_ns is not None and healed_ns is not None and seen_ns >= healed_ns:
+        seen_ns = None
+    strikes = [
+        Strike(fault.name, int(number) - 1, _seconds(fault.start_ns), _seconds(fault.lines[-1].time_ns))
+        for number, fault in timeline.faults.items()
+        if fault.landed and number.isdecimal() and 1 <= int(number) <= len(steps)
+        if seen_ns is None or fault.start_ns <= seen_ns
+    ]
+    attempt = run.verdict.figures.get(FIGURE)
+    return replace(
+        outcome,
+        seen_s=None if seen_ns is None else _seconds(seen_ns),
+        strikes=tuple(sorted(strikes, key=lambda strike: strike.start_s)),
+        answers=count_successes(run.verdict),
+        fits=None if attempt is None else tuple(Attempt.from_json(JsonObject.of(attempt)).names),
+        fingerprint=run.facts.text("fingerprint") or None,
+    )
+
+
+def _first_seen_ns(anomalies: Iterable[Anomaly], origin_ns: int | None) -> int | None:
+    """Return when the first of the anomalies was complete, or its stall began; None if none has a time."""
+    moments: list[int] = []
+    for anomaly in anomalies:
+        stall = JsonObject.of(anomaly.details.get("stall"))
+        times = [op.return_ns or op.call_ns for op in anomaly.operations]
+        if origin_ns is not None:
+            times += [event["mono"] - origin_ns for event in anomaly.events if event.get("mono")]
+        if (began_ns := stall.whole("start_ns")) is not None:
+            moments.append(began_ns)
+        elif anomaly.facts is not None and anomaly.facts.time_ns is not None:
+            moments.append(anomaly.facts.time_ns)
+        elif times:
+            moments.append(max(times))
+    return min(moments, default=None)
+
+
+def _seconds(time_ns: int) -> float:
+    return round(time_ns / 1e9, 3)

@@ -1,0 +1,75 @@
+"""How often an anomaly comes back, and what clean runs prove about a repair."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+
+LUCK = 0.05
+"""The accepted chance that a claim rests on luck."""
+BISECTIONS = 40
+
+
+@dataclass(frozen=True, slots=True)
+class Tally:
+    """How often the anomaly came back."""
+
+    came_back: int = 0
+    tries: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.came_back} of {self.tries}"
+
+    def __add__(self, other: Tally) -> Tally:
+        return Tally(self.came_back + other.came_back, self.tries + other.tries)
+
+    @property
+    def lower_bound(self) -> float:
+        """The lowest rate that gives this many failures with a chance of `LUCK` (Clopper and Pearson, one-sided).
+
+        >>> [round(Tally(came_back, 10).lower_bound, 3) for came_back in (0, 1, 9, 10)]
+        [0.0, 0.005, 0.606, 0.741]
+        """
+        low, high = 0.0, 1.0
+        for _ in range(BISECTIONS):
+            rate = (low + high) / 2
+            chance = sum(
+                math.comb(self.tries, failures) * rate**failures * (1 - rate) ** (self.tries - failures)
+                for failures in range(self.came_back, self.tries + 1)
+            )
+            if chance < LUCK:
+                low = rate
+            else:
+                high = rate
+        return low
+
+    def luck(self, clean_runs: int) -> float:
+        """Return the chance of this many clean runs in a row if the bug is still there.
+
+        The measured rate would not do: after 3 failures in 3 tries, one clean run would count as a proof.
+        """
+        return (1 - self.lower_bound) ** clean_runs
+
+    @property
+    def clean_runs_needed(self) -> int | None:
+        """How many clean runs confirm a repair; None if the anomaly never came back, as no number does then.
+
+        >>> [Tally(came_back, 10).clean_runs_needed for came_back in (10, 9, 5, 0)]
+        [3, 4, 12, None]
+        """
+        if not self.came_back:
+            return None
+        return math.ceil(math.log(LUCK) / math.log(1 - self.lower_bound))
+
+    def is_higher_than(self, other: Tally) -> bool:
+        """Return whether luck does not explain that `other` has fewer failures (Fisher's exact test, one-sided).
+
+        >>> Tally(9, 10).is_higher_than(Tally(0, 2)), Tally(5, 10).is_higher_than(Tally(0, 3))
+        (True, False)
+        """
+        both = self + other
+        as_extreme = sum(
+            math.comb(other.tries, failures) * math.comb(self.tries, both.came_back - failures)
+            for failures in range(other.came_back + 1)
+        )
+        return as_extreme / math.comb(both.tries, both.came_back) < LUCK

@@ -1,0 +1,194 @@
+"""The way to cause a finding: a run on real nodes, or a simulated one."""
+
+from __future__ import annotations
+
+import json
+import os
+import shlex
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+from capsize.campaign.shrink.candidate import Candidate
+from capsize.campaign.testbeds.library import simulated_library
+from capsize.campaign.testbeds.real_nodes import RealNodes
+from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
+from capsize.campaign.trial import TRIAL, Trial
+from capsize.cluster.loading.find import load, make
+from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between, parse_options
+from capsize.history.versions import check_version
+from capsize.nemesis.schedule import DAY_S, Schedule, parse
+from capsize.run.plan.upgrade import option_value
+from capsize.simulator.drivers.reference import WORD
+
+STATED = ("system", "options", "workload", "nodes", "concurrency", "rate", "timeout_s", "time_limit_s", "seed")
+"""The fields of a config that the file always states, as a later release may have other defaults."""
+UNUSED = ("name", "faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
+LOAD_FIELDS = ("concurrency", "rate", "timeout_s")
+MIN_EVERY_S = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class RealScenario:
+    """A run on real nodes. With `every_s`, its schedule begins again after that time."""
+
+    config: RunConfig
+    schedule: Schedule
+    every_s: float | None = None
+
+    @property
+    def trial(self) -> Trial:
+        """The trial for `testbed`."""
+        looping = Candidate(self.schedule, self.config.time_limit_s, every_s=self.every_s)
+        return Trial(self.config.seed, {}, looping.unrolled)
+
+    def testbed(self, root: Path, name: str) -> RealNodes:
+        """Return the testbed that stores its runs under `name` in the store at `root`."""
+        return RealNodes(replace(self.config, name=name), {}, root)
+
+    def split(self) -> tuple[RealScenario, Candidate]:
+        """Return what shrinking must keep, and what it may change. Other settings may select the program itself."""
+        config, system = self.config, load(self.config.system)
+        varied = {name for name, values in system.drawn.items() if len(values) > 1 and name not in config.then}
+        settings = {name: value for name, value in config.options.items() if name in varied}
+        others = {name: getattr(config, name) for name in LOAD_FIELDS}
+        if not system.node_count:
+            others["nodes"] = config.nodes
+        fixed = replace(config, options={name: value for name, value in config.options.items() if name not in varied})
+        candidate = Candidate(self.schedule, config.time_limit_s, settings, others, self.every_s)
+        return replace(self, config=fixed), candidate
+
+    def shrunk_to(self, candidate: Candidate) -> RealScenario:
+        """Return the scenario that runs a candidate; the inverse of `split`."""
+        options = {**candidate.settings, **self.config.options}
+        config = replace(self.config, options=options, time_limit_s=candidate.time_limit_s, **candidate.others)
+        return RealScenario(config, candidate.schedule, candidate.every_s)
+
+    def changed(self, system: str | None, options: Mapping[str, str], backend: str | None = None) -> RealScenario:
+        """Return the scenario with another system, further settings, or on another backend."""
+        config = replace(
+            self.config,
+            system=system or self.config.system,
+            options={**self.config.options, **options},
+            backend=backend or self.config.backend,
+        )
+        return replace(self, config=config)
+
+    def has_settings(self, options: Mapping[str, str]) -> bool:
+        """Return whether the options change nothing, also where they only spell out a default."""
+        system = make(self.config.system, self.config.options)
+        known = {name: self.config.options.get(name) or option_value(system, name) for name in options}
+        return known == options
+
+    def anchored(self, directory: Path) -> tuple[Path, RealScenario]:
+        """Return the folder to run in, and the scenario with paths from there. Its paths now start at `directory`.
+
+        The folder is that of the TOML file if nothing else has a path: the user may have stood outside the checkout.
+        """
+        config = self.config
+        if config.system == MAELSTROM and "bin" in config.options:
+            return directory, self.changed(None, {"bin": _relative_command(config.options["bin"], directory)})
+        if not config.system.lower().endswith(".toml"):
+            return directory, self
+        path = (directory / Path(config.system).expanduser()).resolve()
+        own_faults = any(not type(step.fault).__module__.startswith("capsize.") for step in self.schedule.steps)
+        if not (":" in config.workload or own_faults or config.ssh.nodes_file):
+            directory = path.parent
+        return directory, self.changed(os.path.relpath(path, directory), {})
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the scenario's keys of a finding's file."""
+        config, usual = self.config.to_json(), RunConfig(seed=0).to_json()
+        chosen = [name for name in config if name not in UNUSED and config[name] != usual[name]]
+        data = {name: config[name] for name in (*STATED, *chosen)}
+        if self.schedule.seed != self.config.seed:
+            data["schedule_seed"] = self.schedule.seed
+        return data | {"every_s": self.every_s, "faults": [step.to_json() for step in self.schedule.steps]}
+
+    @classmethod
+    def from_json(cls, data: Mapping[str, Any]) -> RealScenario:
+        """Return the scenario that `to_json` wrote. Raises UsageError for a value that is out of range."""
+        fields = {name: value for name, value in data.items() if name not in UNUSED}
+        options = {name: str(value) for name, value in data.get("options", {}).items()}
+        config = RunConfig.from_json(
+            {**fields, "system": str(data["system"]), "options": options, "seed": data["seed"]}
+        )
+        steps = {"seed": data.get("schedule_seed", config.seed), "steps": data["faults"]}
+        if (every_s := data.get("every_s")) is not None:
+            check_between("every_s", every_s, MIN_EVERY_S, DAY_S, "seconds")
+        return cls(config, parse(json.dumps(steps), where="faults"), every_s)
+
+
+@dataclass(frozen=True, slots=True)
+class SimulatedScenario:
+    """A simulated run of a `core`, or of the library of a `system` with its `options`. It repeats exactly."""
+
+    trial: Trial
+    core: str = WORD
+    system: str | None = None
+    options: Mapping[str, str] | None = None
+
+    @classmethod
+    def of_command(cls, argv: Sequence[str], trial: Trial) -> SimulatedScenario:
+        """Return the scenario for a trial, and the `capsize simulate` that a stored run names."""
+        flags = dict(pairwise(argv))
+        if "--system" not in flags:
+            return cls(trial, flags.get("--core", WORD))
+        options = parse_options(value for flag, value in pairwise(argv) if flag == "--opt")
+        return cls(trial, system=flags["--system"], options=options)
+
+    def testbed(self, root: Path, name: str) -> SimulatedCore:
+        """Return the testbed, with its driver started. It stores no runs."""
+        if self.system is None:
+            return simulated_testbed(self.core)
+        own = {option: value for option, value in (self.options or {}).items() if option in load(self.system).options}
+        return simulated_library(self.system, own)
+
+    def changed(self, system: str | None, options: Mapping[str, str], backend: str | None = None) -> SimulatedScenario:
+        """Return the scenario with the library of another system, or with further settings of system or core."""
+        system = system or self.system
+        own = {name: value for name, value in options.items() if system is not None and name in load(system).options}
+        other = replace(self, system=system, options={**(self.options or {}), **own} or None)
+        fixed = {name: value for name, value in options.items() if name not in own}
+        if not fixed:
+            return other
+        testbed = simulated_testbed(other.testbed(Path(), "").core, fixed=fixed)
+        return replace(other, trial=testbed.fixing(self.trial))
+
+    def has_settings(self, options: Mapping[str, str]) -> bool:
+        """Return whether the options change nothing."""
+        return self.changed(None, options) == self
+
+    def anchored(self, directory: Path) -> tuple[Path, SimulatedScenario]:
+        """Return the folder to run in, and the scenario with paths from there."""
+        return directory, replace(self, core=_relative_command(self.core, directory))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the scenario's keys of a finding's file."""
+        tested = {"core": self.core} if self.system is None else {"system": self.system, "options": self.options}
+        return {**tested, "trial": self.trial.as_file()}
+
+    @classmethod
+    def from_json(cls, data: Mapping[str, Any]) -> SimulatedScenario:
+        """Return the scenario that `to_json` wrote."""
+        check_version(data["trial"], "trial", name=TRIAL)
+        return cls(
+            Trial.from_json(data["trial"]), data.get("core", WORD), data.get("system"), data.get("options") or None
+        )
+
+
+Scenario = RealScenario | SimulatedScenario
+
+
+def _relative_command(command: str, directory: Path) -> str:
+    """Return a command line in which the files below `directory` have relative paths.
+
+    >>> _relative_command("/usr/bin/python3 /src/raft/core.py", Path("/src"))
+    '/usr/bin/python3 ./raft/core.py'
+    """
+    return shlex.join(
+        f"./{Path(word).relative_to(directory)}" if Path(word).is_relative_to(directory) else word
+        for word in shlex.split(command)
+    )

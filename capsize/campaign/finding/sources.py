@@ -1,0 +1,143 @@
+"""Makes a finding from what the user names: its file, a failed run, or a finding of a hunt."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from capsize.analysis import library_verdict
+from capsize.analysis.ignoring import finding_name
+from capsize.analysis.simulation.evidence import is_simulated
+from capsize.campaign.finding.file import FILE, MARK, Finding
+from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
+from capsize.campaign.shrink.recorded_schedule import only_struck
+from capsize.campaign.testbeds.alarms import anomaly_names
+from capsize.campaign.trial import TRIAL, read_trial
+from capsize.cluster.fetch.versions import is_release
+from capsize.config import RunConfig
+from capsize.diagnosis.catalog import anomaly_name
+from capsize.errors import UsageError
+from capsize.history import store
+from capsize.history.json_object import JsonObject
+from capsize.nemesis.schedule import Schedule, parse
+from capsize.report.stored_run import FINDING, StoredRun
+
+LIBRARY_PREFIX = f"{library_verdict.FOLDER}-"
+
+
+def read_finding(path: Path) -> Finding:
+    """Return the finding in a file, or in the finding.json of a folder. Raises UsageError if there is none."""
+    if path.is_dir():
+        path = path / FILE
+    if not path.exists():
+        raise UsageError(f"{path}: there is no such finding; `capsize shrink RUN` writes one")
+    data = _read_object(path)
+    if data.get("capsize") == MARK:
+        directory = path.resolve().parent / data.text("directory")
+        path = path.absolute()
+        with contextlib.chdir(directory if directory.is_dir() else Path()):  # a fault may be a class of the user
+            return Finding.from_json(data, path)
+    if "first" in data and "name" in data:
+        return _of_earlier_hunt(path.parent, data)
+    raise UsageError(f"{path}: this is not a finding; `capsize shrink RUN` writes one")
+
+
+def _read_object(path: Path) -> JsonObject:
+    try:
+        return JsonObject.of(json.loads(store.read_given(path, "finding")))
+    except (ValueError, RecursionError) as error:
+        raise UsageError(f"{path}: not JSON: {error}") from error
+
+
+def finding_files(folder: Path) -> list[Path]:
+    """Return the findings in a folder and its subfolders. A damaged one is listed, too: it must not pass unnoticed."""
+    files: list[Path] = []
+    for path in sorted(folder.rglob("*.[jJ][sS][oO][nN]")):
+        if not path.is_file() or (path.parent / store.RUN).exists():
+            continue
+        with store.store_errors(path, "read"), path.open("rb") as file:
+            text = b"".join(file.read(store.MAX_INPUT_BYTES).replace(b"\0", b"").split())
+        if path.name == FILE or f'"capsize":"{MARK}"'.encode() in text:
+            files.append(path)
+    return files
+
+
+def _of_earlier_hunt(folder: Path, data: JsonObject) -> Finding:
+    """Return a finding of a hunt of release 0.5 or before. Its file names a run, which has the settings."""
+    run = run_of_hunt(folder)
+    smallest, whole = Tally(*data.array("tally")), Tally(*data.array("confirmed"))
+    is_smallest = smallest.came_back and run.name == data.child("smallest").text("evidence")
+    return replace(finding_of_run(run, anomaly_name(data.text("name"))), tally=smallest if is_smallest else whole)
+
+
+def run_of_hunt(folder: Path) -> Path:
+    """Return the smallest run of the hunt's finding in `folder`; its first run if that one is gone."""
+    data = _read_object(folder / FILE)
+    folder = folder.resolve()
+    smallest, first = (
+        folder.parents[1] / (data.child(key).text("evidence") or folder.name) for key in ("smallest", "first")
+    )
+    return smallest if smallest.is_dir() else first
+
+
+def failed_run(folder: Path) -> Path:
+    """Return the run with the failure: the simulated one inside `folder` if only the system's library failed."""
+    library = folder / library_verdict.FOLDER
+    return library if leading_anomaly(folder) is None and (library / store.RUN).is_file() else folder
+
+
+def leading_anomaly(folder: Path) -> str | None:
+    """Return the anomaly that the report of a run opens with; None if the run itself has none."""
+    run = StoredRun.read(folder)
+    names = [anomaly_name(name) for name in anomaly_names(run.verdict) if not name.startswith(LIBRARY_PREFIX)]
+    if not names:
+        return None
+    preferred = [run.facts.text(FINDING), *map(finding_name, run.root_cause.order)]
+    return next((name for name in map(anomaly_name, preferred) if name in names), names[0])
+
+
+def finding_of_run(folder: Path, anomaly: str) -> Finding:
+    """Return the finding that repeats a stored run. Its rate is not measured."""
+    folder = folder.resolve()
+    run = JsonObject(store.read_json(folder / store.RUN))
+    directory = directory_of(run)
+    if is_simulated(run):
+        path = folder / TRIAL
+        if not path.is_file():  # earlier hunts kept the trial only beside their finding
+            path = folder.parent / "findings" / folder.name / TRIAL
+        if not path.is_file():
+            raise UsageError(f"{folder}: this simulated run has no {TRIAL}; `{run.text('repeat')}` repeats it exactly")
+        fingerprint = JsonObject(store.read_json(path)).child("found_with").text("driver") or None
+        simulated = SimulatedScenario.of_command(run.texts("argv"), read_trial(path))
+        return Finding(anomaly, simulated, directory, fingerprint, Tally(1, 1))
+    with contextlib.chdir(directory):
+        schedule = only_struck(schedule_of(folder), folder / store.HISTORY)
+    return Finding(anomaly, RealScenario(config_of(run), schedule), directory, run.text("fingerprint") or None)
+
+
+def directory_of(run: JsonObject) -> Path:
+    """Return the folder at which the paths of a stored run start: this one if it has the system, else the run's own."""
+    system, recorded = run.child("config").text("system"), Path(run.text("directory"))
+    module = Path(system.partition(":")[0].replace(".", "/"))
+    is_here = Path(system).is_file() or (":" in system and (module.is_dir() or Path(f"{module}.py").is_file()))
+    return Path.cwd() if is_here or not recorded.is_dir() else recorded.resolve()
+
+
+def schedule_of(folder: Path) -> Schedule:
+    """Return the schedule of a stored run."""
+    path = folder / store.SCHEDULE
+    return parse(store.read_given(path, "replay"), where=str(path))
+
+
+def config_of(run: Mapping[str, Any]) -> RunConfig:
+    """Return the settings of a stored run. If it tested a default release, name that: the default may have changed."""
+    config = RunConfig.from_json(run.get("config", {}))
+    product, _, release = str(run.get("tested", "")).partition(" ")
+    if product != config.system or not is_release(release) or "version" in config.options:
+        return config
+    return replace(config, options={**config.options, "version": release})

@@ -1,0 +1,51 @@
+"""What the tries of a search add up to: the finding with its rate, its needs and its cause."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+from statistics import median, median_low
+
+from capsize.campaign.finding.file import Finding
+from capsize.campaign.finding.outcome import Outcome
+from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.shrink.search import Search, controls_of
+from capsize.campaign.shrink.tries import Purpose, Try, tally_of
+
+MIN_HISTORIES = 3
+"""Fewer failing histories leave too many assumptions that fit by chance."""
+
+
+def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path) -> Finding:
+    """Return the best finding so far. `fixed` has what the candidates of the search do not."""
+    best, failures = search.best, [each.outcome for each in search.failures_of_best]
+    names = Counter(name for outcome in failures for name in outcome.related)
+    times_s = [outcome.seen_s for outcome in failures if outcome.seen_s is not None]
+    without = {name: tally_of(search.log.of(control)) for name, control in controls_of(best).items()}
+    return Finding(
+        anomaly if 2 * names[anomaly] >= len(failures) else names.most_common(1)[0][0],
+        fixed.shrunk_to(best),
+        directory,
+        failures[-1].fingerprint,
+        tally_of(search.log.of(best, Purpose.MEASURE)),
+        round(median(times_s), 1) if 2 * len(times_s) > len(failures) else None,
+        median_low(len(outcome.strikes) for outcome in failures),
+        median_low(outcome.answers for outcome in failures),
+        {name: tally for name, tally in without.items() if tally.tries},
+        common_causes([each.outcome for each in (search.first, *search.log.tries)]),
+    )
+
+
+def common_causes(outcomes: Sequence[Outcome]) -> tuple[str, ...]:
+    """Return the assumptions that fit every history with the anomaly, the best first."""
+    fits = [outcome.fits for outcome in outcomes if outcome.came_back and outcome.fits is not None]
+    if len(fits) < MIN_HISTORIES:
+        return ()
+    common = [name for name in dict.fromkeys(fits[0]) if all(name in each for each in fits)]
+    return tuple(sorted(common, key=lambda name: sum(each.index(name) for each in fits)))
+
+
+def simplest_failure(failures: Sequence[Try], anomaly: str) -> Try:
+    """Return the try that shows the anomaly under its own name after the fewest faults."""
+    return min(failures, key=lambda each: (anomaly not in each.outcome.related, len(each.outcome.strikes)))

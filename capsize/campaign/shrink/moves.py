@@ -1,0 +1,131 @@
+"""The candidates that a search on real nodes tries. None of these moves always helps, so their results compete."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
+
+from capsize.campaign.shrink.candidate import Candidate
+from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
+from capsize.campaign.shrink.tries import Try
+from capsize.history.cluster.upgrades import UPGRADES
+from capsize.nemesis import brisk
+from capsize.nemesis.schedule import Step, by_time
+from capsize.nemesis.trigger import Failpoint, Serving
+
+LEAD_S = 1.0
+"""Load before the first fault."""
+TAIL_S = 3.0
+"""Load after the last fault."""
+TURN_S = 0.7
+"""The shortest time between the starts of two faults in a loop."""
+LOOP_S = 12.0
+"""The load under a loop of short faults."""
+MIN_LOAD_S = 6.0
+WINDOW_S = 5.0
+"""The faults of this time before an anomaly may have caused it together."""
+SERVING_WITHIN_S = 30.0
+SMALL_CLUSTER = 3
+MAX_CONCURRENCY, MAX_RATE, SHORT_TIMEOUT_S = 6, 600.0, 0.3
+
+
+def loop(base: Candidate, steps: Sequence[Step]) -> Candidate:
+    """Return `base` with these faults over and over, each as soon as the cluster serves again."""
+    steps = [step for step in steps if step.fault.word not in UPGRADES]
+    queued = [_queued(step, LEAD_S + number * TURN_S) for number, step in enumerate(steps)]
+    round_s = sum(_usual_duration_s(step) + TURN_S for step in steps)
+    return _repeating(base, queued, max(1, len(steps)) * TURN_S, round_s)
+
+
+def _queued(step: Step, at_s: float) -> Step:
+    """Return the step for a loop. One that waits for a rare state gets its own queue, or it would block the others."""
+    takes_turns = not step.fault.beside_s and (step.when is None or isinstance(step.when, Serving | Failpoint))
+    return replace(
+        step,
+        at_s=round(at_s, 3),
+        nth=0,
+        optional=False,
+        queue=brisk.QUEUE if takes_turns else step.kind,
+        when=step.when or Serving(at_most_s=SERVING_WITHIN_S),
+    )
+
+
+def last_steps(failure: Try) -> Candidate:
+    """Return the faults just before the anomaly in a loop, with the overlaps and distances that they had."""
+    strikes, steps = failure.outcome.strikes, failure.candidate.unrolled.steps
+    strikes = tuple(strike for strike in strikes if steps[strike.step].fault.word not in UPGRADES)
+    if not strikes:
+        return failure.candidate
+    last = [strike for strike in strikes if strike.end_s >= strikes[-1].start_s - WINDOW_S]
+    start_s = last[0].start_s
+    moved = [replace(steps[strike.step], at_s=round(LEAD_S + strike.start_s - start_s, 3)) for strike in last]
+    round_s = max(step.at_s + _usual_duration_s(step) for step in moved)
+    return _repeating(failure.candidate, _require_each_kind(moved), round_s, round_s)
+
+
+def _repeating(base: Candidate, steps: Sequence[Step], every_s: float, round_s: float) -> Candidate:
+    """Return `base` with a loop that has time for two rounds. An upgrade cannot repeat, so it stays as it is."""
+    upgrades = [step for step in base.schedule.steps if step.fault.word in UPGRADES]
+    limit_s = max(LOOP_S, LEAD_S + 2 * round_s + TAIL_S, base.time_limit_s if upgrades else 0.0)
+    looping = base.only(by_time([*steps, *upgrades]))
+    return replace(looping, every_s=round(every_s, 3), time_limit_s=float(math.ceil(limit_s)))
+
+
+def _require_each_kind(steps: Sequence[Step]) -> list[Step]:
+    """Make the first step of each kind required: a run in which a kind never lands must not count as clean."""
+    first = {step.kind: step for step in reversed(steps)}
+    return [replace(step, optional=step is not first[step.kind]) for step in steps]
+
+
+def _usual_duration_s(step: Step) -> float:
+    """Return how long a step lasts. One that ends when the cluster serves takes its whole duration only in a stall."""
+    if isinstance(step.until, Serving):
+        return min(step.duration_s, step.until.for_s + TURN_S)
+    return step.duration_s
+
+
+def fewer_kinds(base: Candidate, kinds: Collection[str]) -> Candidate:
+    """Return `base` with all its faults of these kinds, and no others. In a queue they then come more often."""
+    steps = _require_each_kind([step for step in base.schedule.steps if step.kind in kinds])
+    if base.every_s is not None or not any(step.queue for step in steps):
+        return base.only(steps)
+    share = len(steps) / len(base.schedule.steps)
+    closer = [replace(step, at_s=round(LEAD_S + step.at_s * share, 3)) for step in steps]
+    return replace(base.only(by_time(closer)), every_s=max(step.at_s for step in closer))
+
+
+def simplifications(best: Candidate, suspects: Suspects) -> Iterator[Candidate]:
+    """Yield candidates with fewer faults, nodes or settings than `best`; the least suspect faults go first."""
+    if len(best.kinds) > 1:
+        for kind in sorted(best.kinds, key=lambda kind: -[*suspects.kinds, kind].index(kind)):
+            yield best.without_kind(kind)
+    steps = best.schedule.steps
+    if len(steps) > len(best.kinds):
+        if len(best.kinds) <= MAX_KINDS:
+            yield loop(best, suspects.steps(best.kinds))
+        yield best.only(_require_each_kind(steps[: len(steps) // 2]))
+        yield best.only(_require_each_kind(steps[len(steps) // 2 :]))
+    if len(best.kinds) == 1:
+        yield best.without_kind(best.kinds[0])
+    if best.others.get("nodes", 0) > SMALL_CLUSTER:
+        yield best.with_options(nodes=SMALL_CLUSTER)
+    if best.settings:
+        yield replace(best, settings={})
+    for name in best.settings:
+        yield best.without_setting(name)
+
+
+def other_loads(best: Candidate) -> Iterator[Candidate]:
+    """Yield `best` with loads that give a race more chances."""
+    if "concurrency" in best.others and "rate" in best.others:
+        concurrency, rate = best.others["concurrency"], best.others["rate"]
+        yield best.with_options(concurrency=max(concurrency, MAX_CONCURRENCY), rate=max(rate, MAX_RATE))
+    if best.others.get("timeout_s", 0.0) > SHORT_TIMEOUT_S:  # a client that waits for a stuck write sends no reads
+        yield best.with_options(timeout_s=SHORT_TIMEOUT_S)
+
+
+def shortened(best: Candidate) -> Candidate:
+    """Return `best` with a load that ends soon after the first round of its faults."""
+    end_s = max((step.at_s + _usual_duration_s(step) for step in best.schedule.steps), default=0.0)
+    return replace(best, time_limit_s=min(best.time_limit_s, max(MIN_LOAD_S, float(math.ceil(end_s + TAIL_S)))))

@@ -1,0 +1,84 @@
+"""From a failed run to a confirmed repair, by the commands."""
+
+import json
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+from retry import Inconclusive, expect_exit
+
+from capsize.campaign.finding.sources import read_finding
+from capsize.campaign.testbeds.simulated import simulated_testbed
+from capsize.campaign.trial import read_trial
+from capsize.cli import invoke
+
+TOP = Path(__file__).parents[3]
+BUG, REPAIR = 'self.reads == "quorum"', "True"
+
+
+def capsize(line, cwd):
+    return subprocess.run(
+        [sys.executable, "-m", "capsize", *line.split()], cwd=cwd, capture_output=True, text=True, check=False
+    )
+
+
+@pytest.mark.slow
+def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("capsize.campaign.shrink.simulated.MAX_TRIES", 10)
+    trial = read_trial(TOP / "tests" / "golden" / "trials" / "vote.no_fsync.json")
+    simulated_testbed("raft").keep(trial, Path("run"), "capsize simulate")
+    assert invoke(["shrink", "run", "--out", "tests/bug.json"]) == 0
+    assert invoke(["replay", "tests", "--junit", "junit.xml"]) == 1
+    assert len(ElementTree.parse("junit.xml").findall(".//failure")) == 1
+    capsys.readouterr()
+    assert invoke(["replay", "tests/bug.json", "--opt", "mutant=", "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)["findings"][0]["clean_runs"] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.timeout(900)
+def test_the_bug_of_pebble_is_found_shrunk_repaired_and_confirmed(tmp_path):
+    first, second = tmp_path / "first", tmp_path / "second"
+    shutil.copytree(TOP / "examples" / "pebble", first)
+    run = "run --system pebble_system:PebbleSystem --backend local --disk plain -n 3 -c 4"
+    run += " --timeout 0.3 -f isolate-leader -t 12"
+    if not any(capsize(f"{run} -s {seed} --stop-at-anomaly", first).returncode == 1 for seed in (1, 2, 3)):
+        raise Inconclusive("no client read from the old leader")
+
+    shrink = "shrink store/latest --out tests/bug.json --workers 1"
+    argv = [sys.executable, "-m", "capsize", *shrink.split()]
+    with subprocess.Popen(argv, cwd=first, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        for line in process.stderr:
+            if line.startswith("measure") and read_finding(first / "tests" / "bug.json").tally.lower_bound > 0.5:
+                process.send_signal(signal.SIGINT)
+                break
+        out, err = process.communicate()
+    expect_exit(process.returncode, 0, out + err)
+    finding = read_finding(first / "tests" / "bug.json")
+    assert {step.kind for step in finding.scenario.schedule.steps} == {"isolate-leader"}
+    issue = next(line.split()[1] for line in out.splitlines() if line.startswith("  issue"))
+    assert f"comes back in {finding.tally}" in (first / issue).read_text()
+
+    first.rename(second)
+    before = capsize("replay second/tests --json", tmp_path)
+    expect_exit(before.returncode, 1, before.stderr)
+    assert json.loads(before.stdout)["findings"][0]["changed"] is False
+
+    source = (second / "pebble.py").read_text()
+    assert BUG in source
+    (second / "pebble.py").write_text(source.replace(BUG, REPAIR))
+    (second / "tests" / "test_bugs.py").write_text(
+        "from capsize.testing import replay_test\ntest_bug = replay_test('bug.json')\n"
+    )
+    after = subprocess.run(
+        [sys.executable, "-m", "pytest", "second/tests"], cwd=tmp_path, capture_output=True, text=True, check=False
+    )
+    if "UNKNOWN" in after.stdout:
+        raise Inconclusive(after.stdout)
+    assert "1 passed" in after.stdout
