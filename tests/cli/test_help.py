@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from pathlib import Path
 
 import click
 import pytest
@@ -70,3 +71,13 @@ def test_the_list_has_every_fault_within_two_screens(capsys):
     assert set(FAULTS) <= set(re.split(r"[,\s]+", text))
     assert len(text.splitlines()) <= 2 * 25
     assert max(map(len, text.splitlines())) <= 80
+
+
+def test_the_help_and_the_page_have_every_command(capsys: pytest.CaptureFixture[str]) -> None:
+    assert invoke(["--help"]) == 0
+    commands = re.findall(r"^  ([a-z]+)  ", capsys.readouterr().out, re.MULTILINE)
+    page = (Path(__file__).resolve().parents[2] / "docs" / "reference" / "commands.md").read_text(encoding="utf-8")
+    way = ["init", "doctor", "run", "shrink", "replay"]
+    assert [name for name in commands if name in way] == way
+    assert {"run", "trace", "mutants", "simulate"} <= set(commands)
+    assert [word for word in commands if f"| `capsize {word}" not in page] == []

@@ -10,24 +10,33 @@ from capsize.cli.help import CommandWithExamples
 from capsize.errors import no_such
 from capsize.version import __version__
 
-COMMANDS = {
-    "run": "Test a cluster once, and check its history.",
-    "campaign": "Run many tests, and print one verdict.",
-    "hunt": "Search for bugs for hours, and write them up.",
-    "bisect": "Find the versions that introduced and fixed a bug.",
-    "list": "List systems, workloads, faults and models.",
-    "check": "Check histories and stored runs.",
-    "shrink": "Make a failure small, and make it come back often.",
-    "replay": "Check whether a bug is still there.",
-    "cleanup": "Remove leftovers of crashed runs.",
-    "init": "Write the files that you need to test the system in this folder.",
-    "doctor": "Check an adapter before you test with it.",
-    "mutants": "Count how many known bugs capsize catches.",
-    "simulate": "Run a Raft library in virtual time.",
-    "trace": "Trace one write through the cluster.",
-    "serve": "Show the store in a browser.",
+COMMAND_GROUPS = {
+    "Plug in your system": {
+        "init": "Write the files that you need to test the system in this folder.",
+        "doctor": "Check an adapter before you test with it.",
+    },
+    "Find a bug": {
+        "run": "Test a cluster once, and check its history.",
+        "campaign": "Run many tests, and print one verdict.",
+        "hunt": "Search for bugs for hours, and write them up.",
+        "simulate": "Run a Raft library in virtual time.",
+        "check": "Check histories and stored runs.",
+    },
+    "Repair it": {
+        "shrink": "Make a failure small, and make it come back often.",
+        "replay": "Check whether a bug is still there.",
+        "bisect": "Find the versions that introduced and fixed a bug.",
+    },
+    "More": {
+        "list": "List systems, workloads, faults and models.",
+        "serve": "Show the store in a browser.",
+        "cleanup": "Remove leftovers of crashed runs.",
+        "trace": "Trace one write through the cluster.",
+        "mutants": "Count how many known bugs capsize catches.",
+    },
 }
-"""The commands, in the order of the help. Each is a function in a module of the same name."""
+"""The commands by heading, in the order of use. Each is a function in a module of the same name."""
+COMMANDS = {name: summary for group in COMMAND_GROUPS.values() for name, summary in group.items()}
 MODULES = {"list": "listing"}
 """Modules that have another name, because `list` is Python's."""
 
@@ -41,8 +50,10 @@ class Commands(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """List the commands in the help without importing them, which takes half a second."""
-        with formatter.section("Commands"):
-            formatter.write_dl(list(COMMANDS.items()))
+        width = max(map(len, COMMANDS))
+        for heading, group in COMMAND_GROUPS.items():
+            with formatter.section(heading):
+                formatter.write_dl([(name.ljust(width), summary) for name, summary in group.items()])
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command:
         """Return a command. Raises UsageError, with the nearest name, if there is none."""
