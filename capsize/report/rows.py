@@ -29,6 +29,8 @@ from capsize.trace.single_event import read_event
 MAX_OPERATIONS = 5
 """Of a longer proof, the earlier operations make room for faults."""
 MAX_EVENTS = 4
+POLL_DELAY_NS = 500_000_000
+"""A new leader may answer for this long before a poll sees it."""
 OF_BANKS = ("wrong-total", "negative-balance")
 LOST = ("lost-write", "lost-element")
 
@@ -275,7 +277,13 @@ def _leader_rows(proof: Sequence[Row], traces: Traces, start_ns: int, end_ns: in
         polled = [leader for leader in Timeline.of(traces.history).leaders if leader.node]
         leaders = [new for old, new in pairwise(polled) if (old.node, old.term) != (new.node, new.term)]
     shown = {(row.time_ns, row.node) for row in proof}
-    leaders = [new for new in leaders if start_ns <= new.time_ns <= end_ns and (new.time_ns, new.node) not in shown]
+    involved = {row.node for row in proof}
+    leaders = [
+        new
+        for new in leaders
+        if start_ns <= new.time_ns <= end_ns + (POLL_DELAY_NS if new.node in involved else 0)
+        and (new.time_ns, new.node) not in shown
+    ]
     for leader in leaders:
         text = "becomes leader" if traces.files else "is seen as the new leader"
         if leader.term is not None:

@@ -79,7 +79,11 @@ def _conclusion(summary: Summary) -> list[str]:
     """Return the possible cause, the first known bug, and the names of other anomalies."""
     lines: list[str] = []
     if summary.cause is not None:
-        others = f" ({count(summary.other_causes, 'other fits', 'others fit')})" if summary.other_causes else ""
+        others = (
+            f" ({count(summary.other_causes, 'other fits', 'others fit')}, see the report)"
+            if summary.other_causes
+            else ""
+        )
         lines += wrapped("  possible cause  ", summary.cause + others, 2)
     for match in summary.known[:1]:
         lines += wrapped("  known   ", match.sentence, 2)
@@ -93,7 +97,8 @@ def _table(summary: Summary, sentences: str) -> list[str]:
     """Return the rows in columns; ✗ marks what is wrong. Operations have the numbers that `sentences` use."""
     rows, history = summary.rows, summary.history
     operations = [row.operation for row in rows if row.operation]
-    decimals = decimals_for({row.time_ns for row in rows if row.operation}) if is_imported(history) else 3
+    times_ns = {time_ns for op in operations for time_ns in (op.call_ns, op.return_ns) if time_ns is not None}
+    decimals = decimals_for(times_ns) if is_imported(history) else 3
     numbers = {part.target for part in parts_of(sentences, operations) if part.kind == "operation"}
     times = [f"{seconds(row.time_ns, decimals)}  " if history.timed else "" for row in rows]
     names = [middle_out(terminal_line(_who(row, summary)), MAX_WHO) for row in rows]

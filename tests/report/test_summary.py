@@ -68,6 +68,17 @@ def test_faults_and_leaders_stand_between_a_write_and_the_read_that_missed_it() 
     assert "6.0 kB" in rows[2].text
 
 
+@pytest.mark.parametrize(("leader", "last"), [("n1", "leader"), ("n3", "operation")])
+def test_a_leader_that_polls_saw_just_too_late_has_a_row_if_it_took_part(leader: str, last: str) -> None:
+    leaders = nemesis(1, "leader", leader="n2"), nemesis(51.2, "leader", leader=leader)
+    assert summary_of(invalid(LOST), *leaders).rows[-1].kind == last
+
+
+def test_an_unknown_action_of_another_tools_nemesis_has_a_row_without_an_end() -> None:
+    lines = [nemesis(20, "hiccup", phase=phase, proof="recorded") for phase in ("inject", "heal")]
+    assert [row.text for row in summary_of(invalid(LOST), *lines).rows if row.kind == "fault"] == ["hiccup"]
+
+
 def test_of_many_faults_the_last_restart_and_a_power_loss_stay() -> None:
     cuts = [event for second in range(12, 50, 2) for event in fault("partition", "n1", second)]
     summary = summary_of(invalid(LOST), *cuts, *fault("kill", "n2", 29), *fault("power-loss", "n1", 31))
