@@ -47,11 +47,10 @@ class CheckCounts:
 
     def as_text(self) -> list[str]:
         """Return the counts, and a line for each obstacle."""
-        lines = [
-            f"  judged  {axis}: {', '.join(f'{label} {self._judged[check]:,}' for check, label in checks.items())}"
-            for axis, checks in (("safety", SAFETY), ("liveness", LIVENESS), ("deadlines", DEADLINES))
-            if checks is not DEADLINES or any(self._judged[check] for check in checks)
-        ]
+        lines: list[str] = []
+        for axis, checks in (("safety", SAFETY), ("liveness", LIVENESS), ("deadlines", DEADLINES)):
+            if judged := [f"{label} {self._judged[check]:,}" for check, label in checks.items() if self._judged[check]]:
+                lines.append(f"  judged  {axis}: {', '.join(judged)}")
         for obstacle, reason in REASONS.items():
             counts = {label: self._skipped[check, obstacle] for check, label in LABELS.items()}
             if skipped := [f"{label} {runs:,}" for label, runs in counts.items() if runs]:

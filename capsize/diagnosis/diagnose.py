@@ -1,7 +1,7 @@
-"""Diagnose a failed run: labelled sentences that the terminal, `issue.md`, `verdict.json` and the page all show.
+"""Diagnose a failed run: the labelled sentences in `verdict.json`, from which reports choose.
 
-The first lines say what would explain the wrong answers (`cause`), and relate the headline to its cause. Then comes
-what the traces and the history add to the first anomaly, then the impact on clients and the run's other problems.
+The first lines say what would explain the wrong answers (`cause`). Then comes what the traces and the history add to
+the first anomaly.
 """
 
 from __future__ import annotations
@@ -19,7 +19,6 @@ from capsize.diagnosis.cause.stopped import describe_stopped_nodes
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.preemptions import describe_preemptions
 from capsize.diagnosis.recovery import describe_recovery, rollback_before
-from capsize.diagnosis.relations import cause_of_headline, client_impact, main_anomalies, other_problems
 from capsize.diagnosis.root_cause import RootCause, find_root_cause, opening_with
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
@@ -105,14 +104,12 @@ class _Parts:
             lambda: describe_cause(self.verdict, self.traces.history),
             self.stopped_nodes,
             lambda: describe_members(self.verdict, self.traces.history),
-            lambda: cause_of_headline(self.root_cause, self.traces),
             self.broken_rule,
             lambda: describe_recovery(self.root_cause.problems[0].lead, self.traces.history),
             self.preemptions,
             self.circumstances,
             self.applied_entries,
             self.stuck,
-            self.impact_and_other_problems,
             self.transfers,
             self.unavailability,
         ]
@@ -160,14 +157,9 @@ class _Parts:
             yield line("stuck", what_is_stuck(self.nodes, self.traces))
             yield from describe_standstill(self.verdict.anomalies, self.traces)
 
-    def impact_and_other_problems(self) -> Iterator[Diagnosis]:
-        impact = list(client_impact(self.root_cause, self.verdict))
-        yield from impact
-        yield from other_problems(self.root_cause, quoted={each.text for each in impact})
-
     def transfers(self) -> Iterator[Diagnosis]:
-        for anomalies in main_anomalies(self.root_cause):
-            for anomaly in anomalies:
+        for problem in self.root_cause.problems:
+            for anomaly in filter(None, (problem.lead, problem.seen)):
                 # The search would blame transfers that a rollback was allowed to lose.
                 if anomaly.name == "wrong-total" and rollback_before(anomaly, self.traces.history) is None:
                     from capsize.diagnosis.bank.wrong_total import explain_wrong_total

@@ -12,19 +12,9 @@ LABELS = {
     "cause": "Possible cause",
     "other-cause": "Fits the history",
     "no-cause": "No explanation",
-    "cause-facts": "Facts",
     "cause-log": "Logged",
     "stopped-serving": "Stopped serving",
     "members-changed": "Members",
-    # how the anomalies are related
-    "likely-cause": "Likely cause",
-    "same-event": "In the same event",
-    "seen-later": "Seen later, perhaps from the same bug",
-    "client-impact": "Client impact",
-    "possible-client-impact": "Client impact, perhaps from another bug",
-    "no-client-impact": "Client impact",
-    "related-problem": "Also, perhaps from the same bug",
-    "other-problem": "Also",
     "recovery": "After a recovery",
     # crashes and disks
     "crash-time": "When",
@@ -56,29 +46,11 @@ LABELS = {
     "last-leader": "Last leader",
     "members": "Members",
 }
-CAUSE = frozenset(
-    {"cause", "other-cause", "no-cause", "cause-facts", "cause-log", "stopped-serving", "members-changed"}
-)
-"""These lines come first, and belong on the first screen."""
-FROM_ANOMALIES = frozenset(
-    {
-        "likely-cause",
-        "same-event",
-        "seen-later",
-        "client-impact",
-        "possible-client-impact",
-        "related-problem",
-        "other-problem",
-        "reported",
-    }
-)
-"""These lines quote the verdict's anomalies and axes. A report that lists those anyway leaves the lines out."""
-UNAVAILABILITY = frozenset({"last-response", "requests-since", "last-fault", "final-roles", "last-leader", "members"})
-FROM_DRIVERS = frozenset({"reported", "advice", "caused-by"})
-"""These lines quote a driver, whose text may look like markup."""
+CAUSE = frozenset({"cause", "other-cause", "no-cause", "cause-log", "stopped-serving", "members-changed"})
+"""These lines come first."""
 PARTIAL_TRANSFERS = "partial-transfers"
 
 
 def line(kind: str, text: str, details: Mapping[str, Any] | None = None) -> Diagnosis:
     """Return a line of this kind. `diagnose` drops the lines without a text."""
-    return Diagnosis(kind, LABELS[kind], text, details or {}, repeats=kind in FROM_ANOMALIES)
+    return Diagnosis(kind, LABELS[kind], text, details or {}, repeats=kind == "reported")

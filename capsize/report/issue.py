@@ -6,29 +6,25 @@ import contextlib
 import json
 import shlex
 import textwrap
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from html import escape
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from urllib.parse import quote
 
 from capsize.config import RunConfig
-from capsize.diagnosis.kinds import FROM_DRIVERS
 from capsize.diagnosis.known_bugs import matches
 from capsize.history import store
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Diagnosis, Verdict
-from capsize.report.github_summary import plain
-from capsize.report.logs import focus_of, quoted, relevant_lines
+from capsize.history.verdict import Anomaly
 from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
 from capsize.report.summary import Summary, summarize
 from capsize.report.summary_text import body_lines
 from capsize.report.text import client_program, upgrade_text
 from capsize.text.formatting import command_line, several_lines, visible
 from capsize.text.markdown import code_block, inline
-from capsize.trace.logs.reader import NodeLog
 from capsize.version import __version__
 
 MAX_UNFOLDED_LINES = 30
@@ -70,14 +66,7 @@ def issue_text(
     return _text(stored, summary, repetition, needed, how_often)
 
 
-def log_excerpt(stored: StoredRun, logs: Sequence[NodeLog]) -> list[str]:
-    """Return the lines of the nodes' logs that are quoted for the run's first anomaly."""
-    order = stored.root_cause.order
-    focus = focus_of(order[0], stored.verdict.diagnosis or ()) if order else None
-    return quoted(relevant_lines(logs, focus)) if focus else []
-
-
-def issue_of_page(stored: StoredRun, files: Files, summary: Any = None) -> str:
+def issue_of_page(stored: StoredRun, files: Files, summary: Summary | None) -> str:
     """Return the text that a page offers for copying; "" without anomalies or an invalid verdict.
 
     It is the run's `issue.md` if that is about this verdict. Only that has the user's files: a page reads nothing
@@ -85,7 +74,7 @@ def issue_of_page(stored: StoredRun, files: Files, summary: Any = None) -> str:
     """
     if stored.verdict.valid is not False and not stored.verdict.anomalies:
         return ""
-    summary = summary if isinstance(summary, Summary) else summarize(stored)
+    summary = summary or summarize(stored)
     text = _text(stored, summary, _repetition(stored, summary, files), {})
     with contextlib.suppress(OSError):
         written = files(store.ISSUE).decode("utf-8", "replace")
@@ -103,7 +92,7 @@ def _text(
     lines = [f"# {inline(system)}: {inline(visible(summary.headline, 300))}"]
     if body := textwrap.dedent("\n".join(body_lines(replace(summary, known=()), MAX_UNFOLDED_LINES))):
         lines += ["", *code_block(body)]
-    lines += known_bugs(stored.root_cause.order)
+    lines += _known_bugs(stored.root_cause.order)
     if summary.example is not None:
         if last_lines := several_lines(summary.example.details.get("last_lines")):
             lines += ["", "The end of the server's log:", "", *code_block(last_lines)]
@@ -112,7 +101,7 @@ def _text(
     if how_often is not None:
         lines += ["", "## How often", "", how_often]
     lines += [*to_repeat(repetition.command, file=repetition.file, text=repetition.text, others=needed)]
-    lines += where(system, run)
+    lines += _where(system, run)
     if upgrade := upgrade_text(stored.verdict):
         lines.append(f"- upgrade {inline(upgrade)}")
     return "\n".join(lines) + "\n"
@@ -151,7 +140,7 @@ def _steps_that_struck(steps: Sequence[JsonObject], timeline: Timeline) -> list[
     return [step for number, step in numbered if str(number) in struck or ("name" in step and step["name"] in awaited)]
 
 
-def known_bugs(anomalies: Iterable[Anomaly]) -> list[str]:
+def _known_bugs(anomalies: Iterable[Anomaly]) -> list[str]:
     """Return a paragraph for each known bug that these anomalies match, so that it is not reported twice."""
     lines: list[str] = []
     for match in matches(anomalies):
@@ -186,30 +175,6 @@ def _own_files(config: RunConfig, client: str) -> dict[str, str]:
     return files
 
 
-def diagnosis_paragraphs(verdict: Verdict) -> Iterator[str]:
-    """Yield a paragraph for each sentence of the diagnosis."""
-    return _paragraphs(verdict.added_diagnosis)
-
-
-def _paragraphs(lines: Iterable[Diagnosis]) -> Iterator[str]:
-    for line in lines:
-        is_foreign = line.kind in FROM_DRIVERS or line.kind == "cause-log"
-        yield from (
-            "",
-            f"**{visible(line.label, 100)}:** {plain(line.text) if is_foreign else visible(line.text, 600)}",
-        )
-
-
-def proof(anomaly: Anomaly) -> Iterator[str]:
-    """Yield the reasons that prove an anomaly as a list, and the last lines of a server that crashed."""
-    yield ""
-    for reason in anomaly.because[:MAX_REASONS]:
-        text = visible(reason, 600)
-        yield f"- {plain(reason) if anomaly.name == 'violation' else text}"
-    if lines := several_lines(anomaly.details.get("last_lines")):
-        yield from ("", "The end of the server's log:", "", "```", lines, "```")
-
-
 def to_repeat(command: str, *, file: str | None, text: str, others: Mapping[str, str] | None = None) -> list[str]:
     """Return the section with the command, and with the files that it needs; long ones are folded."""
     lines, folded = ["", REPEAT, ""], dict(others or {})
@@ -226,7 +191,7 @@ def _folded(title: str, content: str) -> list[str]:
     return [f"<details><summary>{title}</summary>", "", *code_block(content), "", "</details>"]
 
 
-def where(system: str, run: JsonObject) -> list[str]:
+def _where(system: str, run: JsonObject) -> list[str]:
     """Return the section with the versions, and the backend of the run whose run.json is given."""
     commit = f" ({run['commit']})" if run.get("commit") else ""
     only_checked = "history" in run.child("config")

@@ -84,7 +84,9 @@ def rows_of(anomaly: Anomaly, traces: Traces, suspects: Collection[str] = ()) ->
     start_ns, end_ns = min(map(_start_ns, proof)), max(row.time_ns for row in proof)
     suspects = suspects or wrong_nodes(proof)
     around = [*_fault_rows(proof, suspects, traces, start_ns, end_ns), *_leader_rows(proof, traces, start_ns, end_ns)]
-    return sorted([*dict.fromkeys(around), *proof], key=lambda row: row.time_ns)
+    around = list(dict.fromkeys(around))
+    # In the same instant of a simulation, a fault follows the event that triggered it, and begins a stall.
+    return sorted([*around, *proof] if is_outage(anomaly) else [*proof, *around], key=lambda row: row.time_ns)
 
 
 def is_outage(anomaly: Anomaly) -> bool:

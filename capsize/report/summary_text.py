@@ -118,7 +118,11 @@ def _table(summary: Summary, sentences: str) -> list[str]:
         end = terminal_line(f"  ({', '.join(notes)})") if notes else ""
         text, width = terminal_line(row.text), max(MIN_TEXT, WIDTH - len(start) - len(end))
         if len(text) > width:  # a list grows at its end
-            text = middle_out(text, width) if row.operation else f"{head(text, width - 1)}…"
+            text = (
+                middle_out(text, width)
+                if row.operation and row.operation.outcome != "fail"
+                else f"{head(text, width - 1)}…"
+            )
         lines.append(start + text + end)
     left_out = {row.kind for row in summary.all_rows if row not in rows}
     if left_out:

@@ -197,12 +197,6 @@ def problems(verdict: Verdict, *, in_full: int = 1, rest: str = ", in the report
     return lines + reasons if verdict.valid is False else reasons + lines
 
 
-def is_explained(verdict: Verdict, root_cause: Any) -> bool:
-    """Return whether a proved cause comes first: it says more than a sentence about the answers that clients got."""
-    is_proved = any(line.kind == "cause" for line in verdict.added_diagnosis)
-    return is_proved and bool(root_cause.problems and root_cause.problems[0].lead.operations)
-
-
 def _axis_lines(verdict: Verdict, limit: int, rest: str) -> list[str]:
     """Return the first reasons of each axis that is not valid, except those that an anomaly gives."""
     reasons: list[str] = []

@@ -16,9 +16,9 @@ import pytest
 SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[3] / "shared"))
 FOLDER = SHARED / "research" / "strangers" / "runs"
 EXPECTED = {
-    "rqlite-write-twice": ["write 6872 → outcome unknown", "n2, n5 lose-replies"],
+    "rqlite-write-twice": ["applied twice", "n2, n5 lose-replies"],
     "rqlite-cas-twice": ["cas 5176 to 5191 → no match", "n1, n3 lose-replies"],
-    "rqlite-snapshot-not-restored": ["kill-again", "n1 (leader) read → "],
+    "rqlite-snapshot-not-restored": ["kill-again", "n1 has a state of its own"],
     "redisraft-empty-log-unknown": ["n4 and n5", "kill-catching-up", "NOCLUSTER", "Failed to read log file header"],
     "redisraft-empty-log-invalid": ["kill-", "n3 2 × ", "Failed to read log file header"],
     "toydb-replicas-diverge": ["cas 5990 to 6005", "new leader", "read → 5990"],

@@ -53,10 +53,9 @@ def digest(*paths: Path) -> str:
 
 
 def first_screen(page: str) -> str:
-    """Return the text from the verdict to the end of the first anomaly's small timeline."""
+    """Return the text of the page's header."""
     start = page.index('<header class="top">')
-    scene = page.find('id="scene"', start)
-    end = page.index("<figcaption>", scene) if scene >= 0 else page.index("</header>", start)
+    end = page.index("</header>", start)
     markup = re.sub(r"<(script|style|textarea)\b.*?</\1>", "", page[start:end], flags=re.DOTALL)
     lines = (" ".join(html.unescape(re.sub(r"<[^>]*>", " ", line)).split()) for line in markup.splitlines())
     return "\n".join(line for line in lines if line)
@@ -66,12 +65,16 @@ def described(folder: Path) -> str:
     """Return what is pinned of a stored run, without what differs between machines and days."""
     verdict = Verdict.from_json(json.loads((folder / "verdict.json").read_text()))
     write_issue(folder)
-    issue = (folder / "issue.md").read_text().partition("\n## ")[0] if verdict.valid is False else ""
+    issue = (
+        (folder / "issue.md").read_text().partition("\n<details>")[0].partition("\n## ")[0]
+        if verdict.valid is False
+        else ""
+    )
     sections = {
         "history": digest(folder / "history.jsonl"),
         "traces": digest(*sorted(folder.glob("nodes/*/trace.jsonl"))),
         "verdict": "\n".join([str(verdict.valid), *(f"{one.name}: {one.because[0]}" for one in verdict.anomalies)]),
-        "terminal": text.render(verdict, workload="kv", seed=0, report=Path("report.html"), repeat="…"),
+        "terminal": text.render(verdict, workload="kv", seed=0, report=Path("report.html"), repeat="…", folder=folder),
         "issue": issue.strip(),
         "first screen": first_screen((folder / "report.html").read_text()),
     }

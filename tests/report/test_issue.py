@@ -93,7 +93,7 @@ def test_a_finding_with_the_users_own_client_names_and_contains_it(tmp_path: Pat
     text = (folder / "issue.md").read_text()
     assert "serializable = True" in text
     assert "python3 client.py sent the operations, not capsize's own client" in text
-    assert "remove `command` from shop/system.toml" in render(folder)
+    assert "remove <code>command</code> from shop/system.toml" in render(folder)
     verdict = Verdict.from_json(read_json(folder / "verdict.json"))
     assert "capsize's own client for etcd finds nothing" in suspect_client(verdict, run | own)
     assert "not in the servers" in suspect_client(verdict, {"client": {"command": "client", "known": ""}})

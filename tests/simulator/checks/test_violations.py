@@ -12,9 +12,8 @@ import pytest
 from capsize.analysis.ignoring import names_of
 from capsize.campaign.testbeds.simulated_store import keep
 from capsize.errors import AdapterError
-from capsize.history.verdict import Verdict
 from capsize.report.html.page import write_html
-from capsize.report.issue import diagnosis_paragraphs
+from capsize.report.issue import issue_text
 from capsize.simulator.checks.checkers import check_simulation, evidence_of
 from capsize.simulator.checks.violations import MAX_CAUSES, MAX_TEXT, parse_violation
 from capsize.simulator.drivers.core import About, Answer, Event
@@ -91,8 +90,7 @@ def test_the_report_has_a_short_headline_and_escaped_advice(tmp_path: Path) -> N
     diagnosis = diagnosis_of(simulate(reporting("Five\n\tpings. " * 20)), tmp_path)
     assert list(diagnosis) == ["reported", "advice", "caused-by"]
     assert len(json.loads((tmp_path / "verdict.json").read_text())["cause"]) < 60
-    verdict = Verdict.from_json(json.loads((tmp_path / "verdict.json").read_text()))
-    assert "**Advice:** Count &lt;i&gt;less&lt;/i&gt;." in diagnosis_paragraphs(verdict)
+    assert "Advice: Count <i>less</i>." in issue_text(tmp_path).split("```")[1]
     write_html(tmp_path)
     page = (tmp_path / "report.html").read_text()
     assert "Count &lt;i&gt;less" in page
