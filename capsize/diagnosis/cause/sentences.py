@@ -159,8 +159,9 @@ def _some(fit: Fit, noun: str, plural: str = "") -> str:
     """Return how many operations the fit changes; it lists only some of them if the budget ran out."""
     if not fit.operations:
         return f"some {plural or f'{noun}s'}"
-    number = count(len(fit.operations), noun, plural)
-    return number if fit.minimal else f"more than {number}"
+    if fit.minimal:
+        return count(len(fit.operations), noun, plural)
+    return f"at least {count(len(fit.operations) + 1, noun, plural)}"
 
 
 def _who(fit: Fit, history: History) -> str:
@@ -212,7 +213,8 @@ def _state_went_back(fit: Fit, history: History) -> str:
 def _keys_went_back(fit: Fit, history: History) -> str:
     first = history[fit.operations[0]]
     if fit.size > 1:  # each key was proved with times of its own
-        return f"keys went back to earlier values {fit.size:,} times"
+        keys = len(set(history.columns.key[list(fit.operations)].tolist()))
+        return f"{count(keys, 'key')} went back to earlier values"
     return f"{'the state' if first.key is None else _key(first)} went back{_returns(fit.returns, history)}"
 
 
