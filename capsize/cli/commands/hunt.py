@@ -22,7 +22,7 @@ from capsize.campaign.hunt.issue import preemptions_of
 from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.testbeds.library import with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
-from capsize.campaign.testbeds.simulated import simulated_testbed
+from capsize.campaign.testbeds.simulated import DEPENDS_ON_IDS, simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.workers import open_workers
 from capsize.campaign.workload_check import describe, find_unusable
@@ -109,7 +109,7 @@ def hunt(
         if simulated:
             from capsize.campaign.batches import Groups, group_size
 
-            testbed, why = _simulator(core, config, given)
+            testbed, why = _simulator(core, config, given, progress.log)
             pool = Groups(pool, max_size=group_size(core or config.system))
         else:
             testbed, why = _real(replace(config, name=name), given, store, progress.log)
@@ -192,7 +192,9 @@ def _focus(nodes: RealNodes, *, has_default_faults: bool) -> Focus:
     return Focus(nodes, list_outages(nodes, backend))
 
 
-def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) -> tuple[Testbed, str]:
+def _simulator(
+    core: str | None, config: RunConfig, given: Mapping[str, Any], log: Callable[[str], object]
+) -> tuple[Testbed, str]:
     """Return the simulator as the testbed, with the user's core or the reference Raft, and why.
 
     Raises UsageError for options that it does not know, or generates itself.
@@ -217,6 +219,8 @@ def _simulator(core: str | None, config: RunConfig, given: Mapping[str, Any]) ->
         fixed=config.options,
         nodes=config.nodes if "nodes" in given else None,
     )
+    if testbed.depends_on_ids:
+        log(f"note      {DEPENDS_ON_IDS}")
     return testbed, f"{SIMULATOR}: {'asked for' if core is None else 'needed for --core'}"
 
 

@@ -18,7 +18,7 @@ from capsize.campaign.batches import group_size, in_groups
 from capsize.campaign.testbeds.fingerprint import why_gone
 from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
-from capsize.campaign.testbeds.simulated import SimulatedCore, show_driver_stderr, simulated_testbed
+from capsize.campaign.testbeds.simulated import DEPENDS_ON_IDS, SimulatedCore, show_driver_stderr, simulated_testbed
 from capsize.campaign.trial import TRIAL, LegacyTrial, ScriptTrial, Trial, TrialResult, read_trial
 from capsize.campaign.workers import open_workers
 from capsize.cli import ci_output, options
@@ -169,7 +169,9 @@ def simulate(
         if schedule is not None:
             trials = [_following(schedule, testbed, one) for one in trials]
         if twice:
-            testbed.check_determinism(trials)
+            testbed = testbed.check_determinism(trials)
+        if testbed.depends_on_ids:
+            progress.log(f"note      {DEPENDS_ON_IDS}")
         if save_schedule is not None:
             with store_errors(save_schedule, "write the schedule"):
                 save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
