@@ -1,0 +1,209 @@
+"""Measure hunts. Each result is added to FILE at once, so the same command continues after an interruption.
+
+    python bench/hunts.py planted --figures FILE                    ten minutes for each bug that default runs missed
+    python bench/hunts.py planted --figures FILE --python PYTHON    the same with another capsize; use another FILE
+    python bench/hunts.py planted --figures FILE --only none        the sound servers
+    python bench/hunts.py levels --figures FILE --store FOLDER      two hours on Docker: memory, files, threads, store
+
+A hunt for a planted bug is ended at its first finding that counts. `levels` kills its hunt once, after a third of the
+time, and runs the command of --restart-engine after two thirds.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import psutil
+from own_server import NO_BUG, NOT_FOUND, PLANTED, SERVERS, Figures, default_runs
+
+from capsize.cluster.backends.run_manifest import run_manifests
+
+SAMPLE_S = 10.0
+END_S = 900.0
+"""How long a hunt may take beyond its time limit."""
+LEVELS = ("memory_mb", "open_files", "threads", "processes", "store_mb")
+
+
+def read_rows(path: Path) -> list[dict[str, Any]]:
+    """Return the recorded lines."""
+    return list(map(json.loads, path.read_text().splitlines())) if path.exists() else []
+
+
+def add_row(path: Path, row: dict[str, Any]) -> None:
+    """Record a line."""
+    with path.open("a") as lines:
+        lines.write(json.dumps(row) + "\n")
+
+
+def read_state(folder: Path) -> dict[str, Any]:
+    """Return a hunt's hunt.json, also before there is one."""
+    path = folder / "hunt.json"
+    return {"seconds": 0.0, "runs": 0, "status": "", **(json.loads(path.read_text()) if path.exists() else {})}
+
+
+def start_hunt(python: str, folder: Path, seconds: float, *options: str) -> subprocess.Popen[bytes]:
+    """Start or continue the hunt in `folder`; its progress goes to a file beside that."""
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    argv = [python, "-m", "capsize", "hunt", "--json", "--store", ".", "--name", folder.name, "--for", f"{seconds}s"]
+    with folder.with_suffix(".log").open("a") as log:
+        return subprocess.Popen([*argv, *options], cwd=folder.parent, stdout=subprocess.PIPE, stderr=log)
+
+
+def watch(hunt: subprocess.Popen[bytes], seconds: float, every_s: float) -> Iterator[None]:
+    """Yield regularly until the hunt ends, or is overdue."""
+    deadline = time.monotonic() + seconds + END_S
+    while hunt.poll() is None and time.monotonic() < deadline:
+        yield
+        time.sleep(every_s)
+
+
+def end_hunt(hunt: subprocess.Popen[bytes]) -> dict[str, Any]:
+    """End a hunt that still runs, and return its answer."""
+    hunt.terminate()
+    output, _ = hunt.communicate(timeout=END_S)
+    if not output:
+        raise SystemExit(f"the hunt failed with exit code {hunt.returncode}; its log is in --store")
+    answer: dict[str, Any] = json.loads(output)
+    return answer
+
+
+# -- planted bugs --------------------------------------------------------------------------------------------------
+def chosen_bugs(only: str | None) -> Iterator[tuple[str, str]]:
+    """Yield servers and bugs: the named ones, or those that three default runs missed when they were first measured."""
+    for server in SERVERS:
+        first = Figures(PLANTED / "figures" / f"{server}-first.jsonl", Path())
+        names = [bug["name"] for bug in json.loads((PLANTED / server / "bugs.json").read_text())]
+        if only is None:
+            yield from ((server, name) for name in names if first.cell(default_runs(server, name)) == NOT_FOUND)
+        else:
+            yield from ((server, name) for name in (*names, NO_BUG) if only == "all" or name in only.split(","))
+
+
+def planted(asked: argparse.Namespace, store: Path) -> int:
+    """Make the missing hunts, and print all; return 1 if a sound server had a finding."""
+    seconds = 60 * (asked.minutes or 10)
+    done = {(row["server"], row["bug"], row["seed"]) for row in read_rows(asked.figures)}
+    for server, bug in chosen_bugs(asked.only):
+        if (server, bug, asked.seed) in done:
+            continue
+        folder = store / f"{asked.figures.stem}-{server}-{bug}-{asked.seed}"
+        options = f"--system={PLANTED / server / 'system.toml'}", f"--opt=bug={bug}", f"--seed={asked.seed}"
+        hunt = start_hunt(asked.python, folder, seconds, *options, f"--backend={asked.backend or 'local'}")
+        for _ in watch(hunt, seconds, 1.0):
+            if re.search(r"\b[1-9]\d* finding", read_state(folder)["status"]):
+                break
+        answer = end_hunt(hunt)
+        row = {"server": server, "bug": bug, "seed": asked.seed, "runs": answer["runs"], "seconds": answer["seconds"]}
+        row["unknown"] = read_state(folder)["verdicts"].get("unknown", 0)
+        add_row(asked.figures, row | {"findings": [finding["name"] for finding in answer["findings"]]})
+    rows = read_rows(asked.figures)
+    print("| server | bug | findings | seconds | runs | unknown |\n|---|---|---|---|---|---|")
+    for row in rows:
+        cells = (
+            row["server"],
+            row["bug"],
+            ", ".join(row["findings"]),
+            round(row["seconds"]),
+            row["runs"],
+            row["unknown"],
+        )
+        print(f"| {' | '.join(map(str, cells))} |")
+    bugs = [row for row in rows if row["bug"] != NO_BUG]
+    print(f"found {sum(bool(row['findings']) for row in bugs)} of {len(bugs)}")
+    return int(any(row["findings"] for row in rows if row["bug"] == NO_BUG))
+
+
+# -- a long hunt ---------------------------------------------------------------------------------------------------
+def sample_levels(pid: int, folder: Path) -> dict[str, float]:
+    """Return what the largest of the hunt and its workers uses now, and the size of the hunt's folder."""
+    hunt = psutil.Process(pid)
+    own = [hunt, *(child for child in hunt.children() if "campaign.workers" in " ".join(child.cmdline()))]
+    return {
+        "memory_mb": max(process.memory_info().rss for process in own) // 10**6,
+        "open_files": max(process.num_fds() for process in own),
+        "threads": max(process.num_threads() for process in own),
+        "processes": len(hunt.children(recursive=True)),
+        "store_mb": sum(path.lstat().st_size for path in folder.rglob("*") if not path.is_dir()) // 10**6,
+    }
+
+
+def levels(asked: argparse.Namespace, store: Path) -> int:
+    """Hunt in a sound system, and print its levels; return 1 for a finding, a lost run or a leftover."""
+    seconds, folder = 60 * (asked.minutes or 120), store / "levels"
+    options = f"--system={asked.system}", f"--backend={asked.backend or 'docker'}", f"--keep={asked.keep}"
+    events = {row.get("event") for row in read_rows(asked.figures)}
+    others = {run.label for run in run_manifests()}
+
+    def note(event: str, **facts: Any) -> None:
+        events.add(event)
+        add_row(asked.figures, {"event": event, "runs": read_state(folder)["runs"], **facts})
+
+    while "ended" not in events:  # twice at most
+        hunt = start_hunt(asked.python, folder, seconds, *options, f"--seed={asked.seed}")
+        for _ in watch(hunt, seconds, SAMPLE_S):
+            state = read_state(folder)
+            with suppress(psutil.Error, FileNotFoundError):  # a process or a run went meanwhile
+                progress = {"seconds": state["seconds"], "runs": state["runs"]}
+                add_row(asked.figures, progress | sample_levels(hunt.pid, folder))
+            if state["seconds"] > seconds / 3 and "killed" not in events:
+                hunt.kill()
+                hunt.communicate()
+                note("killed")
+                break
+            if state["seconds"] > 2 * seconds / 3 and asked.restart_engine and "engine restarted" not in events:
+                code = subprocess.run(asked.restart_engine, shell=True, timeout=END_S, check=False).returncode
+                note("engine restarted", exit_code=code)
+        else:
+            answer, state = end_hunt(hunt), read_state(folder)
+            left = [run.label for run in run_manifests() if run.label not in others and run.owner.dead()]
+            facts = {"verdicts": state["verdicts"], "failed": state["failed"], "left_behind": left}
+            note("ended", exit_code=answer["exit_code"], why=answer["ended"], **facts)
+    return print_levels(read_rows(asked.figures))
+
+
+def print_levels(rows: list[dict[str, Any]]) -> int:
+    """Print median and maximum for each sixth of the hunt, and its events; return the exit code of `levels`."""
+    samples = [row for row in rows if "event" not in row]
+    print(f"| until minute | runs | {' | '.join(LEVELS)} |\n" + "|---" * (2 + len(LEVELS)) + "|")
+    for sixth in range(6):
+        if part := samples[sixth * len(samples) // 6 : (sixth + 1) * len(samples) // 6]:
+            columns = ([row[level] for row in part] for level in LEVELS)
+            cells = " | ".join(f"{statistics.median(column):.0f} ({max(column)})" for column in columns)
+            print(f"| {part[-1]['seconds'] / 60:.0f} | {part[-1]['runs']} | {cells} |")
+    print("\n".join(json.dumps(row) for row in rows if "event" in row))
+    runs = [row["runs"] for row in rows]
+    print("no finished run was lost" if runs == sorted(runs) else "FINISHED RUNS WERE LOST")
+    return int(bool(rows[-1]["exit_code"] or rows[-1]["left_behind"] or runs != sorted(runs)))
+
+
+def main() -> int:
+    """Measure one part."""
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("part", choices=("planted", "levels"))
+    parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
+    parser.add_argument("--store", type=Path, default=Path(tempfile.gettempdir()) / "capsize-hunts")
+    parser.add_argument("--python", type=lambda path: str(Path(path).absolute()), default=sys.executable)
+    parser.add_argument("--minutes", type=float)
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--backend")
+    parser.add_argument("--only", metavar="BUGS", help="planted: names with commas, `none` for no bug, or `all`")
+    parser.add_argument("--system", default=PLANTED / "hashikv" / "system.toml", help="levels: a name or a full path")
+    parser.add_argument("--keep", default="200MB", help="levels: the hunt's --keep")
+    parser.add_argument("--restart-engine", metavar="COMMAND", help="levels: such as 'systemctl restart docker'")
+    asked = parser.parse_args()
+    return (planted if asked.part == "planted" else levels)(asked, asked.store.absolute())
+
+
+if __name__ == "__main__":
+    sys.exit(main())
