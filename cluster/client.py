@@ -5,12 +5,12 @@ from __future__ import annotations
 import contextlib
 import contextvars
 import reprlib
-import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
+from capsize.cluster.agent.spare_threads import run_in_thread
 from capsize.errors import AdapterError, in_words
 from capsize.history.operation import Invocation, Reply
 
@@ -121,5 +121,6 @@ def in_background(name: str, call: Callable[[], T]) -> Future[T]:
         except BaseException as error:  # such as sys.exit(), which must not end this process
             answer.set_exception(AdapterError(f"the adapter raised {in_words(error)}"))
 
-    threading.Thread(target=contextvars.copy_context().run, args=(run,), name=name, daemon=True).start()
+    context = contextvars.copy_context()
+    run_in_thread(name, lambda: context.run(run))
     return answer

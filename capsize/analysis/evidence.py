@@ -195,7 +195,7 @@ class Evidence:
         return [
             Unsynced(node, str(line["file"]), line["unsynced_ns"] - origin_ns, line["at_ns"] - origin_ns)
             for node, path in self._files(DISK_LOG).items()
-            for line in _json_lines(path)
+            for line in _json_lines(path, containing=b'"unsynced_ns"')
             if "unsynced_ns" in line
         ]
 
@@ -219,9 +219,10 @@ class Evidence:
         return missing
 
 
-def _json_lines(path: Path) -> Iterator[dict[str, Any]]:
+def _json_lines(path: Path, *, containing: bytes = b"") -> Iterator[dict[str, Any]]:
     """Yield the lines of a JSON log, without one that is incomplete."""
-    yield from (parse_json(line) for line in path.read_bytes().splitlines(keepends=True) if line.endswith(b"}\n"))
+    lines = path.read_bytes().splitlines(keepends=True)
+    yield from (parse_json(line) for line in lines if containing in line and line.endswith(b"}\n"))
 
 
 def _holds_anything(path: Path) -> bool:

@@ -4,7 +4,7 @@ The system writes straight into its files, so nothing here can block it or chang
 `node.log.times`, with a line "TIME SIZE" for each time at which the log had grown: nanoseconds on the controller's
 monotonic clock, and bytes. `capsize/trace/logs/` reads it.
 """
-# ruff: noqa: PTH118, PTH123, PTH202, PTH208 (paths are strings here)
+# ruff: noqa: PTH116, PTH123, PTH208 (paths are strings here)
 
 from __future__ import annotations
 
@@ -47,7 +47,8 @@ class LogTimes:
 
     def _run(self) -> None:
         polls = 0
-        while not self._stopped.wait(POLL_S):
+        while not self._stopped.is_set():
+            time.sleep(POLL_S)  # cheaper than a wait for the event
             if polls % LIST_EVERY == 0:
                 try:
                     names = os.listdir(self.folder)
@@ -58,15 +59,18 @@ class LogTimes:
                         self._sizes.setdefault(name, 0)
             polls += 1
             for name in list(self._sizes):
-                with contextlib.suppress(OSError):  # the system has removed its log, or the disk is full
-                    self._record(name)
+                self._record(name)
 
     def _record(self, name: str) -> None:
-        path = os.path.join(self.folder, name)
-        size, before = os.path.getsize(path), self._sizes[name]
+        path, before = f"{self.folder}/{name}", self._sizes[name]
+        try:
+            size = os.stat(path).st_size
+        except OSError:  # the system has removed its log
+            return
         if size == before:
             return
         now_ns = time.monotonic_ns() + (self._behind_ns or 0)
         self._sizes[name] = size
-        with open(path + SUFFIX, "a" if size > before else "w") as times:  # a smaller log is a new one
-            times.write(f"{now_ns} {size}\n")
+        mode = "ab" if size > before else "wb"  # a smaller log is a new one
+        with contextlib.suppress(OSError), open(path + SUFFIX, mode, buffering=0) as times:  # the disk may be full
+            times.write(b"%d %d\n" % (now_ns, size))

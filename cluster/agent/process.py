@@ -12,7 +12,7 @@ import sys
 
 from capsize.cluster.agent.host import RequestError
 from capsize.cluster.agent.polling import attempts, wait_until
-from capsize.cluster.agent.process_table import all_processes, live_descendants, live_state, stat_of, thread_states
+from capsize.cluster.agent.process_table import live_descendants, live_state, process_inodes, stat_of, thread_states
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.agent.startable import why_not_startable
@@ -36,6 +36,8 @@ class Process:
         self.children: dict[int, subprocess.Popen[bytes]] = {}
         self.paused = False
         """Whether the last request was to stop the process, not to continue it."""
+        self.strangers: dict[int, int] = {}
+        """Processes that are older than the system and no part of it, with their inodes. They never will be one."""
 
     def recorded(self) -> tuple[int, str] | None:
         """Return (pid, start time) of the last main process, whether or not it still runs."""
@@ -110,17 +112,22 @@ class Process:
         recorded = self.recorded()
         if recorded is None:
             return []
-        pid = recorded[0]
+        pid, start = recorded
         main = [pid] if self.state().alive else []
         if not os.path.isdir("/proc/self"):
             return main
-        processes, roots = all_processes(), {*main}
+        inodes, roots = process_inodes(), {*main}
+        strangers = dict(inodes.items() & self.strangers.items())
+        processes = {other: stat for other in inodes if other not in strangers and (stat := stat_of(other))}
         for other, stat in processes.items():
             # An orphan's parent is the agent or init. Read the environment of no other process: it may block on a lock.
             orphan = stat.parent in (1, os.getpid())
             if (stat.session == pid and main) or ((stat.session == pid or orphan) and self.started(other)):
                 roots.add(other)
-        return main + [other for other in live_descendants(roots, processes) if other != pid]
+        members = main + [other for other in live_descendants(roots, processes) if other != pid]
+        older = (other for other, stat in processes.items() if start and int(stat.start) < int(start))
+        self.strangers = {**strangers, **{other: inodes[other] for other in older if other not in members}}
+        return members
 
     def started(self, pid: int) -> bool:
         """Return whether a process descends from the system: it then inherited $CAPSIZE_SYSTEM."""

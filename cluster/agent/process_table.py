@@ -1,5 +1,5 @@
 """The processes of this host: state, start time, session, parent and threads, read from /proc (or `ps`)."""
-# ruff: noqa: PTH123, PTH208 (paths are strings here)
+# ruff: noqa: PTH208 (paths are strings here)
 
 from __future__ import annotations
 
@@ -24,11 +24,14 @@ def stat_of(pid: int) -> ProcessStat | None:
     """Return the state of a process or thread, or None if it does not exist."""
     if sys.platform.startswith("linux"):
         try:
-            with open(f"/proc/{pid}/stat") as file:
-                fields = file.read().rpartition(")")[2].split()
+            descriptor = os.open(f"/proc/{pid}/stat", os.O_RDONLY)  # a file object would triple the cost
+            try:
+                fields = os.read(descriptor, 4096).rpartition(b")")[2].decode().split(None, 20)
+            finally:
+                os.close(descriptor)
         except (OSError, ValueError):
             return None
-        return ProcessStat(fields[0], fields[19], int(fields[3]), int(fields[1]))
+        return ProcessStat(fields[0], fields[19], int(fields[3]), int(fields[1])) if fields else None
     listed = subprocess.run(
         ["ps", "-o", "state=,sess=,lstart=", "-p", str(pid)],
         capture_output=True,
@@ -41,6 +44,12 @@ def stat_of(pid: int) -> ProcessStat | None:
 
 def all_processes() -> dict[int, ProcessStat]:
     return {int(entry): stat for entry in os.listdir("/proc") if entry.isdigit() and (stat := stat_of(int(entry)))}
+
+
+def process_inodes() -> dict[int, int]:
+    """Return the inode of each pid in /proc, without reading any file. A new process gets a new inode."""
+    with os.scandir("/proc") as entries:
+        return {int(entry.name): entry.inode() for entry in entries if entry.name.isdigit()}
 
 
 def live_descendants(roots: set[int], processes: dict[int, ProcessStat]) -> list[int]:

@@ -32,6 +32,7 @@ from typing import Any, BinaryIO
 from capsize.cluster.agent.agent import Agent
 from capsize.cluster.agent.host import adopt_orphans, use_private_mounts
 from capsize.cluster.agent.protocol import Offer, execute, from_line, offers_of, to_line
+from capsize.cluster.agent.spare_threads import run_in_thread
 
 
 class Server:
@@ -73,7 +74,7 @@ class Server:
         if lane is not None:
             lane.put(request)
         else:
-            threading.Thread(target=self.answer, args=(request,), daemon=True).start()
+            run_in_thread(request["do"], lambda: self.answer(request))
         return False
 
     def serve_connections(self, requests: int) -> None:

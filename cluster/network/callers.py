@@ -3,6 +3,7 @@
 A process belongs to the node in its environment variable CAPSIZE_NODE, or in that of its nearest parent. Processes of
 the controller have no such variable.
 """
+# ruff: noqa: PTH115, PTH208 (pathlib costs more than these system calls)
 
 from __future__ import annotations
 
@@ -13,8 +14,8 @@ import socket
 import struct
 import sys
 import threading
+import time
 from collections.abc import Iterator
-from pathlib import Path
 
 import psutil
 
@@ -28,6 +29,9 @@ NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, REQUEST = 4, 20, 1
 ANY = 0xFFFFFFFF
 SOL_LOCAL, LOCAL_PEERPID = 0, 2
 """Of macOS's <sys/un.h>."""
+MAX_RECENT = 48
+CHECK_KNOWN_S = 0.5
+"""How often ended processes are forgotten. No pid is used again within this time."""
 
 
 class Callers:
@@ -39,6 +43,47 @@ class Callers:
         self.known: dict[psutil.Process, str] = {}
         """Earlier callers, which are checked first: most connections come from them."""
         self.searching = threading.Lock()
+        self._recent: dict[str, psutil.Process] = {}
+        """The paths of the descriptors of the latest connections, the newest last. A process uses them again."""
+        self._checked_at_s = 0.0
+
+    def known_name(self, end: socket.socket) -> str | None:
+        """Return `name(end)` if that needs no search through all processes, else None. For one thread only."""
+        if end.family == socket.AF_UNIX:
+            return None
+        try:
+            number = socket_number(end.getpeername(), end.getsockname())
+        except OSError:
+            return None
+        if number == 0:
+            return None
+        self._forget_ended()
+        target = f"socket:[{number}]"
+        for path, process in self._likely_descriptors():
+            if _read_link(path) == target:
+                self._recent.pop(path, None)
+                self._recent[path] = process
+                if len(self._recent) > MAX_RECENT:
+                    del self._recent[next(iter(self._recent))]
+                return self.known.get(process)
+        return None
+
+    def _likely_descriptors(self) -> Iterator[tuple[str, psutil.Process]]:
+        """Yield the descriptors of all known processes, those of the latest callers first."""
+        yield from reversed(self._recent.items())
+        for process in dict.fromkeys([*reversed(self._recent.values()), *list(self.known)]):
+            with contextlib.suppress(OSError):
+                folder = f"/proc/{process.pid}/fd/"
+                for number in reversed(os.listdir(folder)):
+                    yield folder + number, process
+
+    def _forget_ended(self) -> None:
+        if time.monotonic() - self._checked_at_s > CHECK_KNOWN_S:
+            self._checked_at_s = time.monotonic()
+            for process in list(self.known):
+                if not process.is_running():
+                    self.known.pop(process, None)
+            self._recent = {path: process for path, process in self._recent.items() if process in self.known}
 
     def name(self, end: socket.socket) -> str | None:
         """Return the node that has the other end of a connection, CONTROLLER or UNNAMED; None for another process."""
@@ -88,7 +133,7 @@ class Callers:
         return None
 
     def _belongs_to(self, process: psutil.Process) -> str | None:
-        for relative in (process, *process.parents()):
+        for relative in _with_parents(process):
             if relative.pid == self.controller:
                 return CONTROLLER
             with contextlib.suppress(psutil.Error):
@@ -96,6 +141,11 @@ class Callers:
                 if NODE in environment and environment.get(RUN) == self.run:
                     return environment[NODE]
         return None
+
+
+def _with_parents(process: psutil.Process) -> Iterator[psutil.Process]:
+    yield process  # usually enough, and its parents take long to list
+    yield from process.parents()
 
 
 def _has_ended(end: socket.socket) -> bool:
@@ -145,6 +195,12 @@ def _holds(process: psutil.Process, number: int | None, caller: Address, called:
 
 def open_files(pid: int) -> Iterator[str]:
     """Read the links only: accessing a file could block on a frozen disk."""
-    for link in Path(f"/proc/{pid}/fd").iterdir():
-        with contextlib.suppress(FileNotFoundError):
-            yield str(link.readlink())
+    folder = f"/proc/{pid}/fd/"
+    return filter(None, (_read_link(folder + number) for number in reversed(os.listdir(folder))))
+
+
+def _read_link(path: str) -> str | None:
+    try:
+        return os.readlink(path)
+    except OSError:  # closed meanwhile
+        return None

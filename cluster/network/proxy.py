@@ -103,7 +103,8 @@ class Listener:
         """Connect the caller to the target, when both flows are open."""
         loop = asyncio.get_running_loop()
         address = caller.getpeername()
-        frm = await loop.run_in_executor(None, self.proxy.callers.name, caller)
+        callers = self.proxy.callers
+        frm = callers.known_name(caller) or await loop.run_in_executor(None, callers.name, caller)
         if frm is None or (frm == UNNAMED and _ended_empty(caller)):  # not of this run, or nothing to deliver
             caller.close()
             return
@@ -203,7 +204,9 @@ class Proxy:
         self.router: Router | None = None
 
     def flow(self, frm: str, to: str) -> Flow:
-        return self.flows.setdefault((frm, to), Flow(frm, to))
+        if (frm, to) not in self.flows:
+            self.flows[frm, to] = Flow(frm, to)
+        return self.flows[frm, to]
 
     def has_connections(self, node: str) -> bool:
         """Return whether the node has an open connection through the proxy, and so runs."""

@@ -55,6 +55,22 @@ def test_connections_that_a_node_opens_at_once_are_all_its_own(found: Callers, s
                 end.close()
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="it reads /proc")
+def test_nodes_that_connect_in_turns_are_told_apart_without_a_search(found: Callers, server: socket.socket) -> None:
+    again = f"import socket, sys\nfor _ in sys.stdin: end = socket.create_connection({server.getsockname()})"
+
+    def start(name: str) -> subprocess.Popen[bytes]:
+        return subprocess.Popen([sys.executable, "-c", again], env={**os.environ, NODE: name}, stdin=subprocess.PIPE)
+
+    names = []
+    with start("n1") as first, start("n2") as second:
+        for node in (first, second) * 4:
+            os.write(node.stdin.fileno(), b"\n")
+            with server.accept()[0] as end:
+                names.append(found.known_name(end) or f"new {found.name(end)}")
+    assert names == ["new n1", "new n2", *["n1", "n2"] * 3]
+
+
 def test_elsewhere_than_on_linux_processes_are_asked(
     found: Callers, server: socket.socket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
