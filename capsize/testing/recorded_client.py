@@ -8,9 +8,10 @@ from dataclasses import dataclass
 
 from capsize.errors import no_such
 from capsize.history.operation import Invocation, Outcome, Value, freeze
-from capsize.run.clients.load import RETRY_S
 from capsize.run.clients.worker import Worker
 from capsize.workloads import Workload
+
+RETRY_S = 0.1
 
 POLL_S = 0.05
 
