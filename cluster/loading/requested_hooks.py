@@ -7,6 +7,7 @@ import functools
 import json
 import tempfile
 import threading
+import time
 from collections.abc import Callable, Generator, Mapping
 from pathlib import Path
 from types import NoneType
@@ -22,6 +23,8 @@ from capsize.errors import AdapterError, DefiniteError
 
 STATUS_S = 1.0
 MAX_TIMEOUTS = 3
+IDLE_S = 10.0
+"""Without a status for this long, the run is over: a hunt must not keep the clients of all its runs."""
 USUAL_S = 10.0
 OF_STOPPED_NODES = frozenset({"dump_log", "force_alone", "restore"})
 """Hooks whose client may fail to connect."""
@@ -49,11 +52,13 @@ class HookRequests:
     def __init__(self, system: System, connect: Callable[[Node], HookClient]) -> None:
         self._system = system
         self._connect = connect
-        self._status_clients: dict[str, HookClient] = {}
-        self._locating_clients: dict[str, HookClient] = {}
+        self._kept: dict[tuple[str, str], HookClient] = {}
+        """(hook, node) -> the open client of a hook that is called often."""
         self._timeouts: dict[str, int] = {}
         """Node that was asked for its status -> how many of the last requests timed out."""
         self._lock = threading.Lock()
+        self._kept_at_s: float | None = None
+        """When a kept client was last used; None if none is kept."""
 
     def call(self, hook: Hook, arguments: tuple[Any, ...]) -> Any:
         """Send the request for one call of `hook`, and return the answer as the hook's result."""
@@ -79,7 +84,8 @@ class HookRequests:
 
     def _group_of(self, hook: Hook, node: Node, key: Any) -> Any:
         """Request the group of a key. There are many keys, so the client is kept until it has an error."""
-        kept = self._locating_clients.pop(node.name, None)
+        with self._lock:
+            kept = self._kept.pop((hook.name, node.name), None)
         client = kept or self._connect(node)
         try:
             if kept is None:
@@ -89,8 +95,7 @@ class HookRequests:
         except BaseException:
             client.close()
             raise
-        if self._locating_clients.setdefault(node.name, client) is not client:
-            client.close()
+        self._keep(hook.name, node, client)
         return self._parse_result(hook, node, result)
 
     def _parse_result(self, hook: Hook, node: Node, result: Any) -> Any:
@@ -107,7 +112,7 @@ class HookRequests:
         So the client is kept until it has an error. A program may be too slow `MAX_TIMEOUTS` times in a row.
         """
         with self._lock:
-            kept = self._status_clients.pop(node.name, None)
+            kept = self._kept.pop(("status", node.name), None)
         if kept is None and node.name in self._timeouts and not node.process().alive:
             raise DefiniteError(f"{node.name} is not running")
         timeouts, self._timeouts[node.name] = self._timeouts.get(node.name, 0), 0
@@ -120,18 +125,32 @@ class HookRequests:
         except BaseException as error:
             if isinstance(error, TimeoutError) and isinstance(kept, ProgramClient) and timeouts + 1 < MAX_TIMEOUTS:
                 self._timeouts[node.name] = timeouts + 1
-                self._keep(node, client)
+                self._keep("status", node, client)
             else:
                 client.close()
             raise
-        self._keep(node, client)
+        self._keep("status", node, client)
         return status
 
-    def _keep(self, node: Node, client: HookClient) -> None:
+    def _keep(self, hook: str, node: Node, client: HookClient) -> None:
         with self._lock:
-            spare, self._status_clients[node.name] = self._status_clients.get(node.name), client
+            spare, self._kept[hook, node.name] = self._kept.get((hook, node.name)), client
+            if self._kept_at_s is None:
+                threading.Thread(target=self._close_when_idle, name="status clients", daemon=True).start()
+            self._kept_at_s = time.monotonic()
         if spare is not None:
             spare.close()
+
+    def _close_when_idle(self) -> None:
+        while True:
+            with self._lock:
+                left_s = (self._kept_at_s or 0.0) + IDLE_S - time.monotonic()
+                if left_s <= 0:
+                    idle, self._kept, self._kept_at_s = self._kept, {}, None
+                    break
+            time.sleep(left_s)
+        for client in idle.values():
+            client.close()
 
     def _parse_status(self, node: Node, result: Any) -> NodeStatus:
         """Unknown fields are ignored, so that a client can pass on the server's own status."""
