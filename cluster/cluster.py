@@ -23,6 +23,7 @@ from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.groups import KnownGroups, in_group
 from capsize.cluster.node import SIGTERM, Command, Node
 from capsize.cluster.protocols.routes import configuring_nodes
+from capsize.cluster.roles import client_names, role_names
 from capsize.cluster.setting_up import ClusterSetUp
 from capsize.cluster.system import NodeStatus, System
 from capsize.cluster.upgrade import Installation, share_state
@@ -37,6 +38,7 @@ READY_KEY = "capsize-ready"
 READY_PROCESS = 10**9
 FOUNDING_S = 30.0
 """How long a single founder may take to accept a write."""
+LONGER_START = "if it needs longer, set start_timeout_s"
 PORTS_S = 5.0
 """How long nodes may take to open their client ports after the cluster has accepted a write."""
 JOIN_S = 15.0
@@ -70,13 +72,18 @@ class Cluster:
         self._starting = {node.name: threading.Lock() for node in nodes}
         self.backend = backend
         self.nodes: tuple[Node, ...] = tuple(nodes)
-        self.groups = KnownGroups([node.name for node in nodes])
+        names = [node.name for node in nodes]
+        for name, role in role_names(system.roles, names).items():
+            self.node(name).role = role
+        self.client_nodes = tuple(map(self.node, client_names(system.roles, names)))
+        """The nodes that clients talk to."""
+        self.groups = KnownGroups(names)
         self.emptied: set[str] = set()
         """Removed members whose data was deleted, until they are added again."""
         self.is_restoring = False
         """Whether the nodes run, but do not have the state of a backup yet. The load must not reach them."""
         self._pool = ThreadPoolExecutor(max(1, 4 * len(self.nodes)), thread_name_prefix="cluster")
-        self._set_up = ClusterSetUp(system, self.nodes)
+        self._set_up = ClusterSetUp(system, self.nodes, self.client_nodes)
         self._polls: dict[str, Future[Poll]] = {}
         self._status_errors: dict[str, Exception] = {}
         """Node -> the error of its last status request, if that failed."""
@@ -172,13 +179,21 @@ class Cluster:
         """Wait until the first node takes a write; raise NotReady if it ends, or does not in time."""
         founder, timeout_s = self.nodes[0], max(FOUNDING_S, self.system.start_timeout_s, 2 * self.system.election_s)
         deadline = time.monotonic() + timeout_s
-        while error := self._try_write(founder, self._write_ready, deadline):
+        while error := self._try_founder(founder, deadline):
             if time.monotonic() >= deadline or not founder.process().alive:
                 raise NotReady(
                     f"{self.system.name}: {founder.name} founds the cluster (one_founder), but took no write: "
-                    f"{in_words(error)}; {self._processes()}"
+                    f"{in_words(error)}; {self._processes()}; {LONGER_START}"
                 )
             time.sleep(0.05)
+
+    def _try_founder(self, founder: Node, deadline: float) -> Exception | None:
+        """Return why the founder is not ready. If clients do not talk to it, only a status can tell."""
+        if founder in self.client_nodes:
+            return self._try_write(founder, self._write_ready, deadline)
+        if "status" in self.system.capabilities() and self.leader()[0] is None:
+            return NotReady("it does not report that it is the leader")
+        return None
 
     def _install(self, node: Node) -> None:
         with configuring_nodes():
@@ -238,7 +253,7 @@ class Cluster:
             elif has_status and self.leader()[0] is None:
                 last = f"no node reports that it is the leader{self._why_no_status()}"
             else:
-                node = self.nodes[attempt % len(self.nodes)]
+                node = self.client_nodes[attempt % len(self.client_nodes)]
                 attempt += 1
                 error = self._try_write(node, write or self._write_ready, deadline)
                 if error is None:
@@ -255,7 +270,9 @@ class Cluster:
             time.sleep(0.05)  # each poll takes CPU time from nodes that start on this machine
         if problem := self.backend.address_problem():
             last += f" ({problem})"
-        raise NotReady(f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes()}")
+        raise NotReady(
+            f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes()}; {LONGER_START}"
+        )
 
     def _write_ready(self, client: Client) -> None:
         if "write" not in self.system.lacks:
@@ -291,7 +308,8 @@ class Cluster:
         """Wait until these nodes, if they run, accept a client; log a warning for one that does not in time."""
 
         def opens(node: Node) -> Exception | None:
-            while node in nodes and (error := self._try_write(node, lambda client: None, deadline)):
+            is_awaited = node in nodes and node in self.client_nodes
+            while is_awaited and (error := self._try_write(node, lambda client: None, deadline)):
                 if time.monotonic() >= deadline or not node.process().alive:
                     return error
                 time.sleep(0.05)

@@ -7,6 +7,7 @@ The node's agent executes each request. Faults call its parts directly: `node.di
 from __future__ import annotations
 
 import secrets
+import shlex
 import signal
 import socket
 import time
@@ -72,6 +73,12 @@ class Command:
     log: str = "node.log"
     """Name of the log file inside the node's log directory."""
 
+    def with_init(self, init: Sequence[str], data_dir: str) -> Command:
+        """Return a command that first runs `init` if `data_dir` is empty, and syncs the files that it made."""
+        sync = 'find "$0" -exec sync {} +'
+        script = f'if [ -z "$(ls -A "$0")" ]; then {shlex.join(init)} || exit; {sync}; fi; exec "$@"'
+        return replace(self, argv=("sh", "-c", script, data_dir, *self.argv))
+
     def as_service(self) -> Command:
         """Return a command that restarts the server, up to four times, if it fails within a minute after its start.
 
@@ -94,6 +101,8 @@ class Node:
 
     name: str
     """n1, n2, …"""
+    role: str | None = None
+    """Its name in `System.roles`; None if the system has no roles."""
     install_dir: str
     """The folder for binaries and configuration."""
     data_dir: str

@@ -23,9 +23,10 @@ LIST_S = 2.0
 class ClusterSetUp:
     """The set-up of one cluster. It runs in the background, and is repeated until it succeeds: servers start slowly."""
 
-    def __init__(self, system: System, nodes: Sequence[Node]) -> None:
+    def __init__(self, system: System, nodes: Sequence[Node], client_nodes: Sequence[Node]) -> None:
         self._system = system
         self._nodes = nodes
+        self._client_nodes = client_nodes
         self._lock = threading.Lock()
         self._running: Future[None] | None = None
         self._stopped = threading.Event()
@@ -60,7 +61,7 @@ class ClusterSetUp:
             try:
                 if all(node.process().alive for node in self._nodes):
                     self.problem = failure or "the set-up has not ended"
-                    self._system.set_up_cluster(self._nodes[0])
+                    self._system.set_up_cluster(self._client_nodes[0])
                     self.problem = ""
                     return
             except Exception as error:  # the adapter may raise anything while the servers start

@@ -16,6 +16,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Command, Node
+from capsize.cluster.roles import Role, declared_roles
 from capsize.config import DEFAULT_FAULTS, FaultProfile
 from capsize.errors import UsageError
 
@@ -197,6 +198,8 @@ class System(ABC):
     """The only backend on which it runs; "" for any."""
     node_count: int = 0
     """The only possible number of nodes; 0 for any."""
+    roles: Mapping[str, Role] = {}
+    """Its kinds of nodes, such as controllers and brokers. Nodes get them in this order; they set `node_count`."""
     workloads: tuple[str, ...] = ()
     """The workloads of a hunt, unless `--workload` names one; () for all that its clients support."""
     unfair: Mapping[str, str] = {}
@@ -229,6 +232,11 @@ class System(ABC):
     left_out: Mapping[str, str] = {}
     """Optional hook -> why this adapter does not have it; shown when a fault or a check needs it."""
 
+    def __init_subclass__(cls, **arguments: Any) -> None:
+        super().__init_subclass__(**arguments)
+        if roles := declared_roles(cls.roles):
+            cls.node_count = sum(role.count for role in roles.values())
+
     def __init__(self, **options: Any) -> None:
         self.chosen = options
 
@@ -259,7 +267,7 @@ class System(ABC):
 
     # -- optional ------------------------------------------------------------------------------------------------
     def set_up_cluster(self, node: Node) -> None:
-        """Make one cluster of the empty, running nodes; `node` is the first one.
+        """Make one cluster of the empty, running nodes; `node` is the first one that clients talk to.
 
         Called after the first start, and whenever all nodes start without data. If it raises, capsize calls it again.
         """

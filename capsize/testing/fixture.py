@@ -120,7 +120,8 @@ class ClusterUnderTest:
 
     def client(self, node: Node | str | None = None) -> RecordedClient:
         """Return a new client, pinned to `node`. Without `node`, clients take the nodes in turn."""
-        pinned = self.nodes[self._clients % len(self.nodes)] if node is None else node
+        serving = self.session.cluster.client_nodes
+        pinned = serving[self._clients % len(serving)] if node is None else node
         name = self.node(pinned).name if isinstance(pinned, str) else pinned.name
         self._clients += 1
         return RecordedClient(self.session.clients.new_client(name), self.session.plan.workload)

@@ -25,8 +25,8 @@ def capsize_cluster(capsize: ClusterUnderTest) -> ClusterUnderTest:
 
 @pytest.fixture
 def capsize_client(capsize: ClusterUnderTest) -> RecordedClient:
-    """One client, pinned to the first node; `cluster.client(node)` makes more."""
-    return capsize.client(capsize.nodes[0])
+    """One client, pinned to the first node that takes clients; `cluster.client(node)` makes more."""
+    return capsize.client(capsize.session.cluster.client_nodes[0])
 
 
 @pytest.fixture

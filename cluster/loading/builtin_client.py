@@ -17,6 +17,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.loading.declarations import REQUESTS, Hook
 from capsize.cluster.loading.declarative import LEFT_OUT, DescribedSystem
 from capsize.cluster.loading.installed import load_checked
+from capsize.cluster.loading.node_tables import own_port
 from capsize.cluster.node import Command, Node
 from capsize.cluster.node_view import view_of
 from capsize.cluster.system import NodeStatus, System
@@ -99,7 +100,7 @@ class WithKnownClients(DescribedSystem):
 
     def _renamed(self, node: Node) -> Node:
         def reach(port: str, *, frm: Node | None = None) -> tuple[str, int]:
-            return node.reach(self._port(port), frm=frm)
+            return node.reach(own_port(self.description, node.name, self._port(port)), frm=frm)
 
         return view_of(node, reach=reach)
 

@@ -8,6 +8,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from capsize.cluster.roles import declared_roles
 from capsize.cluster.system import ADDED_LATER, OPTIONAL, RareState, System, is_hook
 
 HOOKS: Mapping[str, inspect.Signature] = {
@@ -83,6 +84,12 @@ def _attribute_problems(cls: type[System]) -> list[str]:
             f"left_out names {hook!r}; expected one of {known}" for hook in cls.left_out if hook not in OPTIONAL
         ]
     problems += _pattern_problems(cls)
+    roles = declared_roles(cls.roles)
+    if roles and not any(role.clients for role in roles.values()):
+        problems.append("roles: clients must talk to at least one role")
+    for name in roles:
+        if not re.fullmatch(r"[A-Za-z0-9_-]+", name):
+            problems.append(f"roles: {name!r} is not a name; use letters, digits, '-' and '_'")
     options: Any = cls.options
     if not _is_texts_by_name(options):
         return problems

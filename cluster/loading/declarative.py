@@ -24,6 +24,7 @@ from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.client import Client
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.loading.declarations import REQUESTS
+from capsize.cluster.loading.node_tables import arguments_of, node_table, node_tables, own_port, port_names
 from capsize.cluster.loading.requested_hooks import HookRequests
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.json_lines import JsonLinesClient, LineClient, ProgramClient
@@ -119,47 +120,44 @@ class DescribedSystem(System):
         for source in self._files:
             mode = 0o755 if source.is_file() and source.stat().st_mode & 0o100 else 0o644
             node.upload(source, f"{node.install_dir}/{source.name}", mode=mode)
-        for name, text in self._configs().items():
+        for name, text in self._table(node)["configs"].items():
             node.upload(fill(text, self._values_with_peers(node)).encode(), f"{node.install_dir}/{name}")
 
     def command(self, node: Node) -> Command:
-        node_table = self.description["node"]
+        table = self._table(node)
         values = self._values_with_peers(node)
         joins = node.name in self._joined or (self.one_founder and node.name != self.nodes[0].name)
-        words = [*node_table["command"], *node_table.get("joining" if joins else "founding", [])]
+        words = [*table["command"], *table.get("joining" if joins else "founding", [])]
         if node.name in self._forced and node.process().pid == self._forced[node.name]:
-            words += node_table["alone"]
+            words += table.get("alone", [])
         argv = [fill(argument, values) for argument in words]
-        if not any("{peers}" in argument or "{members}" in argument for argument in self._all_arguments()):
+        if node.role is None and not any("{peers}" in word or "{members}" in word for word in arguments_of(table)):
             argv += chain(*(self._peer_arguments(peer, node, values) for peer in self.nodes if peer.name != node.name))
-        env = {str(name): fill(str(value), values) for name, value in node_table.get("env", {}).items()}
-        cwd = fill(node_table["cwd"], values) if "cwd" in node_table else None
-        command = self.started(node, Command(tuple(argv), env, cwd, str(node_table.get("log", "node.log"))))
-        return command.as_service() if node_table.get("service") else command
+        env = {str(name): fill(str(value), values) for name, value in table["env"].items()}
+        cwd = fill(table["cwd"], values) if "cwd" in table else None
+        command = self.started(node, Command(tuple(argv), env, cwd, str(table.get("log", "node.log"))))
+        if table.get("init"):
+            command = command.with_init([fill(argument, values) for argument in table["init"]], node.data_dir)
+        return command.as_service() if table.get("service") else command
 
-    def _all_arguments(self) -> list[str]:
-        """Return the arguments of every form of the server's command, and the texts of its configuration files."""
-        node_table = self.description["node"]
-        forms = ("command", "founding", "joining", "alone")
-        return [*(str(argument) for key in forms for argument in node_table.get(key, [])), *self._configs().values()]
-
-    def _configs(self) -> Mapping[str, str]:
-        configs: Mapping[str, str] = self.description.get("node", {}).get("configs", {})
-        return configs
+    def _table(self, node: Node) -> dict[str, Any]:
+        return node_table(self.description, node.role)
 
     def _values_with_peers(self, node: Node) -> dict[str, str]:
         """Return the values of the placeholders in `node.command`, with those that name other nodes."""
-        values, separator = self._values(node), self.description["node"].get("separator", ",")
-        members = {peer.name: self._peer_arguments(peer, node, values) for peer in self.nodes}
-        peers = [arguments for name, arguments in members.items() if name != node.name]
+        values, table = self._values(node), self._table(node)
+        separator = table.get("separator", ",")
+        arguments = {peer.name: self._peer_arguments(peer, node, values) for peer in self.nodes}
+        for role in (None, *self.description.get("roles", {})):
+            suffix = "" if role is None else f".{role}"
+            names = [peer.name for peer in self.nodes if role in (None, peer.role)]
+            values[f"count{suffix}"] = str(len(names))
+            values[f"members{suffix}"] = separator.join(chain(*(arguments[name] for name in names)))
+            values[f"peers{suffix}"] = separator.join(chain(*(arguments[name] for name in names if name != node.name)))
         founder = next((peer for peer in self.nodes if peer.name != node.name), node)
-        used = [port for port in self._ports() if f"{{founder.{port}}}" in " ".join(self._all_arguments())]
-        return {
-            **values,
-            **{f"founder.{port}": self._peer_address(founder, port) for port in used},
-            "members": separator.join(chain(*members.values())),
-            "peers": separator.join(chain(*peers)),
-        }
+        texts = " ".join([*arguments_of(table), *map(str, table["env"].values())])
+        used = [port for port in self._ports() if f"{{founder.{port}}}" in texts]
+        return values | {f"founder.{port}": self._peer_address(founder, port) for port in used}
 
     def force_alone_by_arguments(self, node: Node) -> None:
         """Add `node.alone` to the next command of `node`; before that, the client may change its data."""
@@ -180,7 +178,7 @@ class DescribedSystem(System):
 
     def commands(self) -> Iterable[Command]:
         """Return how the user starts the servers, with placeholders."""
-        return [Command(tuple(self.description["node"]["command"]), env=self.description["node"].get("env", {}))]
+        return [Command(tuple(table["command"]), env=table["env"]) for table in node_tables(self.description).values()]
 
     def started(self, node: Node, command: Command) -> Command:
         """Return the command for the next start of `node`, here the user's own one."""
@@ -188,7 +186,7 @@ class DescribedSystem(System):
 
     def _peer_arguments(self, peer: Node, node: Node, values: Mapping[str, str]) -> list[str]:
         """Return the arguments for `node` that `each_peer` makes from `peer`, which may be `node` itself."""
-        command = " ".join(self._all_arguments())
+        command = " ".join(arguments_of(self._table(node)))
         peer_values: dict[str, str] = {}
         for port in self._ports():
             # Without {reach.…} the server uses one address to listen and to tell others: it must be the first.
@@ -196,13 +194,13 @@ class DescribedSystem(System):
             peer_values[f"peer.{port}"] = values[f"listen.{port}"] if itself else self._peer_address(peer, port)
         number = str(self.nodes.index(peer) + 1)
         peer_values |= {"peer.name": peer.name, "peer.number": number}
-        return [fill(argument, {**values, **peer_values}) for argument in self.description["node"].get("each_peer", [])]
+        return [fill(argument, {**values, **peer_values}) for argument in self._table(peer).get("each_peer", [])]
 
     def _peer_address(self, peer: Node, port: str) -> str:
         """Return the address at which other nodes reach `port` of `peer`."""
         if port in self.direct_ports:
             return address_text(self._listen(peer, port))
-        return address_text(peer.reach(port, frm=peer))
+        return address_text(peer.reach(own_port(self.description, peer.name, port), frm=peer))
 
     def _listen(self, node: Node, port: str) -> tuple[str, int]:
         """Return where `node` listens. A port without a proxy must listen on the host that the node advertises."""
@@ -210,7 +208,9 @@ class DescribedSystem(System):
         return (node.advertised_host if self.same_ports and port in self.direct_ports else host), number
 
     def _client_address(self, node: Node, port: str) -> tuple[str, int]:
-        return self._listen(node, port) if self.same_ports and port in self.direct_ports else node.reach(port)
+        if self.same_ports and port in self.direct_ports:
+            return self._listen(node, port)
+        return node.reach(own_port(self.description, node.name, port))
 
     def data_folder(self, command: Command) -> str:
         """Return the folder for the data of a server that is started by `command`; "" if capsize cannot know it."""
@@ -227,19 +227,20 @@ class DescribedSystem(System):
 
     def _proxied_ports(self) -> list[str]:
         """Return the ports for which the servers get an address of the proxy."""
-        node_table = self.description["node"]
-        arguments = [*self._all_arguments(), *node_table.get("each_peer", []), *node_table.get("env", {}).values()]
+        arguments: list[object] = []
+        for table in node_tables(self.description).values():
+            arguments += [*arguments_of(table), *table.get("each_peer", []), *table["env"].values()]
         used = set(PLACEHOLDER.findall(" ".join(map(str, arguments))))
         ports = [port for port in self._ports() if port not in self.direct_ports]
         return [port for port in ports if self.same_ports or used & {f"{whose}.{port}" for whose in ADVERTISED}]
 
     def _why_no_clock(self) -> str:
         """Return why the server's clock cannot be set; "" if it can, or if `build` has not made the server yet."""
-        program = str(self.description["node"]["command"][0]).removeprefix("{install}/")
-        for path in self._files:
-            server = path.resolve()
-            if path.name == program and server.is_file():
-                return _why_not_preloaded(str(server), server.stat().st_mtime_ns)
+        programs = {str(command.argv[0]).removeprefix("{install}/") for command in self.commands()}
+        servers = [path.resolve() for path in self._files if path.name in programs and path.is_file()]
+        for server in servers:
+            if why := _why_not_preloaded(str(server), server.stat().st_mtime_ns):
+                return why
         return ""
 
     def client(self, node: Node, process: int) -> Client:
@@ -255,10 +256,10 @@ class DescribedSystem(System):
     def _on_controller(self, arguments: list[str], node: Node) -> list[str]:
         """Return a command for this machine that talks to `node`, with its placeholders filled."""
         values = {f"reach.{port}": address_text(self._client_address(node, port)) for port in self._ports()}
-        values |= self._option_values() | {"name": node.name, "python": sys.executable}
-        if any("{members}" in str(argument) for argument in arguments):
+        values |= self._option_values() | {"name": node.name, "role": node.role or "", "python": sys.executable}
+        if any("{members" in str(argument) for argument in arguments):
             itself = next(peer for peer in self.nodes if peer.name == node.name)  # `node` may be a copy
-            values["members"] = self._values_with_peers(itself)["members"]
+            values = self._values_with_peers(itself) | values
         return [fill(argument, values) for argument in arguments]
 
     def _addresses(self) -> str:
@@ -307,6 +308,7 @@ class DescribedSystem(System):
         """Return the values of the placeholders that name no other node."""
         values = {"install": node.install_dir, "data": node.data_dir, "logs": node.log_dir, "python": node.python}
         values |= {"name": node.name, "number": str(self.nodes.index(node) + 1), "count": str(len(self.nodes))}
+        values["role"] = node.role or ""
         for port in self._ports():
             host, number = node.listen(port)
             values |= {"host.listen": host, "host.reach": node.advertised_host if self.same_ports else host}
@@ -316,7 +318,7 @@ class DescribedSystem(System):
         return values | self._option_values()
 
     def _ports(self) -> list[str]:
-        return [str(port) for port in self.description.get("ports", [])]
+        return port_names(self.description)
 
     def _option_values(self) -> dict[str, str]:
         defaults = {name: values[0] for name, values in options_of(self.description).items()}

@@ -25,7 +25,7 @@ from __future__ import annotations
 import difflib
 import functools
 import tomllib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, cast
 
@@ -33,8 +33,10 @@ from capsize.cluster.loading.builtin_client import PORTS, WithKnownClients, fact
 from capsize.cluster.loading.check import validate
 from capsize.cluster.loading.declarations import ATTRIBUTES, CONSTANTS, REQUESTS
 from capsize.cluster.loading.declarative import LEFT_OUT, PLACEHOLDER, DescribedSystem, WithOwnClients, options_of
+from capsize.cluster.loading.node_tables import container_names, node_tables, port_names
 from capsize.cluster.loading.requested_hooks import requested
 from capsize.cluster.loading.typed_values import WrongValueError, convert
+from capsize.cluster.roles import Role
 from capsize.cluster.system import System
 from capsize.errors import AdapterError
 from capsize.history.store import read_given
@@ -45,7 +47,8 @@ TOP_KEYS: Mapping[str, Any] = {
     "build": str,
     "setup": list[Any],
     "files": list[Any],
-    "ports": list[Any],
+    "ports": list[Any] | dict[str, int | list[int]],
+    "roles": dict[str, dict[str, Any]],
     "direct": list[Any],
     "containers": list[Any],
     "node": dict[str, Any],
@@ -54,6 +57,7 @@ TOP_KEYS: Mapping[str, Any] = {
 }
 NODE_KEYS: Mapping[str, Any] = {
     "command": list[Any],
+    "init": list[Any],
     "each_peer": list[Any],
     "separator": str,
     "configs": dict[str, str],
@@ -64,6 +68,13 @@ NODE_KEYS: Mapping[str, Any] = {
     "cwd": str,
     "log": str,
     "service": bool,
+}
+ROLE_KEYS: Mapping[str, Any] = {
+    **NODE_KEYS,
+    "count": int,
+    "clients": bool,
+    "ports": TOP_KEYS["ports"],
+    "containers": list[Any],
 }
 HOOK_KEYS: Mapping[str, str] = {**{name: name for name in REQUESTS}, "transfers": "transfer_leadership"}
 """Key under [client] -> the hook that the client then answers."""
@@ -88,8 +99,10 @@ def load(path: Path | str) -> type[System]:
         table = tomllib.loads(read_given(path, "--system"))
     except (tomllib.TOMLDecodeError, RecursionError) as error:
         raise AdapterError(f"{path} is not valid TOML: {error}") from None
-    problems = _key_problems(table) or _reference_problems(table)
+    problems = _key_problems(table) or _role_problems(table) or _reference_problems(table)
     if not problems:
+        if containers := container_names(table):
+            table["containers"] = containers
         hooks = _hooks(table)
         body = {**_attributes(table), **hooks, "own_hooks": frozenset(hooks), "description": table}
         body |= {"folder": path.resolve().parent, "__doc__": f"Described in {path}."}
@@ -116,7 +129,9 @@ def _bases(table: Mapping[str, Any]) -> tuple[type[DescribedSystem], ...]:
 def _attributes(table: Mapping[str, Any]) -> dict[str, Any]:
     """Return the attributes that the file states, and those that follow from its other keys."""
     stated = {
-        key: convert(table[key], kind, key) for key, kind in ATTRIBUTES.items() if key in table.keys() - {"options"}
+        key: convert(table[key], kind, key)
+        for key, kind in ATTRIBUTES.items()
+        if key in table.keys() - {"options", "roles"}
     }
     options, containers = options_of(table), tuple(map(str, table.get("containers", ())))
     implied: dict[str, Any] = {
@@ -127,7 +142,11 @@ def _attributes(table: Mapping[str, Any]) -> dict[str, Any]:
         "node_count": len(containers),
         "node_names": containers,
         "direct_ports": tuple(map(str, table.get("direct", ()))),
-        "same_ports": "{host.reach}" in str(table.get("node")),
+        "same_ports": "{host.reach}" in str(node_tables(table)),
+        "roles": {
+            name: Role(role.get("count") or len(role["containers"]), role.get("clients", True))
+            for name, role in table.get("roles", {}).items()
+        },
     }
     if table["client"].get("system"):
         implied |= facts_of(table["client"], implied)
@@ -142,11 +161,12 @@ def _hooks(table: Mapping[str, Any]) -> dict[str, Callable[..., Any]]:
     hooks.pop("refuses", None)  # the base classes add it to what they find out themselves
     if has_program(table["client"]):
         hooks |= {name: requested(name) for key, name in HOOK_KEYS.items() if table["client"].get(key)}
-    if "add_member" in hooks and table.get("node", {}).keys() & {"founding", "joining"}:
+    nodes = node_tables(table).values()
+    if "add_member" in hooks and any(node.keys() & {"founding", "joining"} for node in nodes):
         hooks["add_member"] = DescribedSystem.add_joining_member
     if "restore" in hooks:
         hooks["restore"] = DescribedSystem.restore_as_founder
-    if table.get("node", {}).get("alone"):
+    if any(node.get("alone") for node in nodes):
         hooks["force_alone"] = DescribedSystem.force_alone_by_arguments
     if table.get("setup"):
         hooks["set_up_cluster"] = DescribedSystem.run_setup
@@ -169,21 +189,62 @@ def _key_problems(table: Mapping[str, Any]) -> list[str]:
     if not table.get("name"):
         problems.append("name is missing")
     node, client = (part if isinstance(part := table.get(key), dict) else {} for key in ("node", "client"))
-    if not node.get("command") and ("node" in table or not table.get("containers")):
+    if not node.get("command") and not table.get("roles") and ("node" in table or not table.get("containers")):
         problems.append("node.command is missing")
     if not (client.get("command") or client.get("port") or client.get("system")):
         problems.append("client.command is missing, or client.port")
     return problems + _table_problems(node, "node.") + _table_problems(client, "client.")
 
 
+def _role_problems(table: Mapping[str, Any]) -> list[str]:
+    """Return the roles that have wrong keys, or do not say which nodes they have and what those run."""
+    roles = table.get("roles", {})
+    problems = [problem for name, role in roles.items() for problem in _table_problems(role, f"roles.{name}.")]
+    if problems:
+        return problems
+    if roles and "containers" in table:
+        return ["containers: with roles, each role names its own"]
+    containers = [str(name) for role in roles.values() for name in role.get("containers", ())]
+    problems += [f"roles: {name} is named twice" for name in sorted(set(containers)) if containers.count(name) > 1]
+    for name, role in roles.items():
+        where = f"roles.{name}."
+        if containers:
+            if not role.get("containers"):
+                problems.append(f"{where}containers is missing; either all roles have containers, or none")
+            unused = sorted(role.keys() & {"count", *NODE_KEYS})
+            problems += [f"{where}{key} has no effect beside containers" for key in unused]
+        else:
+            if not role.get("count"):
+                problems.append(f"{where}count is missing; expected 1 or more")
+            if not node_tables(table)[name].get("command"):
+                problems.append(f"{where}command is missing")
+        problems += _port_problems(role, where)
+    return problems + _port_problems(table, "")
+
+
+def _port_problems(table: Mapping[str, Any], prefix: str) -> list[str]:
+    """Return what is wrong with the numbers of ports, at the top or in one role."""
+    ports, containers = table.get("ports"), container_names(table)
+    if not isinstance(ports, dict):
+        return []
+    if not containers:
+        return [f"{prefix}ports: only containers have fixed numbers; expected a list of names"]
+    return [
+        f"{prefix}ports.{name} is {numbers}; expected one number, or one for each of the {len(containers)} containers"
+        for name, numbers in ports.items()
+        if isinstance(numbers, list) and len(numbers) != len(containers)
+    ]
+
+
 def _table_problems(table: Mapping[str, Any], prefix: str) -> list[str]:
+    known = TABLES.get(prefix, ROLE_KEYS)
     problems: list[str] = []
     for key, value in table.items():
-        if key not in TABLES[prefix]:
+        if key not in known:
             problems.append(f"unknown key {prefix}{key}{_hint(key, prefix)}")
             continue
         try:
-            convert(value, TABLES[prefix][key], f"{prefix}{key}")
+            convert(value, known[key], f"{prefix}{key}")
         except WrongValueError as error:
             problems.append(str(error))
             continue
@@ -197,7 +258,8 @@ def _hint(key: str, prefix: str) -> str:
     for other, keys in TABLES.items():
         if key in keys:
             return f": it belongs under [{other[:-1]}]" if other else ": it belongs above the first [table]"
-    near = difflib.get_close_matches(key, TABLES[prefix], n=1) or [name for name in TABLES[prefix] if key in name]
+    known = TABLES.get(prefix, ROLE_KEYS)
+    near = difflib.get_close_matches(key, known, n=1) or [name for name in known if key in name]
     return f" (did you mean {near[0]}?)" if near else ""
 
 
@@ -209,7 +271,7 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
         problems.append(f"client.system is {client['system']!r}; expected {', '.join(PORTS)}")
     if client.get("workloads") and not has_program(client):
         problems.append("client.workloads needs client.command or client.port")
-    ports = [str(port) for port in table.get("ports", [])]
+    ports = port_names(table)
     named = {"client.port": [client["port"]] if client.get("port") else [], "direct": table.get("direct", [])}
     for where, names in named.items():
         for name in names:
@@ -220,33 +282,50 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
     for where, texts in (("build", [table.get("build", "")]), ("files", table.get("files", []))):
         options = {name for text in texts for name in PLACEHOLDER.findall(str(text)) if name.startswith("option.")}
         problems += [f"{where}: {{{name}}} is not under [options]" for name in sorted(options - anywhere)]
+    nodes = node_tables(table)
+    if table.get("roles"):
+        anywhere.add("role")
+    on_controller = set(anywhere)
+    if any(node.get("command") for node in nodes.values()):
+        on_controller |= {"members", *(f"members.{role}" for role in _listable_roles(table))}
+    for role in nodes:
+        problems += _node_problems(table, role, anywhere - {f"reach.{port}" for port in ports})
+    problems += _unknown_placeholders("client.command", client.get("command", []), on_controller)
+    problems += _unknown_placeholders("setup", table.get("setup", []), on_controller)
+    return list(dict.fromkeys(problems))
+
+
+def _listable_roles(table: Mapping[str, Any]) -> list[str]:
+    """Return the roles that say how a list names their nodes."""
+    return [role for role, node in node_tables(table).items() if role is not None and node.get("each_peer")]
+
+
+def _node_problems(table: Mapping[str, Any], role: str | None, anywhere: set[str]) -> list[str]:
+    """Return the unknown placeholders and wrong file names of one role, or of `[node]`."""
+    node, ports = node_tables(table)[role], port_names(table, role)
+    prefix = "node." if role is None else f"roles.{role}."
     on_node = anywhere | {"install", "data", "logs", "number", "count"}
-    on_node |= {word for port in ports for word in (f"listen.{port}", f"port.{port}", "host.listen", "host.reach")}
-    node = table.get("node", {})
-    in_command = on_node | {"peers", "members", *(f"founder.{port}" for port in ports)}
-    problems += [
-        f"node.configs: {name!r} is not a plain file name"
-        for name in node.get("configs", {})
+    for port in ports:
+        on_node |= {f"listen.{port}", f"reach.{port}", f"port.{port}", "host.listen", "host.reach"}
+    in_command = on_node | {"peers", "members", *(f"founder.{port}" for port in port_names(table))}
+    in_command |= {f"{word}.{other}" for other in _listable_roles(table) for word in ("peers", "members")}
+    in_command |= {f"count.{other}" for other in table.get("roles", {})}
+    problems = [
+        f"{prefix}configs: {name!r} is not a plain file name"
+        for name in node["configs"]
         if name != Path(name).name or name in ("", "..")
     ]
-    on_controller = anywhere | ({"members"} if node else set())
-    for where, words, known in (
-        ("node.command", node.get("command", []), in_command),
-        ("node.founding", node.get("founding", []), in_command),
-        ("node.joining", node.get("joining", []), in_command),
-        ("node.alone", node.get("alone", []), in_command),
-        ("node.configs", node.get("configs", {}).values(), in_command),
-        ("node.env", node.get("env", {}).values(), in_command),
-        ("node.cwd", [node.get("cwd", "")], in_command),
-        (
-            "node.each_peer",
-            node.get("each_peer", []),
-            on_node | {f"peer.{word}" for word in ("name", "number", *ports)},
-        ),
-        ("client.command", client.get("command", []), on_controller),
-        ("setup", table.get("setup", []), on_controller),
-    ):
-        for word in words:
-            for unknown in sorted(set(PLACEHOLDER.findall(str(word))) - known):
-                problems.append(f"{where}: unknown placeholder {{{unknown}}}; known: {', '.join(sorted(known))}")
+    texts = {key: node.get(key, []) for key in ("command", "init", "founding", "joining", "alone")}
+    texts |= {"configs": node["configs"].values(), "env": node["env"].values(), "cwd": [node.get("cwd", "")]}
+    for key, words in texts.items():
+        problems += _unknown_placeholders(f"{prefix}{key}", words, in_command)
+    of_peer = on_node | {f"peer.{word}" for word in ("name", "number", *ports)}
+    return problems + _unknown_placeholders(f"{prefix}each_peer", node.get("each_peer", []), of_peer)
+
+
+def _unknown_placeholders(where: str, words: Iterable[object], known: set[str]) -> list[str]:
+    problems: list[str] = []
+    for name in sorted({name for word in words for name in PLACEHOLDER.findall(str(word))} - known):
+        hint = " (it needs a role of that name with each_peer)" if name.startswith(("members.", "peers.")) else ""
+        problems.append(f"{where}: unknown placeholder {{{name}}}{hint}; known: {', '.join(sorted(known))}")
     return problems

@@ -12,7 +12,7 @@ from capsize.adapter import AdapterError, NodeStatus, from_toml
 from capsize.cluster.loading.check import HOOKS
 from capsize.cluster.loading.declarations import ATTRIBUTES, CONSTANTS, REQUESTS
 from capsize.cluster.loading.guard import WITHIN_S
-from capsize.cluster.loading.toml_file import CLIENT_KEYS, HOOK_KEYS, NODE_KEYS, TOP_KEYS
+from capsize.cluster.loading.toml_file import CLIENT_KEYS, HOOK_KEYS, NODE_KEYS, ROLE_KEYS, TOP_KEYS
 from capsize.doctor.examination import NAMES
 
 REFERENCE = Path(__file__).resolve().parents[2] / "docs" / "reference"
@@ -61,7 +61,7 @@ def test_the_keys_of_the_toml_file_are_those_of_the_code() -> None:
     top = TOP_KEYS.keys() - ATTRIBUTES.keys() - CONSTANTS.keys() - {"node", "client"}
     node = {f"node.{key}" for key in NODE_KEYS}
     client = {f"client.{key}" for key in CLIENT_KEYS.keys() - HOOK_KEYS.keys()}
-    assert first_cells(TOML_PAGE) == {"name"} | top | node | client
+    assert first_cells(TOML_PAGE) == {"name", "roles"} | top | node | client | (ROLE_KEYS.keys() - NODE_KEYS.keys())
     assert [name for name in CONSTANTS if f"\n{name} = " not in TOML_PAGE] == []
 
 

@@ -22,6 +22,7 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.fetch.platforms import fetch_for
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
+from capsize.cluster.roles import client_names
 from capsize.cluster.system import System, why_without
 from capsize.config import DEFAULT, ESSENTIAL_FAULTS, SPARE_FAULTS, RunConfig
 from capsize.errors import BackendError, Refused, UsageError
@@ -93,7 +94,8 @@ def plan_run(config: RunConfig) -> RunPlan:
     system = make(config.system, config.options)
     upgraded = make_upgraded(config, system)
     config = replace(config, backend=backend_for(system, config.backend))
-    workload = loading.make(config.workload, config.seed, config.nodes * config.concurrency)
+    client_nodes = client_names(system.roles, names_of(config.nodes))
+    workload = loading.make(config.workload, config.seed, max(1, len(client_nodes)) * config.concurrency)
     workload.clients_per_node = config.concurrency
     requirements.check_system(config, system, workload)
     plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)

@@ -21,6 +21,8 @@ class Served:
     def __init__(self, name: str) -> None:
         self.name = name
 
+    role = None
+
     def reach(self, port: str, *, frm: Any = None) -> tuple[str, int]:
         return self.name, int(port)
 

@@ -81,7 +81,7 @@ def test_a_class_has_nothing_that_a_toml_file_cannot_say() -> None:
     only_of_fetched_programs = {"provenance"}
     public = {name for name in (*vars(System), *System.__annotations__) if not name.startswith("_")}
     assert public - TOP_KEYS.keys() - HOOKS.keys() == derived | only_of_fetched_programs
-    assert {name for name, kind in ATTRIBUTES.items() if TOP_KEYS[name] != kind} == {"options"}
+    assert {name for name, kind in ATTRIBUTES.items() if TOP_KEYS[name] != kind} == {"options", "roles"}
 
 
 def test_default_faults_may_bring_their_schedule(tmp_path: Path) -> None:

@@ -294,6 +294,7 @@ class Peer:
     """A node that listens at one port, and is reached by the others at the next."""
 
     install_dir = data_dir = log_dir = python = "-"
+    role = None
 
     def __init__(self, number: int) -> None:
         self.name, self.number = f"n{number}", number

@@ -1,0 +1,52 @@
+"""What a TOML file says about the nodes of each role: `[roles.NAME]` on top of `[node]`, and their ports."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+MERGED = ("env", "configs")
+"""The tables to which a role adds entries. Its other keys replace those of `[node]`."""
+
+
+def node_table(description: Mapping[str, Any], role: str | None) -> dict[str, Any]:
+    """Return the keys of `[node]` as they hold for one role; None is the role of a system without roles."""
+    shared, own = description.get("node", {}), description.get("roles", {}).get(role, {})
+    return {**shared, **own, **{key: {**shared.get(key, {}), **own.get(key, {})} for key in MERGED}}
+
+
+def node_tables(description: Mapping[str, Any]) -> dict[str | None, dict[str, Any]]:
+    """Return the `node_table` of every role."""
+    return {role: node_table(description, role) for role in description.get("roles") or [None]}
+
+
+def arguments_of(table: Mapping[str, Any]) -> list[str]:
+    """Return the arguments of every form of a node's command, and the texts of its configuration files."""
+    forms = ("command", "init", "founding", "joining", "alone")
+    return [*(str(argument) for key in forms for argument in table.get(key, [])), *table["configs"].values()]
+
+
+def container_names(description: Mapping[str, Any]) -> list[str]:
+    """Return the containers that are copied, in the order of the nodes."""
+    tables = description.get("roles", {}).values() or [description]
+    return [str(name) for table in tables for name in table.get("containers", ())]
+
+
+def port_names(description: Mapping[str, Any], role: str | None = None) -> list[str]:
+    """Return the ports of one role, or of all."""
+    roles = [table for name, table in description.get("roles", {}).items() if role in (None, name)]
+    return list(dict.fromkeys(str(port) for table in (description, *roles) for port in table.get("ports", ())))
+
+
+def own_port(description: Mapping[str, Any], container: str, port: str) -> str:
+    """Return the number that the file gives `port` in this container; else `port` itself.
+
+    >>> own_port({"containers": ["a", "b"], "ports": {"client": [2181, 2182]}}, "b", "client")
+    '2182'
+    """
+    for table in (*description.get("roles", {}).values(), description):
+        ports, containers = table.get("ports"), container_names(table)
+        if isinstance(ports, dict) and port in ports and container in containers:
+            numbers = ports[port]
+            return str(numbers[containers.index(container)] if isinstance(numbers, list) else numbers)
+    return port

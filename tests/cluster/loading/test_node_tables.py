@@ -1,0 +1,102 @@
+"""Descriptions with several roles."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from capsize.cluster.cluster import Cluster
+from capsize.cluster.loading.declarations import stored_attributes, stored_system
+from capsize.cluster.loading.toml_file import load
+from capsize.cluster.node import Command, Node, names_of
+from capsize.cluster.system import System
+from capsize.errors import AdapterError
+
+ROLES = """
+name = "two"
+ports = ["80"]
+[client]
+command = ["client", "{role}", "{members.master}"]
+[node]
+env = {SHARED = "{role}"}
+[roles.master]
+count = 2
+clients = false
+ports = ["90"]
+command = ["master", "{peers.master}"]
+each_peer = ["{peer.90}"]
+[roles.data]
+count = 1
+command = ["data", "{members.master}", "{count.master}"]
+env = {OWN = "{listen.80}"}
+"""
+CONTAINERS = """
+name = "two"
+client = {port = "client"}
+roles.master = {containers = ["m"], ports = {client = 70}, clients = false}
+roles.data = {containers = ["a", "b"], ports = {client = [81, 82]}}
+"""
+
+
+def cluster_of(folder: Path, text: str) -> Cluster:
+    (folder / "system.toml").write_text(text)
+    system = load(folder / "system.toml")()
+    names = system.node_names or names_of(system.node_count)
+    system.nodes = tuple(Node(name, None, "/node", name, int, str) for name in names)
+    return Cluster(system, None, system.nodes)
+
+
+def test_each_role_has_its_command_and_lists_name_one_role(tmp_path: Path) -> None:
+    cluster = cluster_of(tmp_path, ROLES)
+    commands = [cluster.command(node) for node in cluster.nodes]
+    assert [each.argv for each in commands] == [("master", "n2:90"), ("master", "n1:90"), ("data", "n1:90,n2:90", "2")]
+    assert commands[2].env == {"SHARED": "data", "OWN": "n3:80"}
+    assert [node.name for node in cluster.client_nodes] == ["n3"]
+
+
+def test_a_stored_run_has_the_roles_in_their_order(tmp_path: Path) -> None:
+    system = cluster_of(tmp_path, ROLES).system
+    stored = stored_system(json.loads(json.dumps(stored_attributes(system))))
+    assert list(stored.roles.items()) == list(system.roles.items())
+
+
+def test_each_container_has_its_role_and_its_own_port(tmp_path: Path) -> None:
+    cluster = cluster_of(tmp_path, CONTAINERS)
+    assert [node.role for node in cluster.nodes] == ["master", "data", "data"]
+    addresses = json.loads(cluster.system._addresses())
+    assert [each["reach"]["client"] for each in addresses.values()] == ["m:70", "a:81", "b:82"]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "problem"),
+    [
+        ("count = 1", "count = 0", "roles.data.count"),
+        ("count = 1", "cuont = 1", "did you mean count"),
+        ("count = 1", "count = 1\nclients = false", "at least one role"),
+        ('command = ["master", "{peers.master}"]', "", "roles.master.command is missing"),
+        ("{listen.80}", "{listen.90}", "roles.data.env: unknown placeholder"),
+        ("{count.master}", "{members.data}", "with each_peer"),
+        ("[81, 82]", "[81]", "each of the 2 containers"),
+        ('["m"]', '["a"]', "a is named twice"),
+        ('containers = ["m"]', "count = 1", "roles.master.containers is missing"),
+    ],
+)
+def test_a_wrong_role_is_refused(tmp_path: Path, old: str, new: str, problem: str) -> None:
+    with pytest.raises(AdapterError, match=problem):
+        cluster_of(tmp_path, (ROLES if old in ROLES else CONTAINERS).replace(old, new))
+
+
+def test_an_older_adapter_may_keep_something_else_in_roles() -> None:
+    assert type("Older", (System,), {"roles": {"L": "leader"}}).node_count == 0
+
+
+def test_init_runs_only_on_an_empty_folder_and_must_succeed(tmp_path: Path) -> None:
+    def start(init: str) -> str:
+        command = Command(("echo", "up")).with_init(["sh", "-c", init], str(tmp_path))
+        return subprocess.run(command.argv, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
+
+    assert start("exit 3") == ""
+    assert [start("echo formatted | tee 'a b'") for _ in range(2)] == ["formatted\nup\n", "up\n"]
