@@ -303,3 +303,101 @@ def test_one_refusal_is_enough_where_only_the_leader_served() -> None:
 
     assert judged(load, LANDED, ending(one_refusal=True), DONE).valid is True
     assert "1 of 2 keys were not read on n2" in coverage(load, LANDED, ending(one_refusal=False), DONE)
+
+
+def many(count: int, outcome: str, at_s: float = 4.2, f: str = "write") -> list[Event]:
+    return [event for number in range(count) for event in op(1, f, at_s + number / 1000, outcome, value=5)]
+
+
+def valid(*parts: list[Event], axis: Axis = Axis.COVERAGE) -> object:
+    events = sorted((event for part in parts for event in part), key=lambda event: event["time_ns"])
+    return judged(events, kinds=()).axes[axis].valid
+
+
+SLOW_KILL = [fault("kill", "intend", 2.2), fault("kill", "inject", 3), fault("kill", "probe", 3.1, landed=True)]
+COVERAGE = {
+    "nothing served since the fault": (LANDED + many(1, "fail"), "unknown"),
+    "nothing asked": (LANDED, True),
+    "no fault": (many(1, "fail"), True),
+    "skipped fault": ([fault("kill", "skip", 3), *many(1, "fail")], True),
+    "missed fault": ([fault("kill", "probe", 3, landed=False)], "unknown"),
+    "by hand": ([phase("by-hand", 0), *LANDED, *many(1, "fail")], True),
+    "served while the fault began": (SLOW_KILL + many(9, "ok", 2.5) + many(1, "fail"), "unknown"),
+    "served when it had landed": (SLOW_KILL + many(1, "ok", 3) + many(1, "fail"), True),
+    "served after the load": (LANDED + many(1, "fail") + many(1, "ok", 5), "unknown"),
+    "one in a hundred": (LANDED + many(1, "ok", 3.5) + many(99, "fail"), True),
+    "a stray answer": (LANDED + many(1, "ok", 3.5) + many(100, "fail"), "unknown"),
+    "five answers": (LANDED + many(5, "ok", 3.5) + many(600, "fail"), True),
+    "a kind failed 19 times": (many(19, "fail", f="delete"), True),
+    "a kind failed 20 times": (many(20, "fail", f="delete"), "unknown"),
+    "stopped at an anomaly": ([phase("stopped", 4)], "unknown"),
+    "not undone": ([*SLOW_KILL, fault("kill", "heal-probe", 4, landed=False)], "unknown"),
+    "not undone by capsize's own error": (
+        [*SLOW_KILL, fault("kill", "heal-probe", 4, landed=False), fault("kill", "error", 4)],
+        True,
+    ),
+    "an ordinary read among the final ones": (op(3, "read", 6.05, "fail"), True),
+    "a transaction has no key to read": (op(3, "txn", 4, "ok", key=None, value=[]), True),  # type: ignore
+}
+
+
+@pytest.mark.parametrize("case", COVERAGE)
+def test_one_fact_decides_about_coverage(case: str) -> None:
+    events, expected = COVERAGE[case]
+    assert valid(LOAD, events, FINAL, DONE) == expected
+
+
+@pytest.mark.parametrize(("until_s", "expected"), [(None, "unknown"), (12.9, "unknown"), (13, False)])
+def test_final_reads_must_have_failed_until_the_limit_after_the_heal(until_s: float | None, expected: object) -> None:
+    call, failure = op(1, "read", 6, "fail", final=True)
+    read = (
+        []
+        if until_s is None
+        else [nemesis("liveness", 0, {"declared": True}), call, failure | {"time_ns": int(until_s * S)}]
+    )
+    assert valid(LOAD, FINAL[:2], read, [phase("done", 20)], axis=Axis.LIVENESS) == expected
+
+
+@pytest.mark.parametrize(
+    ("end", "at_s", "expected"), [(FINAL, 6.05, True), (FINAL[:4], 6.05, "unknown"), (FINAL[:4], 3, True)]
+)
+def test_trouble_matters_only_while_final_reads_are_missed(end: list[Event], at_s: float, expected: object) -> None:
+    assert valid(LOAD, [nemesis("stood-still", at_s, {"for_s": 1})], end, DONE, axis=Axis.HARNESS) == expected
+
+
+@pytest.mark.parametrize(("second", "expected"), [({"broke": True}, "unknown"), ({}, True)])
+def test_the_client_is_to_blame_only_if_it_broke_in_every_final_read(second: Event, expected: object) -> None:
+    reads = op(1, "read", 6, "fail", final=True) + op(2, "read", 6.1, "fail", final=True)
+    reads[1]["meta"], reads[3]["meta"] = {"broke": True}, second
+    assert valid(LOAD, FINAL[:2], reads, DONE, axis=Axis.HARNESS) == expected
+
+
+@pytest.mark.parametrize(
+    ("healed", "error_s", "alive", "expected"),
+    [(False, 4, False, True), (True, 4, False, False), (False, 3.9, False, False), (False, 4, True, False)],
+)
+def test_a_heal_that_finds_a_crashed_server_is_no_error_of_capsize(
+    healed: bool, error_s: float, alive: bool, expected: bool
+) -> None:
+    events = [
+        fault("partition", "intend", 3, does=[]),
+        nemesis("crash", 3, {"node": "n1", "code": 1, "last_words": "panic"}),
+        fault("partition", "heal-probe", 4, landed=healed),
+        fault("partition", "error", error_s, detail={"processes": {"n1": {"alive": alive}}}),
+    ]
+    assert valid(LOAD, events, FINAL, DONE, axis=Axis.HARNESS) is expected
+
+
+def test_a_fault_that_broke_names_its_nodes_and_its_error_once() -> None:
+    verdict = judged(LOAD, [fault("kill-leader", "error", 3, detail={"error": "no host"})], FINAL, DONE)
+    assert verdict.axes[Axis.HARNESS].because == ("fault kill-leader on n1: no host",)
+    assert "no host" in verdict.axes[Axis.COVERAGE].because[0]
+    assert (verdict.figures["faults"]["kill-leader"]["intended"], verdict.figures["missed_because"]) == (0, {})
+
+
+def test_the_figures_of_a_load_count_from_its_start_to_its_end() -> None:
+    load = [phase("load", 1), nemesis("leader", 1, {"leader": "n1"}), *many(1, "ok", 1.5), *many(1, "ok", 2)]
+    figures = judged(load, FINAL[:1], many(1, "ok", 5)).figures
+    assert (figures["longest_gap_s"], figures["rate"]["asked"], figures["leaders"]) == (3.0, 2.0, 1)
+    assert judged(load).figures["longest_gap_s"] == 0.5
+    assert judged(load, [phase("by-hand", 3)], FINAL).figures["rate"]["asked"] is None
