@@ -24,7 +24,7 @@ from capsize.checker.liveness import limits
 from capsize.checker.liveness.after_heal import LastChecks
 from capsize.checker.liveness.during_load import Gaps
 from capsize.checker.liveness.service import MODE, STALLED, Service
-from capsize.checker.liveness.stall import LEFT_BEHIND, NODE_STALLED, READS_STALLED, Stall
+from capsize.checker.liveness.stall import READS_STALLED, Stall
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Finding, Verdict
 
@@ -45,7 +45,7 @@ def check_progress(
     checked = [*Gaps(service).stalls(), *last.stalls()]
     anomalies = tuple(map(as_anomaly, _joined([each.stall for each in checked if each.outcome == "proved"])))
     doubts = [f"{headline(each.stall)}, but {each.doubt}" for each in checked if each.outcome == "open"]
-    if not doubts and (untried := last.untried()):
+    if not doubts and (untried := last.untried()):  # earlier releases also count the key that stalled
         doubts.append(f"no time was left to try {untried} of the last requests; raise --recovery-timeout")
     if not doubts and any(line.value.get("outcome") == STALLED for line in service.timeline.lines(MODE)):
         doubts.append("liveness mode ended without service, but the history does not prove a stall; repeat the run")
@@ -73,7 +73,7 @@ def _joined(stalls: Sequence[Stall]) -> Iterator[Stall]:
     left = list(stalls)
     while left:
         stall = left.pop(0)
-        for other in list(left) if stall.name in (NODE_STALLED, READS_STALLED, LEFT_BEHIND) else ():
+        for other in list(left):
             start_ns, end_ns = max(stall.start_ns, other.start_ns), min(stall.end_ns, other.end_ns)
             is_alike = (other.name, other.operation, other.key) == (stall.name, stall.operation, stall.key)
             if is_alike and (end_ns - start_ns) / 1e9 >= SAME_TIME * min(stall.seconds, other.seconds):

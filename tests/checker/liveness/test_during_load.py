@@ -40,6 +40,9 @@ CASES = {
     "refusals in a partial partition": (PARTIAL + gap(5, 21) + writes(MAJORITY, 6, 9, "fail"), "valid"),
     "a linked node serves": (PARTIAL + stalled() + writes(["n1"], 5, 20), "valid"),
     "node": (CUT + SERVING + N3, "node-stalled n3"),
+    "node, beside good probes of another": (CUT + probes(["n2"], 5, 20, outcome="ok") + N3, "node-stalled n3"),
+    "node that served between its failures": (SERVING + N3[:2] + writes(["n3"], 2, 6) + writes(["n3"], 9, 10), "note"),
+    "node while the cluster paused": (CUT + writes(["n2"], 0, 10) + writes(["n2"], 15, 30) + N3, "note"),
     "node in a partial partition": (PARTIAL + SERVING + N3, "valid"),
     "node that says at times that it does not lead": (
         CUT + SERVING + N3 + probes(["n3"], 9, 10, not_leader=True) + probes(["n3"], 14, 15, not_leader=True),
@@ -63,6 +66,34 @@ CASES = {
 def test_one_fact_decides_about_a_gap(case):
     events, expected = CASES[case]
     assert outcome(judged(events, vitals(8, 12))) == expected
+
+
+@pytest.mark.parametrize(("cpus", "expected"), [(0.2, STALLED), (0.11, "unknown")])
+def test_a_stall_on_a_slow_machine_must_last_that_much_longer(cpus, expected):
+    assert outcome(judged(CUT, stalled(cpus=cpus))) == expected
+
+
+@pytest.mark.parametrize(("down", "valid"), [([], False), (["n3"], "unknown")])
+def test_a_stall_needs_all_its_nodes_running(down, valid):
+    assert judged(stalled(NODES, down=down)).valid == valid
+
+
+@pytest.mark.parametrize(
+    ("events", "terms", "words"),
+    [
+        ([], {}, "only probes"),
+        ([], {"declared": False}, "repeat the run"),
+        (line("stood-still", 9, for_s=2), {}, "stood still"),
+    ],
+)
+def test_an_open_stall_says_what_was_missing(events, terms, words):
+    assert words in judged(writes(NODES, 0, 20, "fail"), events, **terms).axes["liveness"].because[0]
+
+
+def test_notes_have_their_limit_and_the_longest_comes_first():
+    load = writes(NODES, 0, 5) + writes(NODES, 8, 15) + writes(NODES, 19, 30)
+    notes = judged(load, probes(NODES, 6, 7), probes(NODES, 16, 17)).figures["stalls"]
+    assert [(note["seconds"], note["limit_s"]) for note in notes] == [(4.5, 6.0), (3.5, 6.0)]
 
 
 def test_a_system_can_switch_the_check_off():

@@ -25,6 +25,7 @@ def with_phase(events, old, **value):
 
 
 KILL, TRANSFER = fault("kill", ["n1"], 5, 20), fault("transfer-leader", ["n1"], 5, 20)
+FIVE = (*NODES, "n4", "n5")
 BEFORE, DURING, AFTER = (0, 5, "123"), (5, 20, "23"), (20, 30, "123")
 PERIODS = {
     "kill": (KILL, [BEFORE, DURING, AFTER]),
@@ -74,6 +75,14 @@ PARTIAL, DISK = fault("partition", ["n1"], 5, 20, dropped={"n1": ["n2", "n3"]}),
 def test_only_a_running_node_with_a_link_can_disturb_the_majority(events, conditions, is_on_its_side):
     period = majorities(events).until(10 * S)
     assert (period.conditions, "n1" in period.side) == (conditions, is_on_its_side)
+
+
+@pytest.mark.parametrize(
+    "first", [KILL, fault("partition", ["n1"], 5, 20, dropped=dict.fromkeys(FIVE, ("n1",)) | {"n1": FIVE})]
+)
+def test_a_harmless_node_does_not_hide_the_next_one(first):
+    period = majorities(first + fault("pause-disk", ["n2"], 5, 20), FIVE).until(10 * S)
+    assert period.conditions == {"stalled-disk"}
 
 
 @pytest.mark.parametrize(("size", "events", "is_known"), [(13, CUT, True), (14, CUT, False), (14, KILL, True)])
