@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, TypeVar
 
 from capsize.cluster.agent.results import PowerCut
+from capsize.cluster.groups import KnownGroups
 from capsize.cluster.node import Node
 from capsize.errors import in_words
 from capsize.history.clock import Clock, MonotonicClock
@@ -98,6 +99,16 @@ class ActiveFaults(Holds):
         """Sends requests of an operator to the system under test."""
         assert self._admin is not None, "a fault that asks the system needs an admin"
         return self._admin
+
+    @property
+    def groups(self) -> KnownGroups:
+        """The cluster's Raft groups with their voters."""
+        return KnownGroups(self.names) if self._admin is None else self._admin.groups
+
+    @property
+    def fewest_voters(self) -> int:
+        """The size of the smallest group."""
+        return min(map(len, self.groups.voter_sets()))
 
     def set_away(self, names: Iterable[str]) -> None:
         """Let faults and requests to the system leave out exactly these nodes, which are in a long outage."""

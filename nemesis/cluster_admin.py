@@ -10,7 +10,7 @@ import itertools
 import logging
 import threading
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from capsize.checker.cluster.readmission import MIN_REFUSED_S
@@ -73,13 +73,15 @@ class ClusterAdmin:
         """Nodes with a removal whose outcome is unknown: it may take effect at any later time."""
         self.away = frozenset[str]()
         """The nodes in a long outage. They get no requests: one may hang, or claim to lead, for all that time."""
-        self.elections = Elections()
+        self.groups = cluster.groups
+        self._elections: dict[str | None, Elections] = {}
+        self._aimed = threading.local()
         self._cluster = cluster
         self._hooks = cluster.system.capabilities()
         self._lock = threading.Lock()
         self._writes = itertools.count(FIRST_WRITE)
-        self._led: list[str] = []
-        """The last leaders, the latest last."""
+        self._led: dict[str | None, list[str]] = {}
+        """The last leaders of each group, the latest last."""
 
     def has(self, hook: str) -> bool:
         """Return whether the adapter has an optional hook."""
@@ -98,26 +100,42 @@ class ClusterAdmin:
         return next(filter(None, (self.system_of(name).forgets(self.node(name)) for name in names)), "")
 
     # -- status ------------------------------------------------------------------------------------------------
+    @property
+    def group(self) -> str | None:
+        """The Raft group that this thread's questions about leaders and statuses mean. Each fault has its thread."""
+        aimed: str | None = getattr(self._aimed, "group", None)
+        return aimed or self._cluster.main_group
+
+    def aim_at(self, group: str | None) -> None:
+        """Set `group` for this thread; None for the main group."""
+        self._aimed.group = group
+
+    @property
+    def elections(self) -> Elections:
+        """The elections that were seen in `group`."""
+        return self._elections.setdefault(self.group, Elections())
+
     def leader(self, timeout_s: float = 1.0) -> tuple[str | None, int | None]:
         """Return the leader and its term, or (None, None). Waits `timeout_s` for nodes that hang."""
         if "status" not in self._hooks:
             return None, None
-        node, term = self._cluster.leader(timeout_s, without=self.away)
+        node, term = self._cluster.leader(timeout_s, without=self.away, group=self.group)
         name = node.name if node else None
         self.elections.note(name, term)
         with self._lock:
-            if name is not None and self._led[-1:] != [name]:
-                self._led = [*self._led[-3:], name]
+            led = self._led.get(self.group, [])
+            if name is not None and led[-1:] != [name]:
+                self._led[self.group] = [*led[-3:], name]
         return name, term
 
     def old_leader(self, leader: str | None) -> str | None:
         """Return the last leader before `leader`, the current one."""
         with self._lock:
-            return next((name for name in reversed(self._led) if name != leader), None)
+            return next((name for name in reversed(self._led.get(self.group, [])) if name != leader), None)
 
-    def statuses(self, timeout_s: float = 1.0) -> Mapping[str, NodeStatus]:
+    def statuses(self, timeout_s: float = 1.0, *, without: Collection[str] = ()) -> Mapping[str, NodeStatus]:
         """Return the status of all nodes that respond in time."""
-        statuses = self._cluster.statuses(timeout_s, without=self.away)
+        statuses = self._cluster.statuses(timeout_s, without=self.away.union(without), group=self.group)
         return {name: status for name, status in statuses.items() if status is not None}
 
     def last_index(self) -> Mapping[str, int]:
@@ -134,8 +152,8 @@ class ClusterAdmin:
 
         Other nodes may lag behind, so they are asked only if the system does not report its leader.
         """
-        if "members" not in self._hooks:
-            return None
+        if "members" not in self._hooks or self.group != self._cluster.main_group:
+            return self.groups.voters(self.group) if self.groups.are_named else None
         for through in self._answering():
             if "status" in self._hooks and through.name != self.leader()[0]:
                 return None
@@ -299,14 +317,15 @@ class ClusterAdmin:
     def write(self, name: str) -> None:
         """Write the key `capsize-ready` through a new client of `name`; raises what the client does."""
         number = next(self._writes)
-        client = self.system.client(self.node(name), READY_PROCESS + number)
+        node, serving = self.node(name), self._cluster.client_nodes
+        client = self.system.client(node if node in serving else serving[0], READY_PROCESS + number)
         with contextlib.closing(BoundedClient(client, WRITE_S)) as bounded:
             bounded.open()
             bounded.invoke(Invocation("write", READY_KEY, number))
 
     def force_alone(self, name: str) -> None:
         """Make the next start of the stopped node a cluster of one."""
-        self.elections.forget_terms()
+        self._forget_terms()
         self.system_of(name).force_alone(self.node(name))
 
     def backup(self, name: str) -> bytes:
@@ -315,8 +334,12 @@ class ClusterAdmin:
 
     def restore(self, name: str, backup: bytes) -> None:
         """Give `name` the state of the backup."""
-        self.elections.forget_terms()
+        self._forget_terms()
         self.system_of(name).restore(self.node(name), backup)
+
+    def _forget_terms(self) -> None:
+        for elections in list(self._elections.values()):
+            elections.forget_terms()
 
     def allow_start(self, names: Iterable[str]) -> None:
         """Let wiped nodes start, as the founders of a new cluster."""

@@ -164,7 +164,7 @@ class Nemesis:
             for index, (_, step) in enumerate(waiting):
                 if step.at_s > self._elapsed_s() or (step.optional and only_required):
                     break
-                if fits_outage(step.fault, len(self._active.names)):
+                if fits_outage(step.fault, self._active.fewest_voters):
                     return waiting.pop(index)
             self._ending.wait(OUTAGE_POLL_S)
         return waiting.pop(0)

@@ -19,7 +19,7 @@ from typing import Any, ClassVar
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.state.connectivity import Cuts
-from capsize.nemesis.target import QUORUMS, Target, asks_for_status, no_match, resolve
+from capsize.nemesis.target import OF_VOTERS, QUORUMS, Target, asks_for_status, no_match, resolve
 from capsize.nemesis.trigger import Trigger
 from capsize.seed import stream
 
@@ -47,19 +47,35 @@ class Situation:
     """The candidates for the target "recovered"."""
     away: frozenset[str] = frozenset()
     """The nodes in a long outage. No target matches them."""
+    voters: tuple[str, ...] | None = None
+    """The voters of the group that the fault aims at; None if all nodes vote."""
+    of_role: tuple[str, ...] | None = None
+    """The nodes of the role that the fault aims at; None for any."""
+
+    @property
+    def voting(self) -> tuple[str, ...]:
+        """Those of `nodes` that vote."""
+        return tuple(name for name in self.nodes if self.voters is None or name in (*self.voters, self.leader))
 
     def resolve(self, target: Target, rng: random.Random) -> tuple[str, ...]:
         """Return the nodes that match `target` now, in the order of `nodes`; perhaps none."""
         if target in self.away:
             return ()
+        candidates = [
+            name
+            for name in (self.voting if target in OF_VOTERS else self.nodes)
+            if name not in self.away and (self.of_role is None or name in self.of_role or name == target)
+        ]
+        if not candidates:
+            return ()
         matching = resolve(
             target,
-            [name for name in self.nodes if name not in self.away],
+            candidates,
             self.leader,
             rng,
             old_leader=self.old_leader,
             recovered=self.recovered,
-            last_index=self.last_index,
+            last_index={name: index for name, index in self.last_index.items() if name in candidates},
             quorum_without=self.quorum_without,
         )
         if not self.quorum or self.quorum_without is None or not matching:
@@ -70,7 +86,7 @@ class Situation:
                 if self.quorum_without([*chosen, name]):
                     chosen.append(name)
         else:
-            rest = [name for name in self.nodes if name not in matching]
+            rest = [name for name in self.voting if name not in matching]
             chosen = [*matching]
             for name in rng.sample(rest, len(rest)):
                 if not self.quorum_without(chosen):

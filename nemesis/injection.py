@@ -17,9 +17,10 @@ from capsize.nemesis.active import Errors
 from capsize.nemesis.failpoint import ArmedFailpoint, Caught
 from capsize.nemesis.fault import Plan, Probe, Situation
 from capsize.nemesis.faults.process import Kill
+from capsize.nemesis.succession import Succession, replaces_leader
 from capsize.nemesis.target import no_match
 from capsize.nemesis.targeting import TARGET_POLL_S, Targeting
-from capsize.nemesis.trigger import POLL_S, After, AfterHeal, Failpoint, Healing, Trigger
+from capsize.nemesis.trigger import POLL_S, After, AfterHeal, Failpoint, Healing, Serving, Trigger
 from capsize.seed import stream
 
 log = logging.getLogger(__name__)
@@ -46,6 +47,8 @@ class Injection(Targeting):
             self.probed.set()
 
     def _run(self, when: Trigger | None) -> None:
+        if not isinstance(when, Serving):
+            self._choose_group()
         if isinstance(when, Failpoint):
             self._at_failpoint(when)
             return
@@ -56,6 +59,8 @@ class Injection(Targeting):
                 self.skip(f"its trigger did not occur: {when}")
                 return
             detail["trigger"] = dict(seen)
+            if isinstance(when, Serving):  # clients may use other groups after the wait
+                self._choose_group()
             if self.fault.target == "same":
                 self.fault = replace(self.fault, target=(seen["node"],))
         before: dict[str, Any] = {}
@@ -87,7 +92,7 @@ class Injection(Targeting):
         """Inject, probe and heal; return why the system declined, or "". `last`: this is the last attempt."""
         fault, shared = self.fault, self.shared
         until_ns = self._until_ns()
-        over = self._over()
+        over = self._over(plan)
         if caught is None:
             self._intend(detail)
         shared.under_way[self.number] = f"{self.step.kind} {','.join(plan.targets)}"
@@ -125,15 +130,20 @@ class Injection(Targeting):
             shared.steps.note(AfterHeal.word, self.step.name)
         return declined
 
-    def _over(self) -> Callable[[], bool]:
+    def _over(self, plan: Plan) -> Callable[[], bool]:
         """Start to watch for the `until` trigger; return a function that says whether it has occurred."""
         if self.step.until is None:
             return lambda: False
         trigger, clock = self.step.until, self.shared.clock
         observe = trigger.watch(self.shared.active, self.shared.steps)
         came_ns: list[int] = []
+        succession = None
+        if isinstance(trigger, Serving) and replaces_leader(self.fault) and self.shared.active.asks:
+            succession = Succession(self.shared.active.admin, clock, plan.targets)
 
         def over() -> bool:
+            if succession is not None and not succession.is_over():
+                return False
             if not came_ns and observe() is not None:
                 came_ns.append(clock.now_ns())
             return bool(came_ns) and clock.now_ns() >= came_ns[0] + int(trigger.delay_ms * 1e6)

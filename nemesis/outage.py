@@ -12,6 +12,7 @@ from capsize.history.cluster.fault_table import fault_facts
 from capsize.nemesis import brisk
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import QUIET_END_S, Schedule, Step, by_time, sever_connections
+from capsize.nemesis.step import role_in
 from capsize.nemesis.target import MINORITIES, is_one_node
 from capsize.seed import stream
 
@@ -45,7 +46,7 @@ def add_outages(
     for kind in outages:
         rng = stream(schedule.seed, "nemesis", kind.word)
         outage = Step(0.0, round(outage_s / len(outages), 3), kind.word, 0, kind.draw(rng, 0), quorum="keep")
-        outage = sever_connections(outage, schedule.seed)
+        outage = sever_connections(replace(outage, role=role_in(kind.word)), schedule.seed)
         if any(step.queue == brisk.QUEUE for step in steps):
             steps = _add_queued(steps, outage, nodes)
         else:

@@ -309,7 +309,21 @@ def _convert_old_weather(item: Mapping[str, Any]) -> Mapping[str, Any]:
     return {key: value for key, value in item.items() if key != "kind"} | {"fault": given | delays}
 
 
-KEYS = ("at_s", "duration_s", "kind", "nth", "fault", "when", "until", "name", "quorum", "optional", "queue")
+KEYS = (
+    "at_s",
+    "duration_s",
+    "kind",
+    "nth",
+    "fault",
+    "when",
+    "until",
+    "name",
+    "quorum",
+    "optional",
+    "queue",
+    "group",
+    "role",
+)
 QUORUM_MODES = ("keep", "lose", "any")
 
 
@@ -344,8 +358,8 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
         if nth is not None and (isinstance(nth, bool) or not isinstance(nth, int)):
             raise UsageError(f"nth is {nth!r}; expected a whole number")
         name, quorum, optional = item.get("name", ""), item.get("quorum", ""), item.get("optional", False)
-        queue = item.get("queue", "")
-        for key, text in (("name", name), ("queue", queue)):
+        queue, group, role = (item.get(key, "") for key in ("queue", "group", "role"))
+        for key, text in (("name", name), ("queue", queue), ("group", group), ("role", role)):
             if not isinstance(text, str):
                 raise UsageError(f"{key} is {text!r}; expected a text")
         if not isinstance(optional, bool):
@@ -358,7 +372,9 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
     counts[kind] = counted + 1
     quorum = "" if quorum == "any" else quorum
     nth = counted if nth is None else nth
-    return Step(at_s, duration_s, kind, nth, fault, when, name, quorum, until, optional, queue)
+    return Step(
+        at_s, duration_s, kind, nth, fault, when, name, quorum, until, optional, queue, group or None, role or None
+    )
 
 
 def _seconds(item: Mapping[Any, Any], key: str, otherwise: float | None) -> float:

@@ -17,7 +17,8 @@ class Step:
     `when`: from `at_s` on, wait for this trigger. `until`: heal at this trigger, or after `duration_s`. `name`: for the
     triggers of other steps. `quorum`: "keep", "lose" or "" (see `Situation.quorum`). `optional`: if the fault cannot
     run, the history does not mention it. `queue`: steps of the same queue take turns; each begins when the one
-    before is over, but not before its `at_s`.
+    before is over, but not before its `at_s`. `group`: the Raft group whose leader and voters the target means; by
+    default the nemesis chooses one. `role`: only nodes of this role are hit.
     """
 
     at_s: float
@@ -31,6 +32,8 @@ class Step:
     until: Trigger | None = None
     optional: bool = False
     queue: str = ""
+    group: str | None = None
+    role: str | None = None
 
     @property
     def triggers(self) -> tuple[Trigger, ...]:
@@ -46,6 +49,8 @@ class Step:
             "until": self.until and self.until.to_json(),
             "optional": self.optional,
             "queue": self.queue,
+            "group": self.group,
+            "role": self.role,
         }
         return {
             "at_s": self.at_s,
@@ -57,9 +62,18 @@ class Step:
         }
 
 
+def role_in(name: str) -> str | None:
+    """Return the role at which a fault's name aims.
+
+    >>> role_in("kill@broker"), role_in("kill")
+    ('broker', None)
+    """
+    return name.partition("@")[2] or None
+
+
 def step_of(kind: type[Fault], rng: random.Random, nth: int, at_s: float, duration_s: float, fault: Fault) -> Step:
     """Return a step for a generated fault. At a failpoint, it hits the node that reaches it."""
     when = kind.when(rng, nth)
     if isinstance(when, Failpoint):
         fault = replace(fault, target=when.node)
-    return Step(round(at_s, 3), round(duration_s, 3), kind.word, nth, fault, when)
+    return Step(round(at_s, 3), round(duration_s, 3), kind.word, nth, fault, when, role=role_in(kind.word))

@@ -36,6 +36,16 @@ LEADERS = (*OF_LEADER, "old-leader")
 LOGS = ("most-up-to-date", "least-up-to-date")
 QUORUMS = ("keep-quorum", "lose-quorum")
 MINORITIES = ("minority", "leader-minority", "follower-minority")
+OF_VOTERS = (*LEADERS, *LOGS, "minority", "majority", "lose-quorum")
+"""Symbols that count the voters of one Raft group, and not all nodes."""
+WITHOUT_LEADER = {
+    "leader": "one",
+    "follower": "one",
+    "followers": "all",
+    "leader-minority": "minority",
+    "follower-minority": "minority",
+}
+"""What replaces a symbol among nodes that never lead."""
 SINGLE = ("leader", "follower", "one", "first", "old-leader", "recovered", "same", *LOGS)
 
 

@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import logging
 import threading
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Collection, Generator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Fault, Plan, Situation, Skip
+from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.group_choice import GroupChoice
 from capsize.nemesis.outage import fits_outage, takes_nodes
 from capsize.nemesis.schedule import Step
 from capsize.nemesis.schedule_clock import ScheduleClock
-from capsize.nemesis.state.connectivity import drops
-from capsize.nemesis.target import LOGS, OF_LEADER, QUORUMS
+from capsize.nemesis.state.connectivity import Cuts, drops
+from capsize.nemesis.target import LOGS, OF_LEADER, OF_VOTERS, QUORUMS, WITHOUT_LEADER
 from capsize.nemesis.trigger import ANSWER_S, LogMatches, StepsDone
 from capsize.seed import stream
 
@@ -33,6 +36,8 @@ TARGET_WAIT_S = 2.0
 
 The first fault of a kind waits until the load ends, because a kind that never landed makes the verdict unknown.
 """
+OF_ANY_GROUP = frozenset({"status", "failpoints", "arm"})
+"""A fault that needs other hooks aims at the main group, because those hooks speak of it."""
 QUEUED_WAIT_S = 10.0
 """How long a required step of a queue waits for a target."""
 
@@ -65,6 +70,7 @@ class Shared:
     """The kinds of the exclusive faults that are active, or wait for others to end; by their numbers."""
     recovered: list[str] = field(default_factory=list[str])
     """The nodes that the last healed fault had hit; only the leader of that time, if it was one of them."""
+    group_choice: GroupChoice = field(default_factory=GroupChoice)
 
 
 class Targeting:
@@ -86,6 +92,41 @@ class Targeting:
             self._line["until"] = step.until.to_json()
         self._intent: dict[str, Any] = {}
         self._intended = False
+        self._group: str | None = None
+        self._of_role: tuple[str, ...] | None = None
+        if step.role is not None:
+            self._of_role = tuple(name for name in shared.active.names if shared.active.node(name).role == step.role)
+
+    def _choose_group(self) -> None:
+        """Choose the group of this step, and let the questions of this thread mean it."""
+        active, fault = self.shared.active, self.fault
+        if not active.asks:
+            return
+        group = self.step.group
+        means_a_group = fault.target in OF_VOTERS or any(trigger.hooks for trigger in self.step.triggers)
+        if group is None and means_a_group and fault.hooks <= OF_ANY_GROUP:
+            rng = stream(self.shared.seed, "group", self.step.kind, self.step.nth)
+            group = self.shared.group_choice.choose(active.groups, self._of_role or active.names, MIN_VOTERS, rng)
+        active.admin.aim_at(group)
+        self._group = active.admin.group
+        kind = FAULTS.get(self.step.kind.partition("@")[0])
+        if self._is_outside_raft() and kind is not None and not kind.needs_status():
+            self.fault = replace(fault, target=WITHOUT_LEADER.get(str(fault.target), fault.target))
+
+    def _is_outside_raft(self) -> bool:
+        """Return whether the step aims at a role whose nodes do not vote."""
+        return bool(self._of_role) and set(self.shared.active.groups.voters(self._group)).isdisjoint(
+            self._of_role or ()
+        )
+
+    def _why_not_aimed(self) -> Skip | None:
+        """Return why the step's role or group does not exist."""
+        active = self.shared.active
+        if self._of_role == ():
+            return Skip(f"no node has the role {self.step.role}")
+        if self._group is not None and self._group not in active.groups.names:
+            return Skip(f"no node reports the group {self._group}", passing=True)
+        return None
 
     @contextmanager
     def _planned(self, until_ns: int) -> Generator[Plan | None, None, None]:
@@ -136,6 +177,10 @@ class Targeting:
 
     def _resolve(self, until_ns: int) -> Plan | Skip:
         """Choose the targets now. Every attempt uses the same random numbers, so only the cluster can differ."""
+        if self._why_not_aimed() is not None:  # its group may have ended
+            self._choose_group()
+        if skip := self._why_not_aimed():
+            return skip
         fault, shared = self.fault, self.shared
         situation = self._situation(until_ns)
         while shared.clock.is_held:  # a new leader does not end liveness mode, only its first write does
@@ -147,6 +192,8 @@ class Targeting:
         with shared.planning:
             situation = replace(situation, away=shared.active.away)
             plan = self._wait_for_outage() or self._wait_for_turn() or fault.plan(situation, rng, shared.active)
+            if isinstance(plan, Plan) and self._of_role and not set(plan.targets) <= set(self._of_role):
+                plan = Skip(f"it would hit {', '.join(plan.targets)}, and not only the role {self.step.role}")
             if isinstance(plan, Plan) and self._restarts_with_state() and shared.active.asks:
                 forgets = shared.active.admin.forgets(plan.targets)
                 plan = Skip(forgets) if forgets else plan
@@ -154,10 +201,10 @@ class Targeting:
                 plan = Skip(f"another fault is aimed at {' or '.join(plan.targets)}", passing=True)
             if isinstance(plan, Plan):
                 gone = plan.targets if fault.impairs and not plan.cuts else ()
-                left = shared.active.quorum.remaining(plan.cuts, gone, voters=self._voters())
+                left = shared.active.quorum.remaining(plan.cuts, gone, voters=self._voters() or situation.voters)
                 cost = {"cuts": drops(plan.cuts), "leaders_possible": list(left.leaders)} if plan.cuts else {}
                 keeps_quorum = situation.quorum == "keep" or (bool(situation.away) and takes_nodes(fault))
-                if keeps_quorum and not left.quorum:
+                if keeps_quorum and not (left.quorum and self._spares_all_groups(plan.cuts, gone)):
                     plan = Skip(f"the quorum would be lost without {', '.join(plan.targets)}", passing=True)
                 else:
                     shared.active.quorum.reserve(self.number, gone, plan.cuts)
@@ -173,11 +220,19 @@ class Targeting:
             return plan
         self._line["targets"] = list(plan.targets)
         self._intent = {"leader": situation.leader, "term": situation.term, **cost}
+        if self._group is not None:
+            self._intent["group"] = self._group
         return plan
+
+    def _spares_all_groups(self, cuts: Cuts, gone: Collection[str]) -> bool:
+        """Return whether every named group would keep its quorum."""
+        active = self.shared.active
+        voter_sets = active.groups.voter_sets() if active.groups.are_named else ()
+        return all(active.quorum.remaining(cuts, gone, voters=voters).quorum for voters in voter_sets)
 
     def _wait_for_outage(self) -> Skip | None:
         """Return why the fault must wait because it does not fit a long outage, or is one that another does not fit."""
-        away, nodes = sorted(self.shared.active.away), len(self.shared.active.names)
+        away, nodes = sorted(self.shared.active.away), self.shared.active.fewest_voters
         if away and not fits_outage(self.fault, nodes):
             return Skip(f"it cannot run during the long outage of {', '.join(away)}", passing=True)
         if self.fault.is_outage:
@@ -216,13 +271,15 @@ class Targeting:
         shared, target = self.shared, self.fault.target
         leader, term = self._leader()
         while leader is None and target in OF_LEADER and self._waits(until_ns):
-            if shared.ending.wait(LEADER_POLL_S):
+            if shared.ending.wait(LEADER_POLL_S) or self._why_not_aimed():
                 break
             leader, term = shared.leader()
         quorum = self.step.quorum if self.fault.impairs else ""
         voters = self._voters() if quorum or target in QUORUMS else None
 
         def quorum_without(names: Any) -> bool:
+            if (quorum == "keep" or target == "keep-quorum") and not self._spares_all_groups({}, names):
+                return False
             return shared.active.quorum.remaining({}, names, voters=voters).quorum
 
         return Situation(
@@ -234,6 +291,8 @@ class Targeting:
             quorum_without=quorum_without,
             quorum=quorum,
             recovered=tuple(shared.recovered),
+            voters=None if self._is_outside_raft() else shared.active.groups.voters(self._group),
+            of_role=self._of_role,
         )
 
     def _leader(self) -> tuple[str | None, int | None]:

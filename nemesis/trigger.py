@@ -33,6 +33,8 @@ log = logging.getLogger(__name__)
 
 ANY = "any"
 POLL_S = 0.02
+STEP_WAIT_S = 0.2
+"""A step that waits for another one is woken by it. So it only looks this often whether the load is over."""
 ANSWER_S = 0.15
 """How long a poll waits for nodes that do not respond."""
 
@@ -323,12 +325,15 @@ class StepsDone:
         self.owed = owed
         self._active = active
         self._ending = ending
+        self._noted = threading.Condition()
         self.happened: dict[str, set[str]] = {After.word: set(), Healing.word: set(), AfterHeal.word: set()}
         """"injected", "healing" or "healed" -> the names of steps."""
 
     def note(self, word: str, name: str) -> None:
         """Note that a step is "injected", "healing" or "healed"."""
-        self.happened[word].add(name)
+        with self._noted:
+            self.happened[word].add(name)
+            self._noted.notify_all()
 
     def wait(self, trigger: Trigger) -> Seen | None:
         """Wait for the event and the delay; return what was seen, or None if the time is over."""
@@ -340,7 +345,13 @@ class StepsDone:
                 return None if self._ending.wait(trigger.delay_ms / 1000) else seen
             if until is not None and time.monotonic() >= until:
                 return None
-            self._ending.wait(POLL_S)
+            if isinstance(trigger, After) and until is None:
+                with self._noted:
+                    has_come = self._noted.wait_for(observe, STEP_WAIT_S)
+                if has_come:  # as late as a poll: a heal that has just begun must get its request out first
+                    self._ending.wait(POLL_S / 2)
+            else:
+                self._ending.wait(POLL_S)
         return None
 
 

@@ -11,7 +11,7 @@ from dataclasses import fields
 from difflib import get_close_matches
 from inspect import signature
 from random import Random
-from typing import Any, get_args
+from typing import Any, cast, get_args
 
 from capsize.class_loader import load_class, unknown_name
 from capsize.cluster.backends.backend import CAPABILITIES
@@ -70,7 +70,8 @@ def fault_names(given: Iterable[str], *, flag: str = "--faults") -> tuple[str, .
     (('pause-process', 'kill'), ())
     """
     longer = {fault.short: name for name, fault in FAULTS.items() if fault.short}
-    names = tuple(dict.fromkeys(longer.get(name.strip(), name.strip()) for name in given if name.strip()))
+    parts = (name.strip().partition("@") for name in given if name.strip())
+    names = tuple(dict.fromkeys(longer.get(name, name) + at + role for name, at, role in parts))
     if names == ("none",):
         return ()
     if "none" in names:
@@ -81,7 +82,13 @@ def fault_names(given: Iterable[str], *, flag: str = "--faults") -> tuple[str, .
 
 
 def find(name: str, *, flag: str = "") -> type[Fault]:
-    """Return the fault called `name`, or written as `module:Class` (also from the working directory)."""
+    """Return the fault called `name`, or written as `module:Class` (also from the working directory).
+
+    `name@role` hits only the nodes of that role.
+    """
+    plain, _, role = name.partition("@")
+    if plain and role:
+        return _aimed_at_role(find(plain, flag=flag), role)
     if name in FAULTS:
         return FAULTS[name]
     if ":" not in name:
@@ -103,6 +110,14 @@ def find(name: str, *, flag: str = "") -> type[Fault]:
     if problems:
         raise AdapterError(f"the fault {name} cannot be used: {'; '.join(problems)} (docs/how-to/extend.md)")
     return fault
+
+
+def _aimed_at_role(kind: type[Fault], role: str) -> type[Fault]:
+    """Return a kind that generates the same faults as `kind`, and has the role in its name."""
+    attributes = {"__module__": kind.__module__, "__doc__": kind.__doc__, "draw": kind.draw, "phase": kind.phase}
+    aimed = cast("type[Fault]", type(kind.__name__, (kind,), attributes))
+    aimed.word = f"{kind.word}@{role}"
+    return aimed
 
 
 def _resembles_a_known_fault(name: str) -> bool:

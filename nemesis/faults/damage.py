@@ -141,6 +141,8 @@ class DamageFile(StateFault):
 def _count_voters(active: ActiveFaults) -> int:
     """Return how many nodes vote, by the leader's last word. Any damaged node may be one of them, now or later."""
     notes = active.notes(DamageNotes)
+    if active.groups.are_named:
+        return active.fewest_voters
     if active.asks and (voters := active.admin.voters()):
         notes.voters = len(voters)
     if active.asks and active.admin.system.moves_votes:

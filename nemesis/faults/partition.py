@@ -80,8 +80,10 @@ class Partition(Fault):
     def cuts(self, situation: Situation, rng: random.Random) -> tuple[tuple[str, ...], Cuts]:
         """Return the nodes to hit now, and the links to cut."""
         nodes = situation.nodes
+        if self.shape == "minority":
+            return nodes, minority(nodes, rng, situation.voting)
         if self.shape in RANDOM_SHAPES:
-            generators = {"halves": halves, "ring": ring, "bridge": bridge, "minority": minority, "random": scattered}
+            generators = {"halves": halves, "ring": ring, "bridge": bridge, "random": scattered}
             return nodes, generators[self.shape](nodes, rng)
         targets = situation.resolve(self.target, rng)
         rest = [name for name in nodes if name not in targets]
@@ -183,10 +185,11 @@ def ring(nodes: Sequence[str], rng: random.Random) -> Cuts:
     return cuts
 
 
-def minority(nodes: Sequence[str], rng: random.Random) -> Cuts:
-    """Return the cuts between a random minority and the other nodes."""
-    size = rng.randint(1, (len(nodes) - 1) // 2)
-    few = rng.sample(list(nodes), size)
+def minority(nodes: Sequence[str], rng: random.Random, voters: Sequence[str] = ()) -> Cuts:
+    """Return the cuts between a random minority of the voters and the other nodes. By default all nodes vote."""
+    voters = voters or nodes
+    size = rng.randint(1, max(1, (len(voters) - 1) // 2))
+    few = rng.sample(list(voters), size)
     return split([few, [name for name in nodes if name not in few]])
 
 

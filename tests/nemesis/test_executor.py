@@ -13,6 +13,7 @@ import pytest
 from by_hand import ByHand
 from fake_cluster import World, nodes_of
 
+from capsize.cluster.groups import KnownGroups
 from capsize.errors import Declined
 from capsize.history.clock import MonotonicClock
 from capsize.nemesis import targeting
@@ -83,6 +84,10 @@ def test_every_fault_is_intended_injected_probed_healed_and_probed_again(fault: 
     world = stage.world
     assert all(world.alive.values())
     assert not any([*world.stopped.values(), *world.frozen.values(), *world.drops.values(), *world.disk.values()])
+
+
+def admin_with(**methods: object) -> SimpleNamespace:
+    return SimpleNamespace(groups=KnownGroups(["n1", "n2", "n3"]), group=None, aim_at=lambda group: None, **methods)
 
 
 def test_the_intent_is_recorded_before_anything_is_done() -> None:
@@ -166,7 +171,7 @@ def test_a_node_whose_disk_is_paused_is_not_killed_but_skipped(monkeypatch: pyte
 def test_a_node_that_keeps_its_state_in_memory_is_not_started_anew(fault: Fault) -> None:
     stage = OnFakes(fault)
     why = "n2 keeps its state in memory"
-    stage.nemesis._active._admin = SimpleNamespace(forgets=lambda names: why if "n2" in names else "")  # type: ignore[assignment]
+    stage.nemesis._active._admin = admin_with(forgets=lambda names: why if "n2" in names else "")  # type: ignore[assignment]
     assert stage.play() == ["skip"]
     assert stage.line("skip")["detail"] == {"reason": why}
     assert not stage.world.orders
@@ -367,7 +372,7 @@ def test_a_removal_that_cannot_be_undone_is_an_error_of_ours_only_where_somebody
             return Probe(False, {})
 
     stage = OnFakes(Removal("n2"))
-    stage.nemesis._active._admin = SimpleNamespace(  # type: ignore[assignment]
+    stage.nemesis._active._admin = admin_with(  # type: ignore[assignment]
         has=lambda hook: True, leader=lambda: (leader, 1), forgets=lambda names: ""
     )  # fmt: skip
     stage.play(until=lambda: "heal-probe" in stage.phases())

@@ -56,7 +56,9 @@ def test_a_log_reaches_at_least_as_far_as_its_node_has_committed_or_applied() ->
         "n1": NodeStatus("n1", commit_index=90, applied_index=88), "n2": NodeStatus("n2", applied_index=40),
         "n3": NodeStatus("n3", commit_index=70, last_index=91), "n4": NodeStatus("n4", role="follower"), "n5": None,
     }  # fmt: skip
-    cluster: Any = SimpleNamespace(system=FakeSystem(), statuses=lambda timeout_s, without: reports)
+    cluster: Any = SimpleNamespace(
+        system=FakeSystem(), groups=None, main_group=None, statuses=lambda timeout_s, **_: reports
+    )
     assert ClusterAdmin(cluster).last_index() == {"n1": 90, "n2": 40, "n3": 91}
 
 

@@ -235,7 +235,7 @@ def test_a_node_that_hangs_does_not_hold_up_what_a_trigger_waited_for(
             released.wait(30.0)
         return answers(system, node)
 
-    def statuses(cluster: Cluster, timeout_s: float, without: Any = ()) -> Any:
+    def statuses(cluster: Cluster, timeout_s: float, **_: Any) -> Any:
         if not any(value["phase"] == "inject" for _, value in stage.lines):
             timeouts_s.append(timeout_s)
         return poll(cluster, timeout_s)
@@ -503,14 +503,16 @@ def test_only_an_election_fires_the_trigger_leader(polls: list[Any], fires: bool
     """The first poll comes before the step begins, the second when it begins."""
     nodes = {name: SimpleNamespace(name=name) for name in NODES}
 
-    def leader(timeout_s: float, without: Any) -> tuple[Any, int | None]:
+    def leader(timeout_s: float, **_: Any) -> tuple[Any, int | None]:
         if polls[0] == "restore":
             admin.restore("n1", polls.pop(0))
         name, term = polls.pop(0)
         return nodes.get(name), term
 
     system = SimpleNamespace(capabilities=lambda: {"status"}, restore=lambda *_: None)
-    cluster = SimpleNamespace(system=system, system_of=lambda node: system, node=nodes.get, leader=leader)
+    cluster = SimpleNamespace(
+        system=system, system_of=lambda node: system, node=nodes.get, leader=leader, groups=None, main_group=None
+    )
     admin = ClusterAdmin(cluster)
     admin.leader()
     observe = BecomesLeader().watch(SimpleNamespace(admin=admin), None)

@@ -48,7 +48,7 @@ class HandOver(Kill):
         plan = super().plan(situation, rng, active)
         if isinstance(plan, Skip):
             return plan
-        behind = left_behind(situation.nodes, plan.targets, rng)
+        behind = left_behind(situation.voting, plan.targets, rng)
         if not behind:
             return Skip(f"without {', '.join(plan.targets)}, too few nodes are left to cut one off")
         return Plan(plan.targets, split([behind, [name for name in situation.nodes if name not in behind]]))

@@ -15,6 +15,7 @@ from fake_cluster import FakeNode, World, nodes_of
 
 from capsize.checker.cluster.probe_text import in_a_sentence
 from capsize.cluster.agent.results import ProcessState
+from capsize.cluster.groups import KnownGroups
 from capsize.errors import BackendError, Declined, UsageError
 from capsize.history.clock import MonotonicClock
 from capsize.nemesis.active import ActiveFaults
@@ -353,7 +354,9 @@ def test_a_server_that_ended_by_itself_is_no_longer_paused(
 @pytest.mark.parametrize(("voters", "moves_votes"), [(("n1", "n2", "n3"), False), (None, True)])
 def test_of_three_voters_and_two_learners_only_one_node_is_damaged(voters, moves_votes) -> None:
     world = World(5)
-    admin = SimpleNamespace(voters=lambda: voters, system=SimpleNamespace(moves_votes=moves_votes))
+    admin = SimpleNamespace(
+        voters=lambda: voters, system=SimpleNamespace(moves_votes=moves_votes), groups=KnownGroups(world.names)
+    )
     active = ActiveFaults(nodes_of(world), lambda node: node.start(None), admin)
     plan = FlipBit("minority").plan(Situation(tuple(world.names), "n1", 1), random.Random(1), active)
     assert len(plan.targets) == 1

@@ -74,7 +74,9 @@ class OneLearner(System):
     def status(self, node: Node) -> NodeStatus:
         return NodeStatus(node.name, "leader" if node.name == self.leader else "follower", 1)
 
-    def _statuses(self, timeout_s: float = 1.0, without: object = ()) -> dict[str, NodeStatus | None]:
+    def _statuses(
+        self, timeout_s: float = 1.0, without: object = (), group: None = None
+    ) -> dict[str, NodeStatus | None]:
         return {node.name: self.status(node) if node.process().alive else None for node in self.cluster.nodes}
 
     def members(self, node: Node) -> tuple[str, ...]:
