@@ -18,6 +18,7 @@ from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, g
 from capsize.cluster.protocols.json_lines import JsonLinesClient, ProgramClient
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream, wait_for_port
+from capsize.cluster.roles import Role
 from capsize.cluster.system import GroupStatus, Library, NodeStatus, RareState, System, choice, number
 from capsize.config import FaultProfile, SchedulePattern
 from capsize.errors import AdapterError, DefiniteError, NotLeader
@@ -43,6 +44,7 @@ __all__ = [
     "ProgramClient",
     "RareState",
     "Reply",
+    "Role",
     "SchedulePattern",
     "Stream",
     "System",

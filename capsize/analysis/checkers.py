@@ -36,6 +36,7 @@ from capsize.checker.cluster.unsynced_files import check_synced_files
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.liveness.progress import check_progress
 from capsize.checker.workloads.revisions import check_revisions
+from capsize.cluster.roles import client_names
 from capsize.errors import StoreError
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict, merge
@@ -61,7 +62,8 @@ def _check_health(evidence: Evidence) -> list[Verdict]:
     """Check that the run proves anything: operations succeeded, faults landed, and capsize itself worked."""
     config = evidence.config
     kinds = [str(kind) for kind in evidence.run.get("kinds", config.faults)]
-    health = Health(kinds, evidence.nodes, rate=config.rate, model=evidence.model, reads=evidence.reads)
+    nodes = client_names(evidence.system.roles, evidence.nodes)
+    health = Health(kinds, nodes, rate=config.rate, model=evidence.model, reads=evidence.reads)
     return [health.check(evidence.history, evidence.budget)]
 
 

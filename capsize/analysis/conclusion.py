@@ -47,6 +47,11 @@ def conclude(results: CheckResults, *, on_verdict: OnVerdict | None = None) -> V
         from capsize.analysis.known_bugs import with_known_bugs
 
         verdict = with_known_bugs(verdict, evidence.system.known_bugs, evidence.run, evidence.timeline, evidence.logs)
+        if evidence.timeline.groups:
+            from capsize.history.cluster.by_group import with_group_of_key
+
+            anomalies = tuple(with_group_of_key(anomaly, results.history) for anomaly in verdict.anomalies)
+            verdict = replace(verdict, anomalies=anomalies)
     return _diagnose(_with_assumptions(verdict, results), results.history, evidence)
 
 

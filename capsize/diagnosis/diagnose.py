@@ -16,10 +16,12 @@ from typing import TYPE_CHECKING, Any
 from capsize.diagnosis.cause import describe_cause
 from capsize.diagnosis.cause.members import describe_members
 from capsize.diagnosis.cause.stopped import describe_stopped_nodes
+from capsize.diagnosis.group import describe_group
 from capsize.diagnosis.kinds import line
 from capsize.diagnosis.preemptions import describe_preemptions
 from capsize.diagnosis.recovery import describe_recovery, rollback_before
 from capsize.diagnosis.root_cause import RootCause, find_root_cause, opening_with
+from capsize.history.cluster.by_group import focused
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Diagnosis, Verdict
@@ -46,6 +48,7 @@ def with_diagnosis(
     metadata = JsonObject.of(run)
     try:
         root_cause = opening_with(find_root_cause(verdict), metadata.text("finding"))
+        history = focused(history, root_cause.order)
         traces = open_traces(folder, metadata, history)
         logs = [] if folder is None else open_logs(folder, metadata, history)
     except Exception:  # the verdict stands without a diagnosis
@@ -101,6 +104,7 @@ class _Parts:
         if not self.root_cause.problems:
             return [self.stopped_nodes, self.preemptions, self.stuck, self.unavailability]
         return [
+            lambda: describe_group(self.root_cause.order[0], self.verdict, self.traces.history),
             lambda: describe_cause(self.verdict, self.traces.history),
             self.stopped_nodes,
             lambda: describe_members(self.verdict, self.traces.history),

@@ -8,6 +8,7 @@ from typing import Any
 from capsize.history.verdict import Diagnosis
 
 LABELS = {
+    "group": "Raft group",
     # what the checker proves about weaker assumptions, and nodes that stopped serving
     "cause": "Possible cause",
     "other-cause": "Fits the history",

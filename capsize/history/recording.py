@@ -93,6 +93,7 @@ class Recording:
     assumed_unit    for tables: the unit of times that name none, as "ms"
     options     the command-line arguments that the file was read with, as `--field key=reg`
     sessions_only   only the order within each process is known, not between processes
+    group       of several Raft groups, the one whose roles, terms and probes its timeline has (`cluster/by_group.py`)
     """
 
     columns: Columns
@@ -119,6 +120,7 @@ class Recording:
     assumed_unit: str = ""
     options: tuple[str, ...] = ()
     sessions_only: bool = False
+    group: str | None = None
     first_lines: Ints = field(default_factory=lambda: np.empty(0, dtype=np.int64))
     files: Sequence[str] = ()
     file_times: FileTimes = field(default_factory=FileTimes)

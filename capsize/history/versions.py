@@ -29,6 +29,8 @@ NEMESIS_LINES = {
     "key-probe": 2,
     "shortage": 3,
     "unserved": 3,
+    "groups": 3,
+    "key-group": 3,
 }
 """By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
 capsize may be killed before the rollback is recorded."""

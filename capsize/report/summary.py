@@ -14,11 +14,13 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.group import describe_group
 from capsize.diagnosis.known_bugs import Match, matches
 from capsize.diagnosis.logged import Logged, unusual_lines
 from capsize.diagnosis.root_cause import first_sentence
 from capsize.diagnosis.root_cause.answers import SEEN
 from capsize.diagnosis.root_cause.consequences import DISKS, STOPPED
+from capsize.history.cluster.by_group import focused
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.imported import is_imported
@@ -34,7 +36,7 @@ from capsize.trace.seeking_reader import Traces, open_traces
 log = logging.getLogger(__name__)
 MAX_ROWS = 8
 MAX_PLAIN_VALUE = 24
-NOT_OBSERVED = ("cause", "other-cause", "no-cause", "cause-log", "crash-time")
+NOT_OBSERVED = ("cause", "other-cause", "no-cause", "cause-log", "crash-time", "group")
 """Lines of the diagnosis that other fields of a summary replace."""
 LOG_SLACK_NS = 10**9
 """Some logs have only whole seconds."""
@@ -90,6 +92,9 @@ def summarize(
             has_history = folder is not None and (folder / HISTORY).is_file()
             history = read_history(folder / HISTORY, problems=[]) if folder and has_history else summary.history
         summary = _with_sentences(replace(summary, history=history), run)
+        summary = _with_group(summary, run)
+        history = summary.history
+        traces = traces if traces is None or traces.history.group == history.group else None
         summary = _with_rows(summary, traces or open_traces(folder, run.facts, history))
         if folder is not None:
             summary = replace(summary, logged=_logged(summary, run, folder))
@@ -134,6 +139,14 @@ def _with_sentences(summary: Summary, run: StoredRun) -> Summary:
         others=tuple(dict.fromkeys(unknown)),
         known=tuple(matches(order)),
     )
+
+
+def _with_group(summary: Summary, run: StoredRun) -> Summary:
+    """Name the example's Raft group, and let the rows show the roles in that group."""
+    if summary.example is None:
+        return summary
+    lines = describe_group(summary.example, run.verdict, summary.history)
+    return replace(summary, history=focused(summary.history, [summary.example]), observed=(*lines, *summary.observed))
 
 
 def _is_answer(anomaly: Anomaly) -> bool:

@@ -42,10 +42,18 @@ class Deadline:
 class Deadlines:
     """Safe from any thread."""
 
-    def __init__(self, recorder: Recorder, clock: Clock, nodes: Sequence[str], limits: Limits, writes: Tally) -> None:
+    def __init__(
+        self,
+        recorder: Recorder,
+        clock: Clock,
+        nodes: Sequence[str],
+        limits: Limits,
+        writes: Tally,
+        group: str | None = None,
+    ) -> None:
         self._recorder, self._clock, self._nodes, self._limits, self._writes = recorder, clock, nodes, limits, writes
         self._lock = threading.Lock()
-        self._timeline, self._lines_read = Timeline(), 0
+        self._timeline, self._lines_read = Timeline(group=group), 0
         self._majorities = Majorities(self._timeline, nodes, limits)
 
     def period(self) -> Period | None:
@@ -77,6 +85,11 @@ class Deadlines:
                 return ()
             excused = roster.excused()
             return tuple(node for node in connected if node not in excused)
+
+    def refresh(self) -> None:
+        """Read the new lines now."""
+        with self._lock:
+            self._read()
 
     def may_be_majority(self, nodes: Collection[str]) -> bool:
         """Return whether these nodes may have a majority of the votes now."""
@@ -117,7 +130,5 @@ class Deadlines:
     def _read(self) -> None:
         lines = self._recorder.nemesis_lines[self._lines_read :]
         self._lines_read += len(lines)
-        for line in lines:
-            self._timeline.add(line)
-        if lines:
+        if any([self._timeline.add(line) for line in lines]):  # noqa: C419 (it must add all)
             self._majorities = Majorities(self._timeline, self._nodes, self._limits)

@@ -43,7 +43,8 @@ class LastRequests:
         self._node_s = probes.limits.after_heal_s(of_cluster=False)
         self._cluster_s = probes.limits.after_heal_s(of_cluster=not has_stalled)
         self._has_stalled = has_stalled
-        self._living = list(probes.nodes)
+        self._has_failed = False
+        self._living = probes.limits.with_clients(probes.nodes)
         self._excused: set[str] = set()
         """The nodes that owe nothing, or nothing more because they already have a stall."""
 
@@ -64,11 +65,27 @@ class LastRequests:
         dead = self.dead()
         return bool(dead) and not self._probes.deadlines.may_be_majority(set(self._probes.nodes) - dead)
 
-    def send(self) -> bool:
-        """Run the experiments; return False if a member is still behind."""
+    def send(self, groups: Sequence[Probes] = ()) -> bool:
+        """Run the experiments for each of these groups, then for the cluster; return False if a member is still behind.
+
+        The first group that fails ends them: each further one could take as long.
+        """
+        for probes in groups:
+            last = LastRequests(probes, self._interrupted, has_stalled=self._has_stalled)
+            last._healed_ns = self._healed_ns
+            if probes.group is None or not probes.can_write or self._interrupted.is_set() or last.is_hopeless():
+                continue
+            is_caught_up = last._send()
+            if last._has_failed or not is_caught_up:
+                return is_caught_up
+        return self._send()
+
+    def _send(self) -> bool:
         probes, dead = self._probes, self.dead()
-        self._living = [node for node in probes.nodes if node not in dead]
+        self._living = [node for node in self._living if node not in dead]
         self._excused = probes.deadlines.excused() | dead
+        if probes.limits.spans_groups:  # a node need not serve every group
+            self._excused.update(probes.nodes)
         if not probes.can_write:
             self._ask_for_duties()
             return True
@@ -204,6 +221,7 @@ class LastRequests:
             return not left
 
         self._wait(advance)
+        self._has_failed |= bool(unserved)
         return unserved
 
     def _write_control(self, duty: Duty, since_ns: int) -> None:
@@ -232,7 +250,9 @@ class LastRequests:
         since_ns = self._now_ns()
         behind: dict[str, tuple[int | None, int]] = dict.fromkeys(probes.nodes, (None, since_ns))  # index, since when
         while True:
-            for node, status in probes.cluster.statuses().items():
+            statuses = probes.statuses()
+            behind = {node: position for node, position in behind.items() if node in statuses}
+            for node, status in statuses.items():
                 index: int | None = None if status is None else getattr(status, word)
                 if node not in behind:
                     continue
@@ -261,7 +281,7 @@ class LastRequests:
         """Return the leader, the field of the status that nodes are compared by, and its value at the leader."""
         end_ns = self._now_ns() + ns(self._probes.limits.usual_s)
         while True:
-            statuses = self._probes.cluster.statuses()
+            statuses = self._probes.statuses()
             leader, _ = leading(statuses)
             if leader is not None and (status := statuses[leader]) is not None:
                 word = "commit_index" if status.applied_index is None else "applied_index"

@@ -3,6 +3,8 @@
 While the workload's requests succeed, this costs nothing. If a working majority, one of its nodes, or its reads give no
 service for an election time, the schedule stands still: no fault begins, and none is healed. New clients then try until
 one succeeds, or the limit has passed. A `liveness-mode` line records the outcome.
+
+Each Raft group that clients use is watched like the whole cluster. One experiment runs at a time.
 """
 
 from __future__ import annotations
@@ -20,6 +22,8 @@ from capsize.checker.liveness.stall import MAJORITY_STALLED, NODE_STALLED, READS
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.schedule_clock import ScheduleClock
 from capsize.run.attempts import Attempts
+from capsize.run.deadlines import Deadline
+from capsize.run.group_probes import GroupProbes
 from capsize.run.write_probes import Probes
 from capsize.text.joining import joined
 
@@ -54,11 +58,13 @@ class Suspect:
 class Experiment:
     """One time in liveness mode."""
 
+    probes: Probes
     period: Period
     call_ns: int
     suspects: list[Suspect]
     """The suspects of the latest poll that had any."""
     attempts: dict[tuple[Suspect, str], Attempts] = field(default_factory=dict[tuple[Suspect, str], Attempts])
+    first_probe_ns: dict[Suspect, int] = field(default_factory=dict[Suspect, int])
     is_shown: bool = False
 
     @property
@@ -70,24 +76,27 @@ class Experiment:
 class LivenessMode:
     """Watches the service of one run during its load. `log` shows a message to the user."""
 
-    def __init__(self, probes: Probes, active: ActiveFaults, schedule: ScheduleClock, log: Callable[[str], object]):
+    def __init__(
+        self, groups: GroupProbes, active: ActiveFaults, schedule: ScheduleClock, log: Callable[[str], object]
+    ):
         self.has_stalled = False
         """Whether an experiment has ended without service. The load should end then; the schedule stays held."""
         self.waits_for = ""
         """What liveness mode waits for; "" outside it."""
-        self._probes, self._active, self._schedule, self._log = probes, active, schedule, log
-        self._clock, self._limits = probes.clock, probes.limits
+        self._groups, self._active, self._schedule, self._log = groups, active, schedule, log
+        self._clock, self._limits = groups.whole.clock, groups.whole.limits
         self._experiment: Experiment | None = None
-        self._not_before_ns = 0
-        """No service is owed from earlier: the load had not begun, or the run has stopped waiting for it."""
-        self._connected: tuple[tuple[str, ...], int] = ((), 0)
-        """The nodes that faults have left as a majority, and since when."""
+        self._began_ns = 0
+        self._not_before_ns: dict[str | None, int] = {}
+        """For each group, when the run last stopped waiting for its service. None is owed from earlier."""
+        self._connected: tuple[Sequence[Sequence[str]], int] = ((), 0)
+        """The sets of connected nodes that may be a majority, and since when."""
         self._ending = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="liveness-mode", daemon=True)
 
     def start(self) -> None:
         """Test stalls from now on."""
-        self._not_before_ns = self._clock.now_ns()
+        self._began_ns = self._clock.now_ns()
         if self._limits.election_s:
             self._thread.start()
 
@@ -100,51 +109,77 @@ class LivenessMode:
     # -- the pace of faults ------------------------------------------------------------------------------------------
     def owed(self) -> bool:
         """Return whether a connected majority exists that does not serve yet, or has a node that does not."""
-        connectivity, now_ns = self._active.quorum.remaining(), self._clock.now_ns()
-        majority = connectivity.groups[0] if connectivity.quorum else ()
-        if majority != self._connected[0]:
-            self._connected = majority, now_ns
+        sides, now_ns = self._sides(), self._clock.now_ns()
+        if sides != self._connected[0]:
+            self._connected = sides, now_ns
+        return any(self._owes(probes, sides, now_ns) for probes in self._groups.current() if probes.can_write)
+
+    def _sides(self) -> Sequence[Sequence[str]]:
+        """Return the sets of connected nodes that may have a majority. A few nodes may, if not all nodes vote."""
+        groups = self._active.groups
+        connectivity = self._active.quorum.remaining(voters=groups.members)
+        if groups.are_named:
+            return connectivity.groups
+        return [side for side in connectivity.groups if not set(side).isdisjoint(connectivity.leaders)]
+
+    def _owes(self, probes: Probes, sides: Sequence[Sequence[str]], now_ns: int) -> bool:
         since_ns = max(self._connected[1], now_ns - ns(RECENT_S))
-        duties = self._expected_service(self._probes.deadlines.able(majority), self._probes.nodes, 0, 0)
-        return self._probes.can_write and any(duty.since_ns < since_ns for duty in duties)
+        if probes.group is not None:
+            if probes.group not in self._active.groups.in_use and probes.writes.unserved_since_ns is None:
+                return False
+            since_ns = self._connected[1]  # a single group may get few writes
+        if self._active.groups.are_named:
+            probes.deadlines.refresh()
+        majority = next(filter(None, map(probes.deadlines.able, sides)), ())
+        return any(duty.since_ns < since_ns for duty in self._expected_service(probes, majority, probes.nodes, 0, 0))
 
     # -- who owes service --------------------------------------------------------------------------------------------
     def _expected_service(
-        self, majority: Sequence[str], side: Sequence[str], start_ns: int, serving_ns: int
+        self, probes: Probes, majority: Sequence[str], side: Sequence[str], start_ns: int, serving_ns: int
     ) -> Iterator[Suspect]:
         """Yield what a majority that works since `start_ns` owes, each with the time of its last service.
 
         Only the nodes on its `side` of a partition serve for it.
         Reads and single nodes are owed only from `serving_ns` on, when the cluster began to take writes.
         """
-        writes, reads, limits = self._probes.writes, self._probes.reads, self._limits
-        if not majority:
+        writes, reads, limits = probes.writes, probes.reads, probes.limits
+        if not limits.with_clients(majority):
             return
         since_ns = max(start_ns, writes.last_served_by_ns(side))
-        if self._probes.can_write or any(writes.failed_ns.get(node, 0) > since_ns for node in majority):
+        if probes.can_write or any(writes.failed_ns.get(node, 0) > since_ns for node in majority):
             yield Suspect(MAJORITY_STALLED, tuple(majority), since_ns, limits.cluster_s)
-        if not self._probes.can_write:
+        if not probes.can_write:
             return
         start_ns = max(start_ns, serving_ns)
         since_ns = max(start_ns, reads.last_served_by_ns(side))
         if reads.last_request is not None and any(reads.failed_ns.get(node, 0) > since_ns for node in majority):
             yield Suspect(READS_STALLED, tuple(majority), since_ns, limits.node_s)
-        for node in majority:
-            if writes.owes(node):
+        for node in () if limits.spans_groups else majority:  # a node need not serve every group
+            if writes.owes(node) and (probes.group is None or writes.is_failing(node)):
                 since_ns = max(start_ns, writes.served_ns[node], writes.not_leader_ns.get(node, 0))
                 yield Suspect(NODE_STALLED, (node,), since_ns, limits.node_s)
             if reads.owes(node) and reads.is_failing(node) and not (writes.owes(node) and writes.is_failing(node)):
                 since_ns = max(start_ns, reads.served_ns[node], reads.not_leader_ns.get(node, 0))
                 yield Suspect(READS_STALLED, (node,), since_ns, limits.node_s)
 
-    def _suspects(self, majority: Sequence[str], side: Sequence[str], start_ns: int) -> list[Suspect]:
+    def _suspects(self, probes: Probes, majority: Sequence[str], side: Sequence[str], start_ns: int) -> list[Suspect]:
         """Return the duties that are overdue. While the cluster takes no write, a node owes nothing of its own."""
         overdue_ns = self._clock.now_ns() - ns(self._limits.suspect_s)
-        duties = self._expected_service(
-            majority, side, max(start_ns, self._not_before_ns), self._probes.writes.serving_since_ns
-        )
+        start_ns = max(start_ns, self._began_ns, self._not_before_ns.get(probes.group, 0))
+        duties = self._expected_service(probes, majority, side, start_ns, probes.writes.serving_since_ns)
         suspects = [suspect for suspect in duties if suspect.since_ns <= overdue_ns]
+        if probes.group is not None and (self._experiment is None or not probes.can_write):
+            suspects = [suspect for suspect in suspects if self._is_awaited(probes, suspect, overdue_ns)]
         return [suspect for suspect in suspects if suspect.name == MAJORITY_STALLED] or suspects
+
+    def _is_awaited(self, probes: Probes, suspect: Suspect, overdue_ns: int) -> bool:
+        """Return whether clients miss this service of a group. Most groups of a large cluster are only idle."""
+        tally = probes.duties.tally(suspect.duty)
+        if probes.group in self._active.groups.in_use:
+            return any(map(tally.is_failing, suspect.nodes))
+        # Only a probe can end the wait for a group that the clients have left.
+        unserved_ns = tally.unserved_since_ns
+        return probes.can_write and unserved_ns is not None and unserved_ns <= overdue_ns
 
     # -- the experiment ----------------------------------------------------------------------------------------------
     def _watch(self) -> None:
@@ -158,23 +193,33 @@ class LivenessMode:
             self._end(UNDECIDED)
 
     def _check_for_stall(self) -> None:
-        period = self._find_period()
-        suspects = [] if period is None else self._suspects(period.majority, period.side, period.start_ns)
+        watched, sides = self._groups.current(), self._sides() or [self._groups.whole.nodes]
+        if experiment := self._experiment:
+            period, suspects = (
+                self._find_suspects(experiment.probes, sides) if experiment.probes in watched else (None, [])
+            )
+            if suspects:
+                experiment.suspects = suspects
+                self._send_probes(experiment)
+                return
+            self._end(SERVED if period is not None and period.start_ns == experiment.period.start_ns else UNDECIDED)
+        for probes in watched:
+            period, suspects = self._find_suspects(probes, sides)
+            if period is not None and suspects:
+                self._schedule.hold()
+                self._experiment = Experiment(probes, period, self._clock.now_ns(), suspects)
+                self._send_probes(self._experiment)
+                return
+        self._schedule.release()
+
+    def _find_suspects(self, probes: Probes, sides: Sequence[Sequence[str]]) -> tuple[Period | None, list[Suspect]]:
+        period = self._find_period(probes, sides)
+        suspects = [] if period is None else self._suspects(probes, period.majority, period.side, period.start_ns)
         if period is not None and period.conditions:  # a single node may be cut off from the leader
             suspects = [suspect for suspect in suspects if suspect.name == MAJORITY_STALLED]
         if suspects and self._have_all_served(suspects):
-            self._not_before_ns, suspects = self._clock.now_ns(), []
-        if period is None or not suspects:
-            experiment = self._experiment
-            is_same = experiment is not None and period is not None and period.start_ns == experiment.period.start_ns
-            self._end(SERVED if is_same else UNDECIDED)
-            self._schedule.release()
-            return
-        self._schedule.hold()
-        if self._experiment is None:
-            self._experiment = Experiment(period, self._clock.now_ns(), suspects)
-        self._experiment.suspects = suspects
-        self._send_probes(self._experiment)
+            self._not_before_ns[probes.group], suspects = self._clock.now_ns(), []
+        return period, suspects
 
     def _have_all_served(self, suspects: Sequence[Suspect]) -> bool:
         """Return whether all have served during this experiment. Slow nodes take turns, and would never let it end."""
@@ -182,34 +227,36 @@ class LivenessMode:
             return False
         return all(suspect.since_ns > self._experiment.call_ns for suspect in suspects)
 
-    def _find_period(self) -> Period | None:
+    def _find_period(self, probes: Probes, sides: Sequence[Sequence[str]]) -> Period | None:
         """Return the present period if service is overdue, and the system has promised it."""
-        connectivity = self._active.quorum.remaining()
-        side = connectivity.groups[0] if connectivity.quorum else self._probes.nodes
-        if self._experiment is None and not self._suspects(self._probes.nodes, side, 0):
+        if self._experiment is None and not any(self._suspects(probes, probes.nodes, side, 0) for side in sides):
             return None
-        period = self._probes.deadlines.period()
+        period = probes.deadlines.period()
         return None if period is None or period.conditions - self._limits.claims else period
 
     def _send_probes(self, experiment: Experiment) -> None:
         """Send the next probes, and end the experiment if a suspect has had its time."""
-        probes, now_ns = self._probes, self._clock.now_ns()
-        deadlines = [probes.deadlines.of(each.nodes, each.since_ns, each.limit_s) for each in experiment.suspects]
+        probes, now_ns = experiment.probes, self._clock.now_ns()
+        where = "" if probes.group is None else f" in group {probes.group}"
+        if experiment.has_waited:
+            self._groups.look_up_again(probes)
+        deadlines = [self._deadline(experiment, suspect) for suspect in experiment.suspects]
         for suspect, deadline in zip(experiment.suspects, deadlines, strict=True):
-            attempts = [self._attempts(experiment, suspect, node) for node in suspect.nodes]
+            attempts = [self._attempts(experiment, suspect, node) for node in probes.limits.with_clients(suspect.nodes)]
             if all(each.has_failed(deadline.proof_ns) for each in attempts):
                 self.has_stalled = True
-                self._log(f"stalled   capsize waited {(now_ns - suspect.since_ns) / 1e9:.0f} s for {suspect}")
+                self._log(f"stalled   capsize waited {(now_ns - suspect.since_ns) / 1e9:.0f} s for {suspect}{where}")
                 self._end(STALLED)
                 return
             if now_ns >= deadline.give_up_ns or (now_ns >= deadline.proof_ns and not probes.can_write):
-                self._not_before_ns = now_ns
+                self._not_before_ns[probes.group] = now_ns
                 self._end(UNDECIDED)
                 self._schedule.release()
                 return
             for each in attempts if probes.can_write else ():
                 each.advance(deadline.proof_ns)
-        self.waits_for = f"{experiment.suspects[0]}, at most {max(0, deadlines[0].end_ns - now_ns) / 1e9:.0f} s more"
+        left_s = max(0, deadlines[0].end_ns - now_ns) / 1e9
+        self.waits_for = f"{experiment.suspects[0]}{where}, at most {left_s:.0f} s more"
         if not experiment.is_shown and now_ns - experiment.call_ns >= ns(SHOW_AFTER_S):
             experiment.is_shown = True
             faults = f" with {joined(experiment.period.faults)}" if experiment.period.faults else ""
@@ -220,19 +267,25 @@ class LivenessMode:
         if experiment.has_waited or now_ns - experiment.call_ns >= ns(RECENT_S):
             probes.measure(experiment.period.majority)
 
+    def _deadline(self, experiment: Experiment, suspect: Suspect) -> Deadline:
+        since_ns = suspect.since_ns
+        if experiment.probes.group is not None and suspect.name == MAJORITY_STALLED:  # it may have been idle before
+            since_ns = experiment.first_probe_ns.setdefault(suspect, self._clock.now_ns())
+        return experiment.probes.deadlines.of(suspect.nodes, since_ns, suspect.limit_s)
+
     def _attempts(self, experiment: Experiment, suspect: Suspect, node: str) -> Attempts:
         if (suspect, node) not in experiment.attempts:
-            attempts = Attempts(self._probes, suspect.duty, node, suspect.limit_s, final=False)
+            attempts = Attempts(experiment.probes, suspect.duty, node, suspect.limit_s, final=False)
             experiment.attempts[suspect, node] = attempts
         return experiment.attempts[suspect, node]
 
     def _end(self, outcome: str) -> None:
         """Record the experiment, unless its first probes succeeded: then the workload had only paused."""
         experiment, self._experiment, self.waits_for = self._experiment, None, ""
-        if experiment is not None and (experiment.has_waited or not self._probes.can_write):
+        if experiment is not None and (experiment.has_waited or not experiment.probes.can_write):
             suspects = [
                 {"name": suspect.name, "nodes": list(suspect.nodes), "since_ns": suspect.since_ns}
                 for suspect in experiment.suspects
             ]
             value = {"call_ns": experiment.call_ns, "majority": list(experiment.period.majority), "suspects": suspects}
-            self._probes.record(MODE, {**value, "outcome": outcome})
+            experiment.probes.record(MODE, {**value, "outcome": outcome})

@@ -13,6 +13,8 @@ import time
 from collections.abc import Generator
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from capsize.checker.cluster.trouble import find_troubles
@@ -32,6 +34,7 @@ from capsize.nemesis.executor import Nemesis
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.clients.pool import ClientPool
 from capsize.run.final_members import ask_members, record_members
+from capsize.run.group_probes import GroupProbes
 from capsize.run.interrupts import Interruption
 from capsize.run.last_requests import LastRequests
 from capsize.run.library_process import LibrarySimulation
@@ -160,7 +163,7 @@ class ClusterSession:
             try:
                 self.cluster.wait_ready(left_s)
             except NotReady:
-                raise NotReady(f"{error}; nor {left_s} s later; if it needs longer, set start_timeout_s") from error
+                raise NotReady(f"{error}; nor {left_s} s later") from error
         return time.monotonic() - began
 
     def _advance_plan(self, plan: RunPlan) -> None:
@@ -188,11 +191,14 @@ class ClusterSession:
         admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s)
         active = self._active = ActiveFaults(cluster.nodes, cluster.restart, admin)
         limits = choose_limits(self.plan.system, self.config.recovery_timeout_s, self._ready_s)
-        reads, timeout_s = self.plan.workload.reads, self.config.timeout_s
-        self.probes = Probes(
-            cluster, self.recorder, self.clock, limits, reads=reads, timeout_s=timeout_s, model=self.plan.workload.model
+        limits = replace(limits, without_clients=frozenset(active.names) - {node.name for node in cluster.client_nodes})
+        workload, timeout_s = self.plan.workload, self.config.timeout_s
+        new_probes = partial(
+            Probes, cluster, self.recorder, self.clock, reads=workload.reads, timeout_s=timeout_s, model=workload.model
         )
-        self._stack.callback(self.probes.close)
+        self.probes = new_probes(replace(limits, spans_groups=cluster.groups.are_named))
+        self._groups = GroupProbes(self.probes, self.recorder, lambda group: new_probes(limits, group=group))
+        self._stack.callback(self._groups.close)
         self.nemesis = Nemesis(
             self.plan.schedule,
             active,
@@ -202,9 +208,9 @@ class ClusterSession:
             running_clock=self.watch,
             owed=lambda: self.liveness.owed(),
         )
-        self.liveness = LivenessMode(self.probes, active, self.nemesis.clock, self.log)
+        self.liveness = LivenessMode(self._groups, active, self.nemesis.clock, self.log)
         self.poller = StatusPoller(cluster, active, self.recorder, origin_ns=self.clock.origin_ns)
-        self.clients = ClientPool(self.plan, cluster, self.recorder, self.clock)
+        self.clients = ClientPool(self.plan, cluster, self.recorder, self.clock, self._groups.keys.group_of)
         self._stack.callback(self.clients.close)
         self._stack.callback(self.poller.stop)
         self._stack.callback(self.quiesce)
@@ -304,7 +310,9 @@ class ClusterSession:
                     self._raise_failure()
                     self._detect_retries()
             self._report_interruption()
-            self.probes.close()
+            self._groups.close()
+            if self._groups.keys.error is not None:
+                self._warn(f"the adapter's group_of never answered: {self._groups.keys.error}")
             self.poller.stop()
             self._voters.stop()
             self.clients.close()
@@ -359,7 +367,7 @@ class ClusterSession:
         if settles_s := self.plan.workload.settles_s:
             self.show(f"settling for {settles_s:g} s")
             self.interruption.wait(settles_s)
-        one_refusal = self.probes.reads.only_leaders_serve
+        one_refusal = self.probes.reads.only_leaders_serve and not self.probes.limits.spans_groups
         self.recorder.phase("final", one_refusal=one_refusal)
         self.show("final reads")
         readers = self.clients.loads[-1] if self.clients.loads else self.clients.new_load()
@@ -383,7 +391,7 @@ class ClusterSession:
         serves = self.recorder.outcomes["ok"] > answered or not keys
         if serves:
             self.show("last write")
-            if not last.send():
+            if not last.send(self._groups.current()):
                 recovery_s = 0.0  # the replicas have had their time
         compare_replicas(self.cluster, self.recorder, interrupted=self.interruption, recovery_s=recovery_s)
         if serves:  # without a leader, no node can learn of a change

@@ -4,6 +4,9 @@ A `leader` line names the current leader. A `status` line has the answer of one 
 recorded: a node may read its role and its term at two different moments, but two equal answers prove that both were
 true together. `checker/cluster/polled_status.py` checks them. A status with new `observations` is always recorded, with
 only those. A `crash` line reports a process that ended without a fault.
+
+With several Raft groups, each has its own `leader` and `status` lines, and a `groups` line has the changes of voters.
+One request to each node still serves all groups.
 """
 
 from __future__ import annotations
@@ -12,13 +15,14 @@ import contextlib
 import logging
 import threading
 from collections.abc import Mapping
-from dataclasses import asdict, replace
+from dataclasses import replace
 from typing import Any
 
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.cluster import Cluster, Poll, leading
-from capsize.cluster.system import NodeStatus
+from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.errors import StoreError
+from capsize.history.cluster.groups import GROUPS
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 
@@ -27,9 +31,12 @@ log = logging.getLogger(__name__)
 Leader = tuple[str | None, int | None]
 Polls = Mapping[str, Poll | None]
 
+Replica = tuple[str, str | None]
+"""A node and one of its groups; None for the node's own status."""
 POLL_S = 0.25
 CRASH_EVERY = 4
 """Processes are checked only in every fourth round."""
+RECORDED = tuple(name for name in NodeStatus.__dataclass_fields__ if name not in ("observations", "groups"))
 MAX_SEEN = 2
 """How often an unchanged answer of a node is recorded."""
 
@@ -46,8 +53,11 @@ class StatusPoller:
         self._active = active
         self._recorder = recorder
         self._origin_ns = origin_ns
-        self._last: dict[str, Poll] = {}
-        self._times: dict[str, int] = {}
+        self._leaders: dict[str | None, Leader] = {}
+        self._layouts: dict[str, dict[str, Any]] = {}
+        """For each node, the voters and needs of its groups."""
+        self._last: dict[Replica, Poll] = {}
+        self._times: dict[Replica, int] = {}
         self._crashed: set[tuple[str, int | None]] = set()
         self._ending = threading.Event()
         self._thread = threading.Thread(target=self._poll, name="status-poller", daemon=True)
@@ -64,9 +74,9 @@ class StatusPoller:
         if self._thread.ident is not None:
             self._thread.join(5.0)
         with contextlib.suppress(StoreError):  # kept in the recorder
-            for name, poll in self._last.items():
-                if self._times[name] > MAX_SEEN:
-                    self._record(poll, {})
+            for replica, poll in list(self._last.items()):
+                if self._times[replica] > MAX_SEEN:
+                    self._record(replica, poll, {})
 
     def _poll(self) -> None:
         rounds = 0
@@ -82,15 +92,31 @@ class StatusPoller:
 
     def hear(self, polls: Polls) -> None:
         """Record what changed in one round of answers."""
+        statuses: dict[str | None, dict[str, NodeStatus]] = {group: {} for group in (None, *self._leaders)}
         for node, poll in polls.items():
-            if poll is not None:
-                self._note(poll)
-            elif node in self._times:  # record its next answer: it shows when a restarted node is back
-                self._times[node] = 0
-        name, term = leading({name: None if poll is None else poll.status for name, poll in polls.items()})
-        if (name, term) != self.current:
-            self.current = name, term
-            self._recorder.nemesis("leader", {"leader": name, "term": term})
+            if poll is None:  # record its next answer: it shows when a restarted node is back
+                self._times.update({replica: 0 for replica in self._times if replica[0] == node})
+                continue
+            groups = poll.status.groups or {}
+            self._note_layout(node, groups)
+            for group, status in ((None, poll.status), *groups.items()):
+                self._note((node, group), replace(poll, status=status))
+                statuses.setdefault(group, {})[node] = status
+        for group, of_group in statuses.items():
+            name, term = leading(of_group)
+            if (name, term) != self._leaders.get(group, (None, None)):
+                self._leaders[group] = name, term
+                self._recorder.nemesis("leader", {"leader": name, "term": term, **_tag(group)})
+        self.current = self._leaders.get(self._cluster.main_group if len(statuses) > 1 else None, (None, None))
+
+    def _note_layout(self, node: str, groups: Mapping[str, GroupStatus]) -> None:
+        """Record the groups that have come to a node, have changed, or have left it."""
+        layout = {name: {"voters": sorted(each.voters), "needs": sorted(each.needs)} for name, each in groups.items()}
+        before, self._layouts[node] = self._layouts.get(node, {}), layout
+        if changes := {name: layout.get(name) for name in before | layout if layout.get(name) != before.get(name)}:
+            self._recorder.nemesis(GROUPS, {"node": node, GROUPS: changes})
+        for name in before.keys() - layout.keys():
+            del self._last[node, name]
 
     def detect_crashes(self) -> list[str]:
         """Record and return the nodes whose process ended by itself since the last look, not because of a fault."""
@@ -123,32 +149,32 @@ class StatusPoller:
             and not self._active.may_have_ended(name)
         }
 
-    def _note(self, poll: Poll) -> None:
+    def _note(self, replica: Replica, poll: Poll) -> None:
         """Record the answer of a node, unless the last two were equal and its indexes only grew."""
-        name = poll.status.node
-        before = self._last.get(name)
-        self._last[name] = poll
+        before = self._last.get(replica)
+        self._last[replica] = poll
         shrank = {} if before is None else _find_shrunk_indexes(before.status, poll.status)
         again = before is not None and _same_state(before.status, poll.status) and not shrank
-        self._times[name] = self._times.get(name, 0) + 1 if again else 1
+        self._times[replica] = self._times.get(replica, 0) + 1 if again else 1
         known = () if before is None else before.status.observations
         observations = [dict(observation) for observation in poll.status.observations if observation not in known]
-        if self._times[name] <= MAX_SEEN or poll.status.wrong or observations:
+        if self._times[replica] <= MAX_SEEN or poll.status.wrong or observations:
             more: dict[str, Any] = {"before": shrank} if shrank else {}
             if before is not None:
                 more["last_call_ns"] = before.call_ns - self._origin_ns
             if observations:
                 more["observations"] = observations
-            self._record(poll, more)
+            self._record(replica, poll, more)
 
-    def _record(self, poll: Poll, more: Mapping[str, Any]) -> None:
-        fields = asdict(replace(poll.status, observations=()))
+    def _record(self, replica: Replica, poll: Poll, more: Mapping[str, Any]) -> None:
+        fields = {name: getattr(poll.status, name) for name in RECORDED} | {"wrong": poll.status.wrong or None}
         known = {name: value for name, value in fields.items() if value is not None and value is not False}
-        del known["observations"]
-        if not poll.status.wrong:
-            del known["wrong"]
         times = {"call_ns": poll.call_ns - self._origin_ns, "return_ns": poll.return_ns - self._origin_ns}
-        self._recorder.nemesis("status", {**known, "seen": self._times[poll.status.node], **times, **more})
+        self._recorder.nemesis("status", {**known, **_tag(replica[1]), "seen": self._times[replica], **times, **more})
+
+
+def _tag(group: str | None) -> dict[str, str]:
+    return {} if group is None else {"group": group}
 
 
 def _same_state(before: NodeStatus, after: NodeStatus) -> bool:

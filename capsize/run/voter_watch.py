@@ -72,4 +72,8 @@ class VoterWatch:
     def _note(self, name: str, voters: list[str]) -> None:
         if voters and voters != self._named.get(name):
             self._named[name] = voters
+            # A node that is joining may name only itself, so the longest list counts; of several, the latest.
+            longest = max((voters, *self._named.values()), key=len)
+            ours = tuple(node.name for node in self._cluster.nodes if node.name in longest)
+            self._cluster.groups.members = ours or self._cluster.groups.members
             self._recorder.nemesis(VOTERS, {"node": name, "voters": voters})

@@ -24,7 +24,7 @@ from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
 from capsize.checker.models import MODELS, Model
 from capsize.cluster.client import GRACE_S, BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
-from capsize.cluster.system import System
+from capsize.cluster.system import NodeStatus, System
 from capsize.errors import CapsizeError, DefiniteError, NotLeader, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
@@ -70,7 +70,10 @@ def _log_failure(task: Future[Any]) -> None:
 
 
 class Probes:
-    """Counts the service of one run, and sends its probes. `reads` are the operations that change nothing."""
+    """Counts the service of one run, and sends its probes. `reads` are the operations that change nothing.
+
+    With a `group`, it does so for that Raft group alone (`group_probes.py`).
+    """
 
     def __init__(
         self,
@@ -82,26 +85,47 @@ class Probes:
         reads: Sequence[str],
         timeout_s: float,
         model: type[Model[Any]] | None = None,
+        group: str | None = None,
     ) -> None:
+        self.group = group
+        self.key = READY_KEY if group is None else None
+        """The key that probes write; None as long as none is known in the group."""
         self.cluster, self.clock, self.limits = cluster, clock, limits
         self.nodes = tuple(node.name for node in cluster.nodes)
-        self.can_write = "write" not in cluster.system.lacks
         self.duties = Duties(reads, ns(limits.suspect_s), has_known_model=model in MODELS.values())
         self.writes, self.reads = self.duties.writes, self.duties.reads
-        self.deadlines = Deadlines(recorder, clock, self.nodes, limits, self.writes)
+        self.deadlines = Deadlines(recorder, clock, self.nodes, limits, self.writes, group)
         self._recorder = recorder
         self._timeout_s = max(timeout_s, PROBE_TIMEOUT_S)
         self._slowest_s = 0.0
         """The longest time that a probe has needed to succeed after the last heal."""
         self._clients: set[Client] = set()
-        self._numbers = itertools.count(1)
+        self.numbers = itertools.count(1)
+        """The probes of all groups share them: no two clients may have the same process."""
         self._tasks: dict[str, Future[Any]] = {}
         self._recording = threading.Lock()
         self._is_closed = False
-        recorder.listeners.append(self._completed)
-        recorder.nemesis(limits_line.LINE, limits.to_json())
+        if group is None:
+            recorder.listeners.append(self.count)
+            recorder.nemesis(limits_line.LINE, limits.to_json())
 
-    def _completed(self, op: Invocation, node: str, outcome: Outcome, error: str, not_leader: bool) -> None:
+    @property
+    def can_write(self) -> bool:
+        """Whether capsize can send writes of its own."""
+        return self.key is not None and "write" not in self.cluster.system.lacks
+
+    def statuses(self) -> dict[str, NodeStatus | None]:
+        """Poll the nodes; of a group, its voters. A cluster of several groups has no leader or index of its own."""
+        if self.limits.spans_groups:
+            return {}
+        statuses = self.cluster.statuses(group=self.group)
+        if self.group is None:
+            return statuses
+        voters = self.cluster.groups.voters(self.group)
+        return {node: None if statuses[node] == NodeStatus(node) else statuses[node] for node in voters}
+
+    def count(self, op: Invocation, node: str, outcome: Outcome, error: str, not_leader: bool) -> None:
+        """Count a completed request of the workload."""
         self.duties.add(op, node, outcome, self.clock.now_ns(), error, not_leader=not_leader)
 
     def close(self) -> None:
@@ -115,7 +139,7 @@ class Probes:
         """Write a line into the history, unless it is closed."""
         with self._recording, contextlib.suppress(StoreError):  # kept in the recorder
             if not self._is_closed:
-                self._recorder.nemesis(word, value)
+                self._recorder.nemesis(word, value if self.group is None else {**value, "group": self.group})
 
     def begin(self, name: str, task: Callable[[], object]) -> None:
         """Run the task in the background, unless the last one of this name is still running."""
@@ -132,7 +156,7 @@ class Probes:
     @contextlib.contextmanager
     def client(self, node: str, timeout_s: float) -> Generator[Client, None, None]:
         """Yield a new, open client of the node."""
-        own = self.cluster.system.client(self.cluster.node(node), READY_PROCESS + next(self._numbers))
+        own = self.cluster.system.client(self.cluster.node(node), READY_PROCESS + next(self.numbers))
         with contextlib.closing(BoundedClient(own, timeout_s)) as client:
             self._clients.add(client)
             try:
@@ -155,7 +179,7 @@ class Probes:
         elif duty.is_read and self.reads.last_request is not None:
             op = self.reads.last_request
         else:
-            op = Invocation("write", READY_KEY, 1 + next(self._numbers))
+            op = Invocation("write", self.key, 1 + next(self.numbers))
         client.invoke(op)
 
     def probe(
@@ -191,7 +215,7 @@ class Probes:
             if self.probe(Duty(), node) is not None:
                 time.sleep(RETRY_S)
 
-        for node in nodes:
+        for node in self.limits.with_clients(nodes) or self.limits.with_clients(self.nodes):
             self.begin(f"write-{node}", partial(write, node))
 
     def _record_probe(self, duty: Duty, node: str, value: dict[str, Any], error: Exception | None) -> None:
@@ -210,7 +234,7 @@ class Probes:
             return
         tally = self.duties.tally(duty)
         if error is not None:
-            value["served_as_follower"] = tally.has_served_as_follower(node)
+            value["served_as_follower"] = tally.has_served_as_follower(node) and not self.limits.spans_groups
         self.record(READ_PROBE if duty.is_read else WRITE_PROBE, value)
         tally.add(node, outcome, self.clock.now_ns(), None, not_leader=isinstance(error, NotLeader))
 
@@ -223,7 +247,7 @@ class Probes:
         """Record the nodes' statuses, which of them are down, and what the slowest machine has left for them."""
         statuses = {
             name: {word: field for word in SHOWN if (field := getattr(status, word)) is not None}
-            for name, status in self.cluster.statuses().items()
+            for name, status in self.statuses().items()
             if status is not None
         }
         states = self.cluster.at_once(lambda node: node.process())

@@ -79,14 +79,17 @@ def check_durability(history: History, disks: Mapping[str, Synced], *, promised:
     returns = np.array([op.return_ns for op in writes], dtype=np.int64)
     synced = {node: disk.since(calls, returns) for node, disk in disks.items()}
     on_disk = np.sum(list(synced.values()), axis=0)
-    roster = Roster(Timeline.of(history), list(disks))
+    roster, groups = Roster(Timeline.of(history), list(disks)), Timeline.of(history).groups
 
     def is_early(row: int) -> bool:
         nodes = [node for node in disks if synced[node][row]]
-        return not roster.may_be_majority(nodes, int(calls[row]), int(returns[row]))
+        return not roster.may_be_majority(
+            nodes, int(calls[row]), int(returns[row]), groups.only_group_of(writes[row].key)
+        )
 
-    # A write that most nodes have synced passes, even if learners are among them.
-    early = np.array(list(filter(is_early, np.flatnonzero(2 * on_disk <= len(disks)).tolist())), dtype=np.int64)
+    # A write that most nodes have synced passes, even if learners are among them; not if they may serve other groups.
+    doubtful = on_disk < len(disks) if groups else 2 * on_disk <= len(disks)
+    early = np.array(list(filter(is_early, np.flatnonzero(doubtful).tolist())), dtype=np.int64)
     figures = {"acknowledged": len(writes), "before_durable": len(early)}
     for fault in Timeline.of(history).faults.values():
         if fault.facts.fewer_members:  # the writes of that time are not checked
@@ -97,7 +100,11 @@ def check_durability(history: History, disks: Mapping[str, Synced], *, promised:
     if not len(early) or not promised:
         return Verdict(NAME, {}, figures=figures)
     worst = early[np.argmin(on_disk[early])]
-    return safety_verdict(NAME, [_anomaly(writes[worst], int(on_disk[worst]), disks, figures)], figures)
+    write = writes[worst]
+    if voter_sets := groups.voter_sets(groups.only_group_of(write.key) or "", write.call_ns, write.call_ns):
+        disks = {node: disk for node, disk in disks.items() if any(node in voters for voters in voter_sets)}
+    count = sum(bool(synced[node][worst]) for node in disks)
+    return safety_verdict(NAME, [_anomaly(write, count, disks, figures)], figures)
 
 
 def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures: Mapping[str, int]) -> Anomaly:

@@ -19,6 +19,7 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.polled_hints import Era, Hint
 from capsize.history.cluster.active_faults import faults_between
+from capsize.history.cluster.by_group import by_group, in_group
 from capsize.history.cluster.node_status import Status
 from capsize.history.cluster.rollbacks import is_recovering, rollbacks_of
 from capsize.history.cluster.timeline import Timeline
@@ -40,20 +41,24 @@ class PolledState:
         """Check the `status` lines of a recording. Cost: linear in them, and in the history for each hint."""
         del budget
         timeline = Timeline.of(history)
-        polls = timeline.statuses
+        parts = list(by_group(history))
+        polls = [status for part in parts for status in Timeline.of(part).statuses]
         if not polls:
             return Verdict(NAME, {}, figures={"polls": 0})
-        eras = [Era(history, answers) for answers in _split_at_rollbacks(timeline)]
+        eras = [Era(part, answers) for part in parts for answers in _split_at_rollbacks(Timeline.of(part))]
         anomalies: dict[tuple[str, str], Anomaly] = {}
         doubts: dict[tuple[str, str], str] = {}
         for hint in sorted((hint for era in eras for hint in era.hints()), key=lambda hint: hint.answers[-1].time_ns):
+            group = hint.answers[0].line.get("group")
+            where = "" if group is None else f" in group {group}"
+            subject = hint.name, hint.subject + where
             if hint.doubt is not None:
-                doubts.setdefault((hint.name, hint.subject), f"{hint.name}, {hint.doubt}: {hint.because[0]}")
-            elif (hint.name, hint.subject) not in anomalies:
-                anomalies[hint.name, hint.subject] = _describe(hint, timeline)
+                doubts.setdefault(subject, f"{hint.name}{where}, {hint.doubt}: {hint.because[0]}")
+            elif subject not in anomalies:
+                anomalies[subject] = in_group(_describe(hint, timeline), group)
         for status in polls:
             if status.line.get("wrong") and not is_recovering(timeline, status.time_ns):
-                anomaly = _reported_by_adapter(status)
+                anomaly = in_group(_reported_by_adapter(status), status.line.get("group"))
                 anomalies.setdefault((anomaly.name, status.node), anomaly)
         figures = {
             "polls": len(polls),

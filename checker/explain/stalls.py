@@ -16,6 +16,7 @@ from capsize.checker.liveness.stall import (
     Stall,
 )
 from capsize.checker.models.model import plain
+from capsize.history.cluster.by_group import in_group
 from capsize.history.operation import freeze
 from capsize.history.verdict import Anomaly, Facts
 from capsize.text.formatting import seconds
@@ -29,12 +30,16 @@ def as_anomaly(stall: Stall) -> Anomaly:
     lines = [f"{headline(stall)}.", _promise(stall), _leaders(stall), _errors(stall), _standing(stall)]
     details = {"at_s": round(stall.start_ns / 1e9, 3), "nodes": list(stall.nodes), "stall": stall.to_json()}
     facts = Facts(nodes=tuple(stall.nodes), time_ns=stall.start_ns)
-    return Anomaly(stall.name, tuple(line for line in lines if line), details=details, facts=facts)
+    return in_group(
+        Anomaly(stall.name, tuple(line for line in lines if line), details=details, facts=facts), stall.group
+    )
 
 
 def headline(stall: Stall) -> str:
     """Return what did not happen, for how long, and although what worked."""
     nodes, length, when = joined(list(stall.nodes)), f"{stall.seconds:.1f} s", _when(stall)
+    if stall.group is not None:
+        length += f" in group {stall.group}"
     if stall.name == DID_NOT_RECOVER:
         return f"No write succeeded for {length} {when}"
     if stall.name == LEFT_BEHIND and stall.goal is None:
@@ -120,7 +125,7 @@ def _errors(stall: Stall) -> str:
 def _standing(stall: Stall) -> str:
     nodes = [_node(node, status) for node, status in stall.standing.items()]
     silent = [node for node in stall.nodes if node not in stall.standing]
-    if nodes and silent:
+    if nodes and silent and stall.group is None:  # other nodes need not have a replica of the group
         nodes.append(f"{joined(silent)} gave no status")
     return f"In the end, {'; '.join(nodes)}." if nodes else ""
 

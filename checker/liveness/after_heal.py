@@ -58,7 +58,8 @@ class LastChecks:
         for unserved in self._unserved() if self._timeline.lines(DUTIES) else self._unserved_in_earlier_run():
             yield from self._check(unserved)
         yield from self._left_behind()
-        yield from find_unprobed(self._service)
+        if self._timeline.group is None:  # the duties of the whole cluster cover the keys of every group
+            yield from find_unprobed(self._service)
 
     def untried(self) -> int:
         """Return the number of duties for which no time was left."""

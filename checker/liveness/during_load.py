@@ -59,7 +59,15 @@ class Gaps:
                 is_over = end_ns < period.end_ns
                 if not is_over:  # the load may have ended before the period
                     stall = replace(stall, end_ns=_last_try_ns(failed, probes))
+                stall = self._while_asked(stall, failed, probes)
                 yield from self._check(stall, self._limits.cluster_s, probes, is_over=is_over)
+
+    def _while_asked(self, stall: Stall, failed: History, probes: Sequence[Probe]) -> Stall:
+        """Return the gap; of one group only the part in which requests failed, because it may be idle for long."""
+        if self._service.timeline.group is None:
+            return stall
+        first_ns = min([*failed.columns.call_ns.tolist(), *(probe.call_ns for probe in probes)])
+        return replace(stall, start_ns=first_ns, end_ns=_last_try_ns(failed, probes))
 
     def _of_reads(self, period: Period) -> Iterator[CheckedStall]:
         reads = self._service.reads
@@ -104,7 +112,9 @@ class Gaps:
                 between = faults_between(service.timeline.intended(), earlier.end_ns, stall.start_ns)
                 across = tuple(dict.fromkeys(fault.name for fault in between))
                 stall = replace(stall, start_ns=earlier.start_ns, across=across)
-            yield service.decide(stall, deadline_ns, tried_until_ns(probes, stall.nodes), probes)
+            yield service.decide(
+                stall, deadline_ns, tried_until_ns(probes, self._limits.with_clients(stall.nodes)), probes
+            )
         elif probes or stall.name == READS_STALLED or stall.seconds >= usual_s:
             stall = replace(stall, limit_s=round(max(deadline_ns - since_ns, stall.end_ns - since_ns) / 1e9, 1))
             yield CheckedStall(service.with_facts(stall), "allowed")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -48,6 +49,10 @@ class Limits:
     first_start_s: float = 0.0
     """How long the cluster took to start."""
     claims: frozenset[str] = frozenset()
+    without_clients: frozenset[str] = frozenset()
+    """The nodes whose role takes no requests."""
+    spans_groups: bool = False
+    """Whether the requests may go to several Raft groups. One may then need an election while another takes writes."""
 
     @classmethod
     def of(cls, timeline: Timeline, start_timeout_s: float = 0.0) -> Limits:
@@ -63,6 +68,8 @@ class Limits:
             value.number("start_timeout_s") or start_timeout_s or DEFAULT_START_S,
             value.number("first_start_s") or 0.0,
             frozenset(condition for condition, key in CLAIMS.items() if value.get(key) is True),
+            without_clients=frozenset(value.texts("without_clients")),
+            spans_groups=timeline.group is None and bool(timeline.groups),
         )
 
     def to_json(self) -> dict[str, Any]:
@@ -75,7 +82,12 @@ class Limits:
             "start_timeout_s": self.start_timeout_s,
             "first_start_s": self.first_start_s,
             **{key: condition in self.claims for condition, key in CLAIMS.items()},
+            **({"without_clients": sorted(self.without_clients)} if self.without_clients else {}),
         }
+
+    def with_clients(self, nodes: Iterable[str]) -> list[str]:
+        """Return those of the nodes that take requests."""
+        return [node for node in nodes if node not in self.without_clients]
 
     @property
     def usual_s(self) -> float:
@@ -90,12 +102,18 @@ class Limits:
     @property
     def node_s(self) -> float:
         """The limit while the cluster takes writes, so that no election is needed: for a node, for reads, for a key."""
+        if self.spans_groups:
+            return self.cluster_s
         return self.usual_s if self.is_declared else max(self.usual_s, self.recovery_s)
 
     @property
     def cluster_s(self) -> float:
         """The limit for a cluster that takes no write."""
-        return self.usual_s if self.is_declared else max(self.node_s, elections_s(self.unknown_election_s))
+        return (
+            self.usual_s
+            if self.is_declared
+            else max(self.usual_s, self.recovery_s, elections_s(self.unknown_election_s))
+        )
 
     def after_heal_s(self, *, of_cluster: bool) -> float:
         """Return the limit after the last heal."""

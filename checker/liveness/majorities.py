@@ -158,7 +158,7 @@ class Majorities:
         absent = silent | stalled | self.roster.excused(start_ns).keys()
         groups = _connected_groups([node for node in self._nodes if node not in absent], cut)
         majority = next((group for group in groups if self.roster.is_majority(group, start_ns)), None)
-        if majority is None:
+        if majority is None or not self._limits.with_clients(majority):  # no request could reach it
             return None
         conditions: set[str] = set()
         side = list(majority)

@@ -11,24 +11,30 @@
 Any request of the workload that succeeds is service. But it may fail for reasons of its own, such as a lock that is
 held, so only failed probes prove a stall: liveness mode holds the faults, and tries until the limit. `vitals` lines
 show that the machine was not the cause. A long gap without such a proof makes the verdict unknown.
+
+All this holds for the whole cluster while every Raft group has a quorum, and for each group on the keys that it holds.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from operator import attrgetter
 from typing import Any
 
 from capsize.checker.explain.stalls import as_anomaly, as_note, headline
 from capsize.checker.liveness import limits
 from capsize.checker.liveness.after_heal import LastChecks
 from capsize.checker.liveness.during_load import Gaps
-from capsize.checker.liveness.service import MODE, STALLED, Service
+from capsize.checker.liveness.service import MODE, STALLED, CheckedStall, Service
 from capsize.checker.liveness.stall import READS_STALLED, Stall
+from capsize.history.cluster.by_group import by_group
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Axis, Finding, Verdict
 
 NAME = "progress"
+SUBJECT = attrgetter("name", "operation", "key", "group")
 SAME_TIME = 0.9
 """Nodes stalled together if their stalls share this part of the shortest one."""
 
@@ -40,14 +46,22 @@ def check_progress(
 
     `start_timeout_s` is the adapter's. A run of a release that recorded no limits gets no finding, or an unknown one.
     """
-    service = Service(history, nodes, reads, start_timeout_s)
-    last = LastChecks(service)
-    checked = [*Gaps(service).stalls(), *last.stalls()]
+    services = [
+        Service(part, nodes, reads, start_timeout_s) for part in by_group(history) if part is history or len(part)
+    ]
+    service, lasts = services[0], [LastChecks(each) for each in services]
+    checked = [
+        _with_group(stall, each.timeline)
+        for each, last in zip(services, lasts, strict=True)
+        for stall in (*Gaps(each).stalls(), *last.stalls())
+    ]
+    checked.sort(key=lambda each: each.stall.group is None)
+    modes = [line for each in services for line in each.timeline.lines(MODE)]
     anomalies = tuple(map(as_anomaly, _joined([each.stall for each in checked if each.outcome == "proved"])))
     doubts = [f"{headline(each.stall)}, but {each.doubt}" for each in checked if each.outcome == "open"]
-    if not doubts and (untried := last.untried()):  # earlier releases also count the key that stalled
+    if not doubts and (untried := sum(last.untried() for last in lasts)):  # earlier releases count a stalled key
         doubts.append(f"no time was left to try {untried} of the last requests; raise --recovery-timeout")
-    if not doubts and any(line.value.get("outcome") == STALLED for line in service.timeline.lines(MODE)):
+    if not doubts and any(line.value.get("outcome") == STALLED for line in modes):
         doubts.append("liveness mode ended without service, but the history does not prove a stall; repeat the run")
     if not doubts and not service.timeline.lines(limits.LINE):
         return Verdict(NAME, {})
@@ -62,10 +76,31 @@ def check_progress(
         "limit_s": service.limits.cluster_s,
         "stalls": [{**stall.to_json(), "note": as_note(stall, service.limits.claims)} for stall in allowed],
     }
-    probes = (*service.writes.probes, *service.reads.probes, *service.key_probes)
+    if unchecked := _unchecked(service):
+        figures["unchecked"] = unchecked
+    probes = [probe for each in services for probe in (*each.writes.probes, *each.reads.probes, *each.key_probes)]
     if slow_s := [probe.slow_s for probe in probes if probe.slow_s is not None]:
         figures["slowest_probe_s"] = max(slow_s)
     return Verdict(NAME, {Axis.LIVENESS: finding}, anomalies, figures)
+
+
+def _with_group(checked: CheckedStall, timeline: Timeline) -> CheckedStall:
+    stall = checked.stall
+    return replace(
+        checked, stall=replace(stall, group=timeline.group or timeline.groups.group_of(stall.key, stall.end_ns))
+    )
+
+
+def _unchecked(service: Service) -> dict[str, str]:
+    """Return what a run with several groups could not demand, with the reason."""
+    if not service.limits.spans_groups:
+        return {}
+    keys, groups = service.history.keys(), service.timeline.groups
+    unknown = sum(all(name is None for _, name in groups.places(key)) for key in keys)
+    if not unknown:
+        return {}
+    which = "the keys" if unknown == len(keys) else f"{unknown} of {len(keys)} keys"
+    return {"service by single nodes, or while any group had no quorum": f"group_of named no group for {which}"}
 
 
 def _joined(stalls: Sequence[Stall]) -> Iterator[Stall]:
@@ -75,7 +110,7 @@ def _joined(stalls: Sequence[Stall]) -> Iterator[Stall]:
         stall = left.pop(0)
         for other in list(left):
             start_ns, end_ns = max(stall.start_ns, other.start_ns), min(stall.end_ns, other.end_ns)
-            is_alike = (other.name, other.operation, other.key) == (stall.name, stall.operation, stall.key)
+            is_alike = SUBJECT(other) == SUBJECT(stall)
             if is_alike and (end_ns - start_ns) / 1e9 >= SAME_TIME * min(stall.seconds, other.seconds):
                 left.remove(other)
                 errors = {error: count + other.errors.get(error, 0) for error, count in stall.errors.items()}

@@ -89,6 +89,9 @@ class Service:
         running = set(stall.nodes) - vitals.down
         if down and (stall.name != DID_NOT_RECOVER or 2 * len(running) <= len(self.nodes)):
             return f"the process of {down[0]} was not running"
+        up = set(self.nodes) - vitals.down
+        if stall.final and self.timeline.groups and not self.majorities.roster.is_majority(up, stall.end_ns):
+            return "a group that it may need had no majority of voters that ran and were undamaged"
         excuse = self.majorities.roster.excused(stall.start_ns).get(stall.nodes[0])
         if excuse is not None and len(stall.nodes) == 1:
             return excuse.reason

@@ -17,7 +17,7 @@ STALLS = frozenset(
     {MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND, READS_STALLED, KEY_STALLED, OPERATION_STALLED}
 )
 """The names of their anomalies."""
-OPTIONAL = ("after", "after_ns", "across", "key", "operation")
+OPTIONAL = ("after", "after_ns", "across", "key", "operation", "group")
 """The facts that JSON has only if they are known."""
 MAX_ERRORS, MAX_ERROR_LENGTH = 3, 120
 
@@ -61,6 +61,8 @@ class Stall:
     key: Any = None
     operation: str | None = None
     """The only kind of operation that is known to have failed."""
+    group: str | None = None
+    """Of several Raft groups, the one that did not serve."""
 
     @property
     def seconds(self) -> float:

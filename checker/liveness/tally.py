@@ -31,6 +31,8 @@ class Tally:
         self.serving_since_ns = 0
         """Since when requests have succeeded without a long pause."""
         self.last_served_ns = 0
+        self.unserved_since_ns: int | None = None
+        """When the first request of the workload failed after the last success; None if none did."""
         self.last_request: Invocation | None = None
         """The last request of the workload that succeeded."""
         self.followers_serve = False
@@ -50,6 +52,8 @@ class Tally:
         with self._lock:
             if outcome != "ok":
                 self.failed_ns[node] = now_ns
+                if op is not None and self.unserved_since_ns is None:
+                    self.unserved_since_ns = now_ns
                 self._was_interrupted |= bool(self.served_ns)
                 if not_leader:
                     self.not_leader_ns[node] = now_ns
@@ -59,6 +63,7 @@ class Tally:
             if now_ns - self.last_served_ns > self._max_pause_ns:
                 self.serving_since_ns = now_ns
             self.served_ns[node], self.last_served_ns = now_ns, max(now_ns, self.last_served_ns)
+            self.unserved_since_ns = None
             self._counts["ok"] += 1
             self._counts["switches"] += node != self._last_node
             if op is not None:

@@ -3,6 +3,7 @@
 from concurrent.futures import wait
 from types import SimpleNamespace
 
+from capsize.cluster.groups import KnownGroups
 from capsize.run.voter_watch import VoterWatch
 
 NAMES = ["n1", "n2", "n3"]
@@ -13,7 +14,7 @@ def watching(answers, *, moves_votes):
     lines = []
     system = SimpleNamespace(moves_votes=moves_votes, capabilities=set, members=lambda node: answers[node.name])
     nodes = [SimpleNamespace(name=name) for name in NAMES]
-    cluster = SimpleNamespace(system=system, system_of=lambda node: system, nodes=nodes)
+    cluster = SimpleNamespace(system=system, system_of=lambda node: system, nodes=nodes, groups=KnownGroups(NAMES))
     watch = VoterWatch(cluster, SimpleNamespace(nemesis=lambda word, value: lines.append(value)))
     watch.start({name: {"voters": voters} for name, voters in answers.items()})
     return watch, lines

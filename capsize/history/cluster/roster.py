@@ -62,8 +62,20 @@ class Roster:
 
     def may_have_forgotten(self, node: str, start_ns: int, end_ns: int, *, declared: bool = False) -> bool:
         """Return whether the node may have lost synced data in the closed interval: wiped, restored or damaged."""
+        if self._may_be_new_replica(node, start_ns, end_ns):
+            return True
         harms: tuple[Harm, ...] = ("forgets", "damages")
         return any(self.may_have(harm, node, start_ns, end_ns, declared=declared) for harm in harms)
+
+    def _may_be_new_replica(self, node: str, start_ns: int, end_ns: int) -> bool:
+        """Return whether the timeline's group may have moved off the node, and back to it without the old data."""
+        group, groups = self._timeline.group, self._timeline.groups
+        if group is None:
+            return False
+        if groups.was_removed(group, node, start_ns, end_ns):
+            return True
+        # A node that starts reports its groups only one by one, and must remember them all the same.
+        return groups.was_dropped(group, node, start_ns, end_ns) and not self.may_have_restarted(node, start_ns, end_ns)
 
     def ever(self, harm: Harm, until_ns: int = END_NS, *, declared: bool = False) -> frozenset[str]:
         """Return the nodes to which a fault may have done this up to a time."""
@@ -154,6 +166,8 @@ class Roster:
         Nodes learn of a change at different times, so that must be so for the voters that each of them named last.
         """
         working = frozenset(nodes) - self.excused(time_ns).keys()
+        if groups := self._timeline.groups:
+            return groups.have_quorum(self._timeline.group, working, self._nodes, time_ns)
         last = {node: voters for at_ns, node, voters in self._named if at_ns <= time_ns}
         possible = [voters for node, voters in last.items() if node is None or node in working]
         if not possible and self.moves_votes:  # any three nodes may be the voters
@@ -161,8 +175,13 @@ class Roster:
         possible = possible or list(last.values()) or self._first_and_last or [self._nodes]
         return all(2 * len(voters & working) > len(voters) for voters in possible)
 
-    def may_be_majority(self, nodes: Collection[str], start_ns: int, end_ns: int) -> bool:
-        """Return whether these nodes may have held a majority of the votes at some time of the closed interval."""
+    def may_be_majority(self, nodes: Collection[str], start_ns: int, end_ns: int, group: str | None = None) -> bool:
+        """Return whether these nodes may have held a majority of the votes at some time of the closed interval.
+
+        Of several groups, `group` counts, else that of the timeline, else any.
+        """
+        if groups := self._timeline.groups:
+            return groups.may_commit(group or self._timeline.group, nodes, start_ns, end_ns + NAMED_LATE_NS)
         last = {node: voters for at_ns, node, voters in self._named if at_ns <= start_ns}
         later = [voters for at_ns, _, voters in self._named if start_ns < at_ns <= end_ns + NAMED_LATE_NS]
         possible = [*last.values(), *later]
@@ -186,7 +205,10 @@ class Roster:
     @property
     def changes_ns(self) -> list[int]:
         """The times at which `is_majority` or `excused` may change, in order."""
-        return sorted({*(at_ns for at_ns, _, _ in self._named), *(excuse.since_ns for _, excuse in self._excuses)})
+        moves_ns = self._timeline.groups.changes_ns(self._timeline.group)
+        return sorted(
+            {*moves_ns, *(at_ns for at_ns, _, _ in self._named), *(excuse.since_ns for _, excuse in self._excuses)}
+        )
 
     @cached_property
     def _named(self) -> list[tuple[int, str | None, frozenset[str]]]:

@@ -15,10 +15,28 @@ from weakref import WeakKeyDictionary
 
 from capsize.history.cluster.active_faults import ActiveFault
 from capsize.history.cluster.fault_table import FaultFacts, fault_facts, imported_fault_facts
+from capsize.history.cluster.groups import GROUPS, KEY_GROUP, Groups
 from capsize.history.cluster.node_status import Status, integer
+from capsize.history.json_object import JsonObject
 
 if TYPE_CHECKING:
     from capsize.history.columns import History
+
+OF_ONE_GROUP = frozenset(
+    {
+        "status",
+        "leader",
+        "vitals",
+        "liveness-mode",
+        "write-probe",
+        "read-probe",
+        "key-probe",
+        "duties",
+        "unserved",
+        "catch-up",
+    }
+)
+"""The lines that are about the Raft group in their `group`; without one, about the whole cluster."""
 
 
 class Line(NamedTuple):
@@ -129,9 +147,17 @@ class RecordedFault:
 
 
 class Timeline:
-    """The faults, phases, leaders and polled statuses of a run, in the order of their lines."""
+    """The faults, phases, leaders and polled statuses of a run, in the order of their lines.
 
-    def __init__(self, events: Iterable[Mapping[str, Any]] = ()) -> None:
+    Of the lines in `OF_ONE_GROUP`, it has only those of `group`. `groups` saves reading these again for each group.
+    """
+
+    def __init__(
+        self, events: Iterable[Mapping[str, Any]] = (), group: str | None = None, groups: Groups | None = None
+    ) -> None:
+        self.group = group
+        self.groups = Groups() if groups is None else groups
+        self._reads_groups = groups is None
         self.faults: dict[str, RecordedFault] = {}
         """By id."""
         self.phases: dict[str, Line] = {}
@@ -146,17 +172,17 @@ class Timeline:
             self.add(event)
 
     @staticmethod
-    def of(history: History) -> Timeline:
+    def of(history: History, groups: Groups | None = None) -> Timeline:
         """Return the timeline of a history. All callers get the same one, so they must not add to it."""
         if history not in _OF_HISTORY:
-            _OF_HISTORY[history] = Timeline(history.faults)
+            _OF_HISTORY[history] = Timeline(history.faults, history.group, groups)
         return _OF_HISTORY[history]
 
     def add(self, event: Mapping[str, Any]) -> Line | None:
         """Take the next line and return it; None if it is skipped. Without a time, it gets that of the line before."""
         time_ns, word, value = integer(event.get("time_ns")), str(event.get("f", "fault")), event.get("value")
         self.words.add(word)
-        if not isinstance(value, Mapping):
+        if not isinstance(value, Mapping) or (word in OF_ONE_GROUP and group_of_event(event) != self.group):
             return None
         self._time_ns = self._time_ns if time_ns is None else time_ns
         line = Line(self._time_ns, word, value)
@@ -171,6 +197,10 @@ class Timeline:
             self.leaders.append(Leader(line.time_ns, node, integer(value.get("term"))))
         elif word == "status" and isinstance(value.get("node"), str):
             self.statuses.append(Status.of(value, line.time_ns))
+        elif word == GROUPS and self._reads_groups:
+            self.groups.add_answer(line.time_ns, JsonObject.of(value))
+        elif word == KEY_GROUP and self._reads_groups:
+            self.groups.add_key(line.time_ns, JsonObject.of(value))
         return line
 
     @property
@@ -221,6 +251,13 @@ class Timeline:
 
 
 _OF_HISTORY: WeakKeyDictionary[History, Timeline] = WeakKeyDictionary()
+
+
+def group_of_event(event: Mapping[str, Any]) -> str | None:
+    """Return the Raft group that a line is about; None for the whole cluster."""
+    value = event.get("value")
+    group = value.get("group") if isinstance(value, Mapping) else None
+    return group if isinstance(group, str) and str(event.get("f")) in OF_ONE_GROUP else None
 
 
 def names(value: Any) -> tuple[str, ...]:

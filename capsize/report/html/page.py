@@ -25,6 +25,7 @@ from capsize.diagnosis.kinds import PARTIAL_TRANSFERS
 from capsize.diagnosis.known_bugs import matches
 from capsize.diagnosis.root_cause import RootCause
 from capsize.diagnosis.root_cause.parts import parts_of
+from capsize.history.cluster.by_group import focused
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats import read_history
@@ -113,6 +114,9 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
             "This run has not been checked (verdict.json is missing or unreadable): run `capsize check` on it."
         )
     history = _history(folder / HISTORY, notes) if history is None else history
+    history = focused(history, run.root_cause.order)
+    if history.group is not None:
+        notes.append(f"Roles, terms and leaders on this page are those of the Raft group {visible(history.group)}.")
     faults = fault_rows(history)
     traces = open_traces(folder, run.facts, history)
     nodes = node_timelines(traces, notes)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
+from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 
 from capsize.cluster.client import GRACE_S
@@ -24,6 +25,7 @@ class FinalReads:
 
     A read that a node keeps refusing is skipped if another node answers it: perhaps only the leader serves reads. With
     `one_refusal`, the first such refusal is enough for all its keys. `LastRequests` asks again where followers serve.
+    With `in_turns`, a read that fails is repeated after the others: their keys may be in groups that serve.
     """
 
     def __init__(
@@ -36,7 +38,9 @@ class FinalReads:
         timeout_s: float,
         first_within_s: float,
         one_refusal: bool,
+        in_turns: bool = False,
     ) -> None:
+        self._in_turns = in_turns
         self._requests, self._workers, self._clock, self._interrupted = requests, workers, clock, interrupted
         self._timeout_s, self._first_within_s, self._one_refusal = timeout_s, first_within_s, one_refusal
         self._deadline_ns = clock.now_ns() + int(max(timeout_s, first_within_s) * 1e9)
@@ -94,7 +98,9 @@ class FinalReads:
     def _read(self, worker: Worker, share: range) -> None:
         left = self._left[worker.node]
         with contextlib.suppress(StoreError):  # the recorder keeps it, and the run ends
-            for number in share:
+            numbers = deque(share)
+            while numbers:
+                number = numbers.popleft()
                 while number in left and not self._is_over(worker.node):
                     match worker.perform(self._requests[number], final=True):
                         case "ok":
@@ -107,6 +113,9 @@ class FinalReads:
                             left.discard(number)
                         case _:
                             self._interrupted.wait(RETRY_S)
+                            if self._in_turns:
+                                numbers.append(number)
+                                break
 
     def _is_over(self, node: str) -> bool:
         return self._clock.now_ns() >= self._deadline_ns or self._interrupted.is_set() or node in self._given_up

@@ -26,7 +26,7 @@ def retries_writes(cluster: Cluster) -> bool:
 
     Returns False if no node accepts a write, or if the client does not connect to the address from `node.reach`.
     """
-    for node in cluster.nodes:
+    for node in cluster.client_nodes:
         with contextlib.suppress(Exception):  # this node does not accept writes: perhaps only the leader does
             return _repeats(cluster, node)
     return False

@@ -17,6 +17,7 @@ from capsize.history.operation import Invocation, Value
 from capsize.history.recorder import Recorder
 from capsize.run.clients.final_reads import FinalReads
 from capsize.run.clients.pace import Pace
+from capsize.run.clients.silent_groups import SilentGroups
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.workloads import Workload
 
@@ -25,6 +26,7 @@ log = logging.getLogger(__name__)
 POLL_S = 0.2
 FAILING_FROM = 2
 """A client counts as without service after this many requests in a row that did not succeed."""
+GroupOf = Callable[[Value], str | None]
 
 
 class Load:
@@ -32,6 +34,7 @@ class Load:
 
     `requests` are each thread's iterators of an earlier load, to continue them: no value is written twice.
     `election_s`: how much longer than `timeout_s` the workload's patient clients wait for an answer.
+    `group_of` returns the Raft group of a key, if that is known; None for a system with one group.
     """
 
     def __init__(
@@ -47,7 +50,10 @@ class Load:
         processes: Iterator[int],
         requests: Sequence[Iterator[Invocation]] = (),
         election_s: float = 0.0,
+        group_of: GroupOf | None = None,
     ) -> None:
+        self._group_of = group_of
+        self._silent = {node: SilentGroups(workload.threads // len(nodes)) for node in nodes}
         self.workload = workload
         self.nodes = tuple(nodes)
         self._clock = clock
@@ -140,6 +146,7 @@ class Load:
             timeout_s=timeout_s,
             first_within_s=first_within_s,
             one_refusal=not patient,
+            in_turns=self._group_of is not None,
         )
         without_worker = [node for node in self.nodes if all(worker.node != node for worker in self._workers)]
         return reads.run(self._join_s, on_poll, dead) + len(requests) * len(without_worker)
@@ -153,6 +160,12 @@ class Load:
         thread = threading.Thread(target=self._ask, args=(number,), name=f"client-{number}", daemon=True)
         self._running[number] = thread
         thread.start()
+
+    def _route(self, worker: Worker, request: Invocation) -> tuple[str, bool] | None:
+        """Return where a request goes, if there are several groups. A key of an unknown group stands for that group."""
+        if self._group_of is None or request.key is None:
+            return None
+        return self._group_of(request.key) or repr(request.key), request.f in worker.reads
 
     def _ask(self, number: int) -> None:
         worker, requests = self._workers[number], self._requests[number]
@@ -176,10 +189,15 @@ class Load:
                 log.exception("the workload %s broke", self.workload.name)
                 self.failure = CapsizeError(f"the workload {self.workload.name} broke: {in_words(error)}")
                 return
+            route, call_ns = self._route(worker, request), self._clock.now_ns()
+            if route is not None and not self._silent[worker.node].admit(number, route):
+                continue
             try:
                 outcome = worker.perform(request)
             except StoreError:  # the recorder keeps it, and the runner ends the run
                 return
+            if route is not None:
+                self._silent[worker.node].note(number, route, self._clock.now_ns() - call_ns, is_ok=outcome == "ok")
             if outcome is None:
                 return
             failures = 0 if outcome == "ok" else failures + 1

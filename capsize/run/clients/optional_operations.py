@@ -22,7 +22,8 @@ def can_delete(cluster: Cluster) -> bool:
     if not cluster.system.lacks.isdisjoint({"read", "write", "delete"}):
         return False
     leader, _ = cluster.leader()
-    for node in [leader] if leader is not None else cluster.nodes:
+    leads_key = leader in cluster.client_nodes and not cluster.groups.are_named
+    for node in [leader] if leader is not None and leads_key else cluster.client_nodes:
         client = BoundedClient(cluster.system.client(node, READY_PROCESS + 1), TIMEOUT_S)
         try:
             client.open()

@@ -10,7 +10,7 @@ from capsize.errors import CapsizeError, DefiniteError
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply
 from capsize.history.recorder import Recorder
-from capsize.run.clients.load import Load
+from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.worker import Worker, close_clients
 from capsize.run.plan.planner import RunPlan
 
@@ -18,7 +18,10 @@ from capsize.run.plan.planner import RunPlan
 class ClientPool:
     """Makes clients that share one sequence of process ids and one of requests, and closes them all."""
 
-    def __init__(self, plan: RunPlan, cluster: Cluster, recorder: Recorder, clock: MonotonicClock) -> None:
+    def __init__(
+        self, plan: RunPlan, cluster: Cluster, recorder: Recorder, clock: MonotonicClock, group_of: GroupOf
+    ) -> None:
+        self._group_of = group_of
         self.loads: list[Load] = []
         self._plan = plan
         self._cluster = cluster
@@ -33,7 +36,7 @@ class ClientPool:
         plan = self._plan
         load = Load(
             plan.workload,
-            [node.name for node in self._cluster.nodes],
+            [node.name for node in self._cluster.client_nodes],
             make=self._connect,
             recorder=self._recorder,
             clock=self._clock,
@@ -42,6 +45,7 @@ class ClientPool:
             processes=self._processes,
             requests=self._requests,
             election_s=plan.system.election_s,
+            group_of=self._group_of if self._cluster.groups.are_named else None,
         )
         self.loads.append(load)
         return load

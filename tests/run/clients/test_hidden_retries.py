@@ -74,4 +74,4 @@ def test_a_write_that_is_sent_again_without_an_answer_is_noticed(
     monkeypatch.setattr("capsize.run.clients.hidden_retries.CLIENT_TIMEOUT_S", WAIT_S)
     node = SimpleNamespace(name="n1", reach=lambda port, frm=None: address)
     system = SimpleNamespace(client=lambda node, process: client(node))
-    assert retries_writes(cast(Cluster, SimpleNamespace(nodes=[node], system=system))) is retries
+    assert retries_writes(cast(Cluster, SimpleNamespace(client_nodes=[node], system=system))) is retries

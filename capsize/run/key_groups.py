@@ -1,0 +1,130 @@
+"""Ask the adapter for the Raft group of each key, record it in `key-group` lines, and find keys to probe the groups.
+
+A thread does the asking, so no client waits for it.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections.abc import Callable, Iterator
+
+from capsize.cluster.cluster import READY_KEY, Cluster
+from capsize.errors import in_words
+from capsize.history.cluster.groups import KEY_GROUP
+from capsize.history.operation import Value
+from capsize.history.recorder import Recorder
+
+log = logging.getLogger(__name__)
+
+POLL_S = 0.1
+AGAIN_S = 1.0
+"""A key in use is asked for this often: it may move."""
+IN_USE_S = 2.0
+MAX_QUESTIONS = 50
+"""Of each of the two kinds, in one round."""
+TRIES_PER_GROUP = 20
+"""With keys spread by a hash, so many tries for each group miss one with a chance of 2 in a billion."""
+
+
+class KeyGroups:
+    """`on_move` is called with each group that has lost a key."""
+
+    def __init__(self, cluster: Cluster, recorder: Recorder, on_move: Callable[[str], object]) -> None:
+        self.probe_keys: dict[str, str] = {}
+        """For each group, a key of it that no workload uses."""
+        self.error: str | None = None
+        """Why the adapter's hook fails, as long as it has never answered."""
+        self._cluster, self._recorder, self._on_move = cluster, recorder, on_move
+        self._groups: dict[str, str | None] = {}
+        """By the text of a key, because 1 == True in Python."""
+        self._wanted: dict[str, Value] = {}
+        self._asked_at: dict[str, float] = {}
+        self._used_at: dict[str, float] = {}
+        self._examples: dict[str, Value] = {}
+        self._tried: set[str] = set()
+        self._node_number = 0
+        self._ending = threading.Event()
+        self._thread = threading.Thread(target=self._watch, name="key-groups", daemon=True)
+
+    def start(self) -> None:
+        """Begin to ask, if the adapter can answer."""
+        if "group_of" in self._cluster.system.capabilities():
+            self._thread.start()
+
+    def stop(self) -> None:
+        """Ask no more."""
+        self._ending.set()
+
+    def look_up(self, key: Value) -> None:
+        """Have the group of a key asked for soon."""
+        self._wanted[repr(key)] = key
+
+    def group_of(self, key: Value) -> str | None:
+        """Return the last known group of a key that is in use, and have it looked up again."""
+        if key is None:
+            return None
+        self.look_up(key)
+        group = self._groups.get(repr(key))
+        if group is not None:
+            self._used_at[group] = time.monotonic()
+        return group
+
+    def _watch(self) -> None:
+        while not self._ending.wait(POLL_S):
+            try:
+                self.poll()
+            except Exception as error:  # the adapter may raise anything: the node may be down
+                log.debug("the group of a key is unknown: %s", error)
+                self.error = None if self._groups else in_words(error)
+                self._node_number += 1
+                self._ending.wait(2 * POLL_S)
+
+    def poll(self) -> None:
+        """Look up the keys that are due, new ones first; then search for the missing keys of probes."""
+        now = time.monotonic()
+        due = sorted((self._asked_at.get(text, 0.0), text) for text in list(self._wanted))
+        for asked_at, text in due[:MAX_QUESTIONS]:
+            if now - asked_at >= AGAIN_S:
+                self._locate(self._wanted[text])
+                del self._wanted[text]
+        for _, key in zip(range(MAX_QUESTIONS), self._untried_probe_keys(), strict=False):
+            group = self._ask(key)
+            self._tried.add(key)
+            if group is not None and self.probe_keys.setdefault(group, key) == key:
+                self._groups[repr(key)] = group
+        self._cluster.groups.in_use = frozenset(name for name, at in list(self._used_at.items()) if now - at < IN_USE_S)
+
+    def _ask(self, key: Value) -> str | None:
+        nodes = self._cluster.client_nodes
+        node = nodes[self._node_number % len(nodes)]
+        group = self._cluster.system_of(node).group_of(node, key) or None
+        self.error = None
+        return group
+
+    def _locate(self, key: Value) -> None:
+        group, before = self._ask(key), self._groups.get(repr(key))
+        self._groups[repr(key)], self._asked_at[repr(key)] = group, time.monotonic()
+        if group == before or self._ending.is_set():
+            return
+        self._recorder.nemesis(KEY_GROUP, {"key": key, "name": group})
+        if group is not None and group not in self._examples:
+            self._examples[group] = key
+            if group not in self.probe_keys:  # a new group may have taken keys that were tried
+                self._tried.clear()
+        if before is not None:
+            self.probe_keys.pop(before, None)  # it may have moved, too
+            self._tried.clear()
+            self._on_move(before)
+
+    def _untried_probe_keys(self) -> Iterator[str]:
+        """Yield keys while a group in use has none: first next to its own keys, for ranges; then any, for hashes."""
+        missing = self._examples.keys() - self.probe_keys.keys()
+        if not missing:
+            return
+        near = [f"{self._examples[name]}-{READY_KEY}" for name in sorted(missing)]
+        spread = [f"{READY_KEY}-{number}" for number in range(TRIES_PER_GROUP * len(self._cluster.groups.names))]
+        for key in (READY_KEY, *near, *spread):
+            if key not in self._tried and not missing <= self.probe_keys.keys():
+                yield key

@@ -1,0 +1,172 @@
+"""Whole runs on a server with many Raft groups, and what a run knows about groups that change."""
+
+import json
+from functools import partial
+from pathlib import Path
+
+import pytest
+from fake_cluster import FakeSystem, World, cluster_of
+from retry import expect_verdict
+
+from capsize.checker.liveness import limits
+from capsize.cluster.system import GroupStatus, NodeStatus
+from capsize.config import RunConfig
+from capsize.errors import AdapterError
+from capsize.history import load_history
+from capsize.history.clock import MonotonicClock
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.operation import Invocation
+from capsize.history.recorder import Recorder
+from capsize.run import key_groups
+from capsize.run.clients.silent_groups import SilentGroups
+from capsize.run.group_probes import GroupProbes
+from capsize.run.runner import run
+from capsize.run.status_poller import StatusPoller
+from capsize.run.write_probes import Probes
+
+SHARDS = str(Path(__file__).parents[1] / "fakes" / "shards" / "shards.toml")
+
+
+def run_shards(tmp_path, step, time_limit_s, **options):
+    (tmp_path / "schedule.json").write_text(json.dumps({"steps": [{"at_s": 0.5, "group": "g1", **step}]}))
+    config = RunConfig(
+        seed=1, system=SHARDS, backend="local", nodes=5, schedule=str(tmp_path / "schedule.json"), options=options,
+        time_limit_s=time_limit_s, rate=200.0, timeout_s=0.5, concurrency=6,
+    )  # fmt: skip
+    return run(config, tmp_path / "store")
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.parametrize(
+    ("bug", "fault", "anomaly"),
+    [
+        ("stall", "kill", "majority-stalled"),
+        ("stale-read", "partition", "stale-read"),
+        ("lost-write", "partition", "lost-write"),
+    ],
+)
+def test_a_bug_in_one_group_is_found_and_names_that_group(tmp_path, bug, fault, anomaly):
+    step = {"duration_s": 4, "fault": {"fault": fault, "target": "leader"}}
+    finished = run_shards(tmp_path, step, 4.5, bug=bug)
+    expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
+    assert anomaly in {each.name for each in finished.verdict.anomalies}
+    assert {each.details.get("group") for each in finished.verdict.anomalies} == {"g1"}
+    assert "g1, one of 5, on n2, n3 and n4" in (finished.folder / "issue.md").read_text()
+    assert "those of the Raft group g1" in finished.report.read_text()
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+def test_a_group_without_two_of_its_three_voters_owes_nothing_and_the_others_go_on(tmp_path):
+    step = {"duration_s": 7, "fault": {"fault": "kill", "target": ["n2", "n4"]}}  # longer than the limit of a stall
+    finished = run_shards(tmp_path, step, 7.5)
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+    history = load_history(finished.folder / "history.jsonl")
+    (kill,) = Timeline.of(history).faults.values()
+    served = [op for op in history if op.outcome == "ok" and kill.time_ns("probe") < op.call_ns]
+    assert {op.key % 4 for op in served if op.return_ns < kill.time_ns("heal") - 10**9} == {0, 2, 3}
+
+
+class Sharded(FakeSystem):
+    """A hundred groups on all nodes; a test changes `voters` and `moved`."""
+
+    def __init__(self):
+        super().__init__()
+        self.voters = {f"g{number}": ["n1", "n2", "n3"] for number in range(100)}
+        self.moved, self.polls = {}, 0
+
+    def status(self, node):
+        self.polls += 1
+        role = "leader" if node.name == "n1" else "follower"
+        groups = {
+            name: GroupStatus(node.name, role, 1, voters=tuple(of))
+            for name, of in self.voters.items()
+            if node.name in of
+        }
+        return NodeStatus(node.name, groups=groups)
+
+    def group_of(self, node, key):
+        digits = "".join(filter(str.isdigit, str(key)[-2:]))
+        return self.moved.get(key, f"g{int(digits or 0)}")
+
+
+@pytest.fixture
+def cluster():
+    cluster = cluster_of(World(3), Sharded())
+    cluster.polls(60)
+    return cluster
+
+
+@pytest.fixture
+def recorder(tmp_path):
+    recorder = Recorder(tmp_path / "history.jsonl", MonotonicClock())
+    yield recorder
+    recorder.close()
+
+
+@pytest.fixture
+def groups(cluster, recorder, monkeypatch):
+    """Return the probes of a run in which n3 has served key 7."""
+    monkeypatch.setattr(key_groups.KeyGroups, "start", lambda self: None)
+    monkeypatch.setattr(key_groups, "AGAIN_S", 0)
+    new = partial(Probes, cluster, recorder, MonotonicClock(), limits.Limits(), reads=["read"], timeout_s=1)
+    groups = GroupProbes(new(), recorder, lambda group: new(group=group))
+    for _ in range(2):
+        recorder.complete(0, Invocation("read", 7), "n3", "ok")
+        groups.keys.poll()
+    assert [(each.group, each.key) for each in groups.current()] == [("g7", "capsize-ready-7"), (None, "capsize-ready")]
+    return groups
+
+
+@pytest.mark.parametrize("key", [7, "capsize-ready-7"])
+def test_a_group_is_not_probed_with_a_key_that_has_moved(groups, cluster, recorder, key):
+    cluster.system.moved[key] = "g8"
+    groups.look_up_again(groups.current()[0])
+    groups.keys.poll()
+    assert groups.current() == [groups.whole]
+    assert recorder.nemesis_lines[-1]["value"] == {"key": key, "name": "g8"}
+
+
+def test_a_node_that_has_left_a_group_need_not_serve_it_again(groups, cluster):
+    cluster.system.voters["g7"].remove("n3")
+    assert list(groups.current()[0].statuses()) == ["n1", "n2"]
+    assert groups.current() == [groups.whole]
+
+
+def test_a_hundred_steady_groups_cost_one_request_a_node_and_no_lines(cluster, recorder):
+    poller = StatusPoller(cluster, None, recorder, origin_ns=0)
+    for _ in range(2):
+        poller.hear(cluster.polls(60))
+    lines, polls = len(recorder.nemesis_lines), cluster.system.polls
+    poller.hear(cluster.polls(60))
+    assert (len(recorder.nemesis_lines), cluster.system.polls, poller.current) == (lines, polls + 3, ("n1", 1))
+    cluster.system.voters["new"] = cluster.system.voters.pop("g5")
+    poller.hear(cluster.polls(60))
+    changes = {"g5": None, "new": {"voters": ["n1", "n2", "n3"], "needs": []}}
+    assert recorder.nemesis_lines[lines]["value"] == {"node": "n1", "groups": changes}
+    assert [leader.node for leader in Timeline(recorder.nemesis_lines, "g5").leaders] == ["n1", None]
+
+
+@pytest.mark.parametrize(
+    ("groups", "expected"),
+    [
+        ({"g": GroupStatus("n1", voters=[1, 2])}, "expected names of nodes: n1, n2, n3"),
+        ({"g": GroupStatus("n1", needs="meta")}, "expected a list of groups"),
+        ({1: GroupStatus("n1")}, "expected a name and a GroupStatus"),
+        (["g"], "expected a dict"),
+    ],
+)
+def test_malformed_groups_are_refused(cluster, groups, expected):
+    with pytest.raises(AdapterError, match=expected):
+        cluster.groups.hear("n1", NodeStatus("n1", groups=groups))
+
+
+def test_few_clients_wait_for_a_silent_group_until_it_answers():
+    silent = SilentGroups(10)
+    silent.note(0, "dead", 10**9, is_ok=False)
+    silent.note(0, "refusing", 10**6, is_ok=False)
+    assert sum(silent.admit(thread, "dead") for thread in range(10)) == 3
+    assert silent.admit(9, "refusing")
+    silent.note(0, "dead", 10**9, is_ok=True)
+    assert all(silent.admit(thread, "dead") for thread in range(10))
