@@ -16,14 +16,16 @@ import re
 import threading
 import time
 from collections.abc import Generator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from capsize.cluster.client import Client
 from capsize.cluster.fetch.versions import is_older, require_at_least, version_option
+from capsize.cluster.groups import in_group
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError, get_json
-from capsize.cluster.system import NO_CLOCK_IN_GO, NodeStatus, RareState, System, choice, number
+from capsize.cluster.system import NO_CLOCK_IN_GO, GroupStatus, NodeStatus, RareState, System, choice, number
 from capsize.cluster.systems import releases
 from capsize.cluster.systems.nats.bugs import KNOWN_BUGS
 from capsize.cluster.systems.nats.client import LOG_BYTES, MESSAGE_BYTES, STREAM, JetStreamClient
@@ -38,6 +40,8 @@ MAX_HISTORY = 1000
 """JetStream has no limit for the values of a key that a bucket keeps; its clients allow 64."""
 MIN_FILLER = 100
 """Less data with each write would not lead to a snapshot in any run."""
+META = "meta"
+"""The Raft group of all servers, which assigns the streams. Each other group has the name of its stream."""
 APPLIED_WITHIN_S = 2.0
 REQUEST_S = 5.0
 """How long capsize's own requests to JetStream may take."""
@@ -60,8 +64,7 @@ class Nats(System):
         "version": "2.15.4, another release, docker://IMAGE, or a path or URL of a nats-server binary or its archive",
         "sync_interval": "how often data is synced to disk: default (2 min), always, or a time such as 500ms or 10s",
         "reads": "leader: read from the stream's leader, or direct: from any replica, possibly stale",
-        "replicas": "how many servers have a copy of the bucket, default all nodes, at most 5; with fewer than all, "
-        "majority-stalled and acknowledged-before-durable can be false alarms",
+        "replicas": "how many servers have a copy of the bucket, default all nodes, at most 5",
         "publish": "repeated: in sets and in buckets with history, messages are sent again with their old id, which "
         "JetStream must ignore; plain; or, for sets and queues, chained: each message names its predecessor",
         "history": "how many values of each key the bucket keeps, 1 to 1000, default 1; `snapshot` drops all but one",
@@ -85,6 +88,7 @@ class Nats(System):
         "Detected bad stream state": "its messages do not fit its last snapshot",
     }
     revisions = True
+    main_group = STREAM
     downgrades = "series"
     synced_files = {"data/*/tav.idx": "its term and vote"}  # noqa: RUF012
     known_bugs = KNOWN_BUGS
@@ -217,9 +221,30 @@ class Nats(System):
                 self._creators[client.stream] = client
 
     def status(self, node: Node) -> NodeStatus:
-        group = self._group(node)
+        """Return the status in the first stream's group if every server has a copy of it, else in each group."""
+        if self._copies >= len(self.nodes):
+            return self._parse_status(node, self._group(node))
+        meta = self._parse_status(node, self._meta_group(node))
+        groups = {META: replace(meta, voters=[each.name for each in self.nodes])}
+        states = get_json(node.reach("monitor"), "/raftz?acc=%24G").get("$G", {})
+        for stream, name in list(self._groups.items()):
+            if name in states:
+                groups[stream] = replace(self._parse_status(node, states[name]), needs=[META])
+            elif not name and any(each["name"] == stream for each in _streams_on(node)):  # one copy needs no Raft
+                groups[stream] = GroupStatus(node.name, role="leader", voters=[node.name], needs=[META])
+        return NodeStatus(node.name, groups=groups)
+
+    def group_of(self, node: Node, key: Any) -> str | None:
+        """All clients of a run use one stream."""
+        return next(iter(self._groups)) if len(self._groups) == 1 else None
+
+    def _status_in_stream(self, node: Node) -> NodeStatus:
+        return in_group(self.status(node), next(iter(self._groups), META)) or NodeStatus(node.name)
+
+    def _parse_status(self, node: Node, group: Mapping[str, Any]) -> GroupStatus:
         names = {peer: state.get("name") for peer, state in group.get("peers", {}).items()} | {group["id"]: node.name}
-        return NodeStatus(
+        voters = [each.name for each in self.nodes if each.name in names.values()]
+        return GroupStatus(
             node.name,
             role=str(group["state"]).lower(),
             term=int(group["term"]),
@@ -229,6 +254,7 @@ class Nats(System):
             applied_index=int(group["applied"]),
             last_index=int(group["pindex"]),
             base_index=max(0, int(group.get("wal", {}).get("first_seq", 0)) - 1) if self._compacts_logs else None,
+            voters=voters if len(voters) >= self._copies else (),  # a server that starts lacks the names of its peers
         )
 
     def release(self, node: Node) -> str:
@@ -253,9 +279,9 @@ class Nats(System):
         must remember that from its messages, so it happens before the snapshot. With `sync_interval=always` a server
         restores its messages from the Raft log instead, so then it happens afterwards.
         """
-        before = self.status(node).base_index
+        before = self._status_in_stream(node).base_index
         with self._compacting:
-            if self.status(node).base_index != before:
+            if self._status_in_stream(node).base_index != before:
                 return  # a request for another node did it: all replicas compact their logs
             if not self.durable:
                 self._drop_values(node)
@@ -279,7 +305,7 @@ class Nats(System):
         """
         goal, until = 0, time.monotonic() + APPLIED_WITHIN_S
         while time.monotonic() < until:
-            applied = [self.status(node).applied_index or 0 for node in self.nodes]
+            applied = [each.applied_index or 0 for each in map(self._status_in_stream, self.nodes) if each.role] or [0]
             goal = goal or max(applied)
             if min(applied) >= goal:
                 return
@@ -291,14 +317,12 @@ class Nats(System):
 
         Without `at`, leave out the digest: then only the number matters. With several streams, take the longest.
         """
-        answer = get_json(node.reach("monitor"), "/jsz?acc=%24G&streams=true", timeout_s=3.0)
         replicas: list[tuple[int, str, dict[str, Any]]] = []
-        for account in answer.get("account_details", ()):
-            for stream in account.get("stream_detail", ()):
-                if stream["name"] in self._compared_streams():
-                    state = stream["state"]
-                    counts = {name: state.get(name) for name in ("messages", "bytes", "first_seq", "num_deleted")}
-                    replicas.append((int(state["last_seq"]), str(stream["name"]), counts))
+        for stream in _streams_on(node):
+            if stream["name"] in self._compared_streams():
+                state = stream["state"]
+                counts = {name: state.get(name) for name in ("messages", "bytes", "first_seq", "num_deleted")}
+                replicas.append((int(state["last_seq"]), str(stream["name"]), counts))
         if not replicas:
             raise LookupError(f"{node.name} has no replica of the stream")
         last, name, held = max(replicas, key=lambda replica: replica[:2])
@@ -337,10 +361,19 @@ class Nats(System):
             if name not in answer:
                 raise LookupError(f"{node.name} has no replica of the Raft group {name}")
             return dict(answer[name])
+        return self._meta_group(node)
+
+    def _meta_group(self, node: Node) -> dict[str, Any]:
         try:
-            return dict(get_json(monitor, "/raftz")["$SYS"]["_meta_"])
+            return dict(get_json(node.reach("monitor"), "/raftz")["$SYS"]["_meta_"])
         except (HttpStatusError, KeyError, TypeError) as error:
             raise LookupError(f"{node.name} has not joined the cluster yet") from error
+
+
+def _streams_on(node: Node) -> list[dict[str, Any]]:
+    """Return the details of each stream of which this server has a copy."""
+    answer = get_json(node.reach("monitor"), "/jsz?acc=%24G&streams=true", timeout_s=3.0)
+    return [stream for account in answer.get("account_details", ()) for stream in account.get("stream_detail", ())]
 
 
 def _address(address: tuple[str, int]) -> str:
