@@ -360,7 +360,8 @@ def _refuse_reports(histories: Sequence[Path], report: Path | None, *, write: bo
         from capsize.cli.checking.path_result import run_of
 
         if run := run_of(files[0]):
-            raise UsageError(f"--write: {files[0]} is the history of a run; use capsize check {run} --write")
+            command = shlex.join(["capsize", "check", str(run), "--write"])
+            raise UsageError(f"--write: {files[0]} is the history of a run; use {command}")
         raise UsageError(f"--write: {files[0]} is not a run in the store; use --report PATH")
 
 

@@ -1,8 +1,8 @@
-"""The steps that show a crash, a stall, a lost write, or the state of a cluster that did not recover."""
+"""The steps that show a crash or a stall."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 
 from capsize.checker.liveness.stall import KEY_STALLED, LEFT_BEHIND, READS_STALLED
@@ -14,7 +14,6 @@ from capsize.history.verdict import Anomaly, facts_of
 from capsize.text.formatting import visible
 from capsize.trace.events import TraceEvent
 from capsize.trace.nearby_events import SAME_INSTANT, SECOND_NS, Trail
-from capsize.trace.node_timeline import NodeTimeline
 from capsize.trace.outages import outage_at
 from capsize.trace.replay import LATEST
 
@@ -82,23 +81,3 @@ def _still(stall: JsonObject) -> str:
         "promise-broken": "has broken a promise of the library",
     }
     return texts.get(stall.text("name"), "still takes no write")
-
-
-def final_steps(nodes: Sequence[NodeTimeline], trail: Trail) -> Iterator[Step]:
-    """Yield the last message of each node that still runs, with its log and commit index."""
-    for node in nodes:
-        if node.spans and node.spans[-1].role != "down":
-            end_ns = node.spans[-1].end_us * 1000 + 999
-            if sent := trail.until(node.name, end_ns, lambda event: event.ev == "send"):
-                yield replace(step_of(sent, "proof"), facts=state_text(sent, "last", "commit", "applied"))
-
-
-def truncation_steps(anomaly: Anomaly, nodes: Sequence[NodeTimeline]) -> Iterator[Step]:
-    """Yield the truncations that the checker names: there a write was lost."""
-    truncations = JsonObject(anomaly.details).children("truncations")
-    for node in nodes:
-        own = (each for each in truncations if each.get("node") in (node.name, None))  # old verdicts name no node
-        times = {f"{each.number('at_s') or 0.0:.3f}" for each in own}
-        for at_us, kind, text in node.marks:
-            if kind == "truncate" and f"{at_us / 1e6:.3f}" in times:
-                yield Step(node.name, at_us * 1000, "context", text)
