@@ -6,8 +6,11 @@ import contextlib
 import os
 import signal
 import subprocess
+import sys
 
 import psutil
+
+from capsize.cluster.agent.process_table import all_processes, live_descendants
 
 
 def kill_tree(process: subprocess.Popen[bytes]) -> None:
@@ -18,7 +21,7 @@ def kill_tree(process: subprocess.Popen[bytes]) -> None:
     descendants: list[psutil.Process] = []
     if process.poll() is None:
         with contextlib.suppress(psutil.Error, OSError):
-            descendants = psutil.Process(process.pid).children(recursive=True)
+            descendants = _descendants(process.pid)
     elif psutil.pid_exists(process.pid):  # another process has its number now
         return
     with contextlib.suppress(ProcessLookupError, PermissionError):
@@ -27,3 +30,10 @@ def kill_tree(process: subprocess.Popen[bytes]) -> None:
     for descendant in descendants:
         with contextlib.suppress(psutil.Error, OSError):
             descendant.kill()
+
+
+def _descendants(pid: int) -> list[psutil.Process]:
+    """On Linux, most programs are ruled out at a fraction of psutil's cost: each failed request may end one."""
+    if sys.platform == "linux" and live_descendants({pid}, all_processes()) == [pid]:
+        return []
+    return psutil.Process(pid).children(recursive=True)

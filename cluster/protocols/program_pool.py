@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import threading
+import time
 from collections.abc import Generator, Hashable
 from typing import Any
 
@@ -19,13 +20,16 @@ from capsize.history.operation import Invocation, Reply
 
 IDLE_S = 30.0
 """A program that no client has used for this long is ended. All of them also end with capsize."""
+EXPIRE_EVERY_S = 1.0
 
 
 class ProgramPool:
     """Running programs without a client. Safe from any thread."""
 
     def __init__(self) -> None:
-        self._idle: dict[ProgramClient, tuple[Hashable, threading.Timer]] = {}
+        self._idle: dict[ProgramClient, tuple[Hashable, float]] = {}
+        """Each program with its key, and the time at which it is ended."""
+        self._is_expiring = False
         self._lock = threading.Lock()
 
     def take(self, key: Hashable) -> ProgramClient | None:
@@ -35,25 +39,31 @@ class ProgramPool:
                 program = next((each for each, (its_key, _) in self._idle.items() if its_key == key), None)
                 if program is None:
                     return None
-                _, timer = self._idle.pop(program)
-            timer.cancel()
+                del self._idle[program]
             if program.is_running:
                 return program
             program.close()
 
     def put(self, key: Hashable, program: ProgramClient) -> None:
         """Keep `program` for the next client with this key."""
-        timer = threading.Timer(IDLE_S, self._expire, (program,))
-        timer.daemon = True
         with self._lock:
-            self._idle[program] = key, timer
-        timer.start()
+            self._idle[program] = key, time.monotonic() + IDLE_S
+            if not self._is_expiring:
+                self._is_expiring = True
+                threading.Thread(target=self._expire, name="idle programs", daemon=True).start()
 
-    def _expire(self, program: ProgramClient) -> None:
-        with self._lock:
-            idle = self._idle.pop(program, None)
-        if idle is not None:
-            program.close()
+    def _expire(self) -> None:
+        """End the programs whose time is over, until none is idle."""
+        has_more = True
+        while has_more:
+            time.sleep(EXPIRE_EVERY_S)
+            with self._lock:
+                expired = [program for program, (_, end_s) in self._idle.items() if end_s <= time.monotonic()]
+                for program in expired:
+                    del self._idle[program]
+                has_more = self._is_expiring = bool(self._idle)
+            for program in expired:
+                program.close()
 
 
 class PooledClient(Client):
