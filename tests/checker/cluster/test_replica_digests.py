@@ -66,14 +66,14 @@ def test_without_digests_there_is_nothing_to_say() -> None:
     assert dict(verdict.axes) == {}
 
 
-def ended(*more: Mapping[str, Any], still_s: float = 28.0, answered: bool = True) -> Verdict:
+def ended(*more: Mapping[str, Any], still_s: float = 28.0, answered: bool = True, digest_of_n2: str = "x") -> Verdict:
     """Return the verdict on a run in which n3 stood at 7 of 9 for `still_s` when 30 s were over."""
 
     def line(f: str, value: Mapping[str, Any]) -> dict[str, Any]:
         return {"process": "nemesis", "type": "info", "f": f, "value": value}
 
     told = {
-        "states": {"n1": [9, "x"], "n2": [9, "x"]}, "failed": {"n3": "future revision"}, "farthest": 9,
+        "states": {"n1": [9, "x"], "n2": [9, digest_of_n2]}, "failed": {"n3": "future revision"}, "farthest": 9,
         "waited_s": 30.0, "behind": {"n3": {"at": 7, "still_s": still_s}},
     }  # fmt: skip
     read = {"process": 1, "f": "read", "key": 1, "node": "n1"}
@@ -281,3 +281,7 @@ def test_only_a_majority_outvotes_a_replica(digests: str, nodes: set[str]) -> No
     states = {f"n{number}": [7, digest] for number, digest in enumerate(digests, 1)}
     assert outvoted(Timeline([nemesis_lines.line(1, "replicas", states=states)])) == nodes
     assert outvoted(Timeline()) == set()
+
+
+def test_a_doubt_about_one_replica_does_not_excuse_others_that_diverged() -> None:
+    assert ended({"f": "starved", "value": {"node": "n2", "cpus": 0.02}}, digest_of_n2="y").valid is False
