@@ -105,12 +105,12 @@ class PrefixChecker:
     def check_now(self, rest: Callable[[], bool] = lambda: False) -> Verdict | None:
         """Check every key that has new events; return the verdict if one is illegal.
 
-        `rest` is called after each key and stops the checking by returning True.
+        `rest` is called after each legal key, and stops the checking by returning True.
         """
         for prefix in self._prefixes.values():
             if self.verdict is None and prefix.legal < len(prefix.events):
                 self._check(prefix)
-                if rest():
+                if self.verdict is not None or rest():
                     break
         return self.verdict
 

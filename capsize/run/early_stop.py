@@ -1,6 +1,6 @@
 """Look for the first anomaly in `history.jsonl` while the run still writes it.
 
-A thread reads the file, so the run never waits for it. After each key, it sleeps four times as long as it checked, and
+A thread reads the file, so the run never waits for it. After each key, it sleeps four times as long as it computed, and
 so uses at most a fifth of one core. An anomaly ends the load early; the verdict comes from the files as always.
 """
 
@@ -107,7 +107,7 @@ class EarlyStop:
             with self.path.open("rb") as file:
                 left = b""
                 while self.anomaly is None and not self._ending.wait(REST_S):
-                    self._began_s = time.perf_counter()
+                    self._began_s = time.thread_time()
                     *lines, left = (left + file.read()).split(b"\n")
                     events = [json.loads(line) for line in lines]
                     self._check_crashes(events)
@@ -117,8 +117,8 @@ class EarlyStop:
             self._broke = in_words(error)
 
     def _rest(self) -> bool:
-        ending = self._ending.wait(REST_FACTOR * (time.perf_counter() - self._began_s))
-        self._began_s = time.perf_counter()
+        ending = self._ending.wait(REST_FACTOR * (time.thread_time() - self._began_s))
+        self._began_s = time.thread_time()
         return ending
 
     def _check_crashes(self, events: Sequence[Mapping[str, Any]]) -> None:
