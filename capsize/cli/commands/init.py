@@ -14,7 +14,13 @@ from pathlib import Path
 
 import click
 
-from capsize.cli.scaffold.discover_containers import NO_CONTAINERS, made_containers
+from capsize.cli.scaffold.discover_containers import (
+    NO_CONTAINERS,
+    compose_files,
+    create_command,
+    find_composed,
+    made_containers,
+)
 from capsize.cli.scaffold.discover_processes import running
 from capsize.cli.scaffold.discover_programs import find_programs
 from capsize.cli.scaffold.driver import CORES, init_core
@@ -125,19 +131,20 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
         "COMPOSE": "",
     }
     described, cluster = "system.toml", NO_CONTAINERS
-    compose = next(iter(sorted(here.glob("*compose.y*ml"))), None)
+    files = compose_files()
     unknown = server == f"{back}/{NO_SERVER}"
-    if compose or (found is None and unknown):
-        made = made_containers(here if compose else None)
-        if compose and unknown and made is not None and not made.names:
+    if files or (found is None and unknown):
+        compose, made = find_composed(files) if files else (None, made_containers(None))
+        is_main_file = compose is not None and compose.match("*compose.y*ml") and compose.parent == Path()
+        if compose and is_main_file and unknown and made is not None and not made.names:
             raise UsageError(
-                f"{compose.name} has no containers yet; run `docker compose create`, then this command again"
+                f"{compose} has no containers yet; run `{create_command(compose)}`, then this command again"
             )
         if made is not None and made.names and (made.alike or unknown):
             cluster, described = made, "known.toml" if made.known and not lang else "containers.toml"
-            words |= made.words(composed=compose is not None)
+            words |= made.words(compose)
         elif compose:
-            print(f"note   after `docker compose create`, capsize init can use the containers of {compose.name}")
+            print(f"note   after `{create_command(compose)}`, capsize init can use the containers of {compose}")
     wanted = {
         folder / "system.toml": described,
         folder / file: file,
@@ -146,7 +153,9 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
         Path(".github/workflows/capsize.yml"): "workflow.yml",
     }
     if cluster.names:
-        print(f"found  {cluster.description}{f'{chr(10)}note   {cluster.note}' * bool(cluster.note)}")
+        print(f"found  {cluster.description}")
+    for note in cluster.note.splitlines():
+        print(f"note   {note}")
     if described == "known.toml":
         del wanted[folder / file]
         print(f"note   capsize's own clients ask {cluster.known}; to test yours, too, add --lang python, go, rust …")

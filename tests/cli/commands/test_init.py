@@ -263,7 +263,7 @@ ETCD = MadeContainers(("e1", "e2", "e3"), ("2379",), "etcd")
 def test_a_client_for_a_known_system_is_written_once_a_language_is_named(
     folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.cli.commands.init.made_containers", lambda composed: ETCD)
+    monkeypatch.setattr("capsize.cli.scaffold.discover_containers.made_containers", lambda composed: ETCD)
     (folder / "compose.yaml").write_text("")
     assert invoke(["init"]) == 0
     assert "to test yours, too, add --lang python" in capsys.readouterr().out
@@ -280,7 +280,7 @@ def test_a_client_for_a_known_system_is_written_once_a_language_is_named(
 def test_a_changed_description_is_kept_and_the_missing_line_printed(
     folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.cli.commands.init.made_containers", lambda composed: ETCD)
+    monkeypatch.setattr("capsize.cli.scaffold.discover_containers.made_containers", lambda composed: ETCD)
     (folder / "compose.yaml").write_text("")
     assert invoke(["init"]) == 0
     system = folder / "capsize-tests" / "system.toml"
@@ -293,7 +293,7 @@ def test_a_changed_description_is_kept_and_the_missing_line_printed(
 def test_a_compose_file_without_containers_asks_for_them_before_anything_is_written(
     folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.cli.commands.init.made_containers", lambda composed: NO_CONTAINERS)
+    monkeypatch.setattr("capsize.cli.scaffold.discover_containers.made_containers", lambda composed: NO_CONTAINERS)
     (folder / "docker-compose.yml").write_text("")
     assert invoke(["init"]) == 254
     assert "docker-compose.yml has no containers yet; run `docker compose create`" in capsys.readouterr().err

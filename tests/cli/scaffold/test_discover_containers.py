@@ -9,8 +9,11 @@ from typing import Any
 
 import pytest
 
+from capsize.cli.commands.init import init
 from capsize.cli.scaffold.discover_containers import MadeContainers, made_containers
 from capsize.cluster.backends import docker_engine
+from capsize.cluster.loading.toml_file import load
+from capsize.cluster.roles import Role
 
 
 def container(name: str, image: str, *words: str, env: tuple[str, ...] = (), ports: tuple[str, ...] = ()) -> Any:
@@ -69,3 +72,40 @@ def test_servers_of_different_images_are_listed_for_the_user_to_choose(
 ) -> None:
     made = found(*(container(name, name, ports=("80/tcp",)) for name in ("a", "b", "web")))
     assert made == MadeContainers(("a", "b", "web"), ("80",), alike=False)
+
+
+@pytest.mark.parametrize(("words", "exposed", "port"), [
+    ("--raft-addr kv:7001 --http-addr kv:7002", ("7001/tcp", "7002/tcp"), "7002"),
+    ("--peers=a:7001,b:7001", ("7001/tcp", "7002/tcp"), "7002"),
+    ("", ("4001/tcp", "4002/tcp"), "4001"),
+    ("", ("53/tcp", "53/udp", "8500/tcp"), "8500"),
+    ("", (), "8080"),
+])  # fmt: skip
+def test_the_port_for_clients_is_never_chosen_in_silence(words, exposed, port, found) -> None:
+    made = found(*(container(f"kv{number}", "kv", *words.split(), ports=exposed) for number in range(3)))
+    assert made.ports == (port,)
+    assert all(each.partition("/")[0] in made.note for each in (port, *exposed))
+
+
+def test_each_node_keeps_its_own_port(found) -> None:
+    made = found(*(etcd(number, f"--listen-client-urls=http://0.0.0.0:{number}2379") for number in (2, 1)))
+    assert made.own_ports == {"client": [12379, 22379]}
+    servers = "ZOO_SERVERS=server.1=a:2888:3888;2191 server.2=b:2888:3888;0.0.0.0:2192"
+    made = found(*(container(f"zk{number}", "zookeeper", env=(f"ZOO_MY_ID={number}", servers)) for number in (1, 2)))
+    assert made.own_ports == {"client": [2191, 2192]}
+
+
+@pytest.mark.parametrize("file", ["docker-compose-cluster.yml", "compose.prod.yaml", "deploy/compose.yml"])
+def test_init_writes_the_roles_of_a_compose_file(file, found, tmp_path, monkeypatch, capsys) -> None:
+    masters = [container(f"master{number}", "acme/master", "--port=9333") for number in range(3)]
+    stores = [container(f"store-{letter}", "acme/store", "--port=8080", "--master=master0:9333") for letter in "ab"]
+    found(*stores, container("web", "web", "--db=store-a"), *masters)
+    monkeypatch.chdir(tmp_path)
+    Path(file).parent.mkdir(exist_ok=True)
+    Path(file).touch()
+    assert init.main([], standalone_mode=False) == 0
+    system = load("capsize-tests/system.toml")
+    assert system.roles == {"master": Role(3, clients=False), "store": Role(2)}
+    assert system.description["ports"] == {"client": [9333, 9333, 9333, 8080, 8080]}
+    assert "cluster: web" in capsys.readouterr().out
+    assert f"docker compose -f {file} create" in Path(".github/workflows/capsize.yml").read_text()
