@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.loading.declarative import DescribedSystem, WithOwnClients
 from capsize.cluster.system import OPTIONAL, System, why_without
 from capsize.config import RunConfig, SchedulePattern, is_given
 from capsize.errors import BackendError, Refused, UsageError, no_such
@@ -31,13 +32,21 @@ def check_system(config: RunConfig, system: System, workload: Workload) -> None:
     if config.stop_at_anomaly and workload.model is None:
         raise Refused(f"--stop-at-anomaly: {config.workload} has no model; its checkers need the whole history")
     lacks = frozenset(system.lacks) | (set() if system.isolation else {"txn"})
-    missing = sorted(workload.needs & OWN_CLIENTS_ONLY - system.has) or sorted(workload.needs & lacks)
-    if missing and (
-        missing[0] in OWN_CLIENTS_ONLY or not (workload.built_on_map and system.has_own_client(workload.name))
-    ):
+    unoffered = [] if _names_workload(system, workload.name) else sorted(workload.needs & OWN_CLIENTS_ONLY - system.has)
+    missing = unoffered or sorted(workload.needs & lacks)
+    if missing and (unoffered or not (workload.built_on_map and system.has_own_client(workload.name))):
+        advice = ""
+        if unoffered and is_users_own(config.system):
+            key = "client.workloads" if isinstance(system, DescribedSystem) else "workloads"
+            advice = f"; if its client has them (docs/reference/operations.md), add {workload.name!r} to {key}"
         raise Refused(
             f"--workload: {config.workload} needs {', '.join(missing)}, which {config.system} lacks, says its adapter"
+            f"{advice}"
         )
+
+
+def _names_workload(system: System, workload: str) -> bool:
+    return workload in system.workloads or (isinstance(system, WithOwnClients) and system.has_own_client(workload))
 
 
 def check_pattern(config: RunConfig, faults: Sequence[type[Fault]]) -> None:
