@@ -27,6 +27,9 @@ USUAL = "kills, pauses, partitions, a long outage, slow disks, power losses, sna
 USUAL_RATE = 300.0
 """Operations per second that clients try to send unless the user says it; slow systems get fewer."""
 
+MAX_DEFAULT_LOAD_S = 600.0
+"""Without --time-limit, a default run waits so long for a slow cluster to get through its faults."""
+
 MAELSTROM = "maelstrom"
 """The system that runs the program of --bin."""
 
@@ -375,7 +378,14 @@ class RunConfig:
             )
         }
     )
-    time_limit_s: float = option(30.0, "Seconds of load.", short="-t", metavar="SECONDS", between=(1, 86_400))
+    time_limit_s: float = option(
+        30.0,
+        "Seconds of load.",
+        short="-t",
+        left_out=f"30; up to {MAX_DEFAULT_LOAD_S:g} until the default faults are done",
+        metavar="SECONDS",
+        between=(1, 86_400),
+    )
     nodes: int = option(5, "Number of nodes.", short="-n", left_out="5, or every host of --nodes-file", between=(1, 99))
     concurrency: int = option(3, "Clients per node.", short="-c", between=(1, 100))
     rate: float = option(
@@ -425,6 +435,11 @@ class RunConfig:
     def has_default_faults(self) -> bool:
         """Whether capsize chooses the faults for the system and the backend, because the user named none."""
         return not self.schedule and len(self.faults) == 1 and self.faults[0] in DEFAULT_RUNS
+
+    @property
+    def is_open_ended(self) -> bool:
+        """Whether the run may go on until its faults are done, because the user named neither faults nor a limit."""
+        return self.has_default_faults and not is_given(self, "time_limit_s")
 
     @property
     def folder_name(self) -> str:

@@ -110,6 +110,8 @@ class System(ABC):
 
     A restarted node has as long. 0: three times `--recovery-timeout`.
     """
+    rejoin_s: float = 0.0
+    """How long a node may need to take part again after a fault, such as until the halves of a split cluster merge."""
     stop_grace_s: float = 3.0
     """How long a server may take to end after SIGTERM, at the end of a run.
 
@@ -201,7 +203,10 @@ class System(ABC):
     roles: Mapping[str, Role] = {}
     """Its kinds of nodes, such as controllers and brokers. Nodes get them in this order; they set `node_count`."""
     workloads: tuple[str, ...] = ()
-    """The workloads of a hunt, unless `--workload` names one; () for all that its clients support."""
+    """The workloads of a hunt, unless `--workload` names one; () for all that its clients support.
+
+    Its clients have the operations of these workloads, whether `has` names them or not.
+    """
     unfair: Mapping[str, str] = {}
     """What a fault does or needs, or a way to shape links -> why such faults only run if `--faults` names them.
 

@@ -102,7 +102,8 @@ def _try_all(cluster: Cluster, config: RunConfig, names: Sequence[str]) -> Itera
         moved = [replace(op, key=op.key + number * KEYS_APART) for op in requests if isinstance(op.key, int)]
         if len(moved) < len(requests):  # its keys are inside its transactions
             continue
-        failure = _find_failure(cluster, cluster.nodes if leader is None else [leader], moved, number)
+        nodes = [node for node in cluster.client_nodes if node is leader] or cluster.client_nodes
+        failure = _find_failure(cluster, nodes, moved, number)
         if failure is None:
             continue
         # A workload that crashes or stalls the cluster has found a bug, and must stay.

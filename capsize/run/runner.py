@@ -14,19 +14,19 @@ from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.early_stop import EarlyStop
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
+from capsize.run.load_time import LATE_S, LOAD_KEY, late_allowance_s
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
 from capsize.run.results import check_run, write_reports
 from capsize.run.session import ClusterSession
+from capsize.text.formatting import count
 
 POLL_S = 0.1
 FIRST_WRITE_S = 10.0
 """How long faults and time limit wait for the first acknowledged write: client programs may be slow to start."""
 LAST_START_S = 3.0
 """In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
-LATE_S = 15.0
-"""Extra seconds of load, at most, while a fault still waits for its target; never more than the time limit."""
 RUNS_PER_COLLECTION = 10
 """A run leaves garbage cycles, perhaps with an adapter's open files. Python's own full collection never becomes due,
 because each check resets its counters (`gc_pause.py`)."""
@@ -128,6 +128,13 @@ def _wait_for_first_write(session: ClusterSession, load: Load, timeout_s: float)
         session.show("load", "the first write")
 
 
+def _faults_left(session: ClusterSession) -> str:
+    """Return what the load waits for after its time limit."""
+    without_turn, steps = session.nemesis.without_turn, session.plan.schedule.steps
+    kinds = list(dict.fromkeys(step.kind for step in steps if not step.optional and step.kind in without_turn))
+    return f"{count(len(kinds), 'more fault')}: {', '.join(kinds)}" if kinds else "faults that are late"
+
+
 def _follow_schedule(session: ClusterSession) -> None:
     """Run load and faults until the time is over, a signal comes, or the run cannot continue."""
     limit_s, nemesis, clock = session.config.time_limit_s, session.nemesis, session.watch
@@ -150,7 +157,7 @@ def _follow_schedule(session: ClusterSession) -> None:
         if nemesis.late or session.config.schedule:
             left_s += nemesis.clock.held_s
         if nemesis.late:
-            left_s += min(limit_s, LATE_S)
+            left_s += late_allowance_s(session.config)
         return POLL_S if liveness.waits_for else max(0.0, left_s)
 
     liveness.start()
@@ -162,15 +169,18 @@ def _follow_schedule(session: ClusterSession) -> None:
             (left_s := time_left()) and not session.interruption.wait(min(POLL_S, left_s)) and session.failure is None
         ):
             is_late = clock.now_ns() - began_ns > limit_s * 1e9
-            session.show("load", liveness.waits_for or ("faults that are late" if is_late else ""))
+            session.show("load", liveness.waits_for or (_faults_left(session) if is_late else ""))
             if early_stop is not None and (anomaly := early_stop.anomaly) is not None:
                 session.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
                 session.record.update(stopped=anomaly.to_json())
                 session.log(f"stopped   {anomaly}")
                 return
     finally:
+        load_s = (clock.now_ns() - began_ns) / 1e9
         session.quiesce()
         if early_stop is not None:
             early_stop.stop()
             if warning := early_stop.warning():
                 session.log(f"warning   {warning}")
+        if session.config.is_open_ended and load_s - nemesis.clock.held_s > limit_s + LATE_S:
+            session.record.update(**{LOAD_KEY: round(load_s, 1)})

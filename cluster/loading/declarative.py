@@ -297,7 +297,9 @@ class DescribedSystem(System):
         except subprocess.TimeoutExpired:
             kill()
             process.wait()
-            raise AdapterError(f"`{shlex.join(argv)}` did not end within {SETUP_S:g} s") from None
+            raise AdapterError(
+                f"`{shlex.join(argv)}` did not end within {SETUP_S:g} s; it is repeated until start_timeout_s"
+            ) from None
         finally:
             atexit.unregister(kill)
         if process.returncode:

@@ -26,6 +26,7 @@ from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.stored_run import FINDING, StoredRun
+from capsize.run.load_time import replay_limit_s
 
 LIBRARY_PREFIX = f"{library_verdict.FOLDER}-"
 
@@ -136,7 +137,7 @@ def schedule_of(folder: Path) -> Schedule:
 
 def config_of(run: Mapping[str, Any]) -> RunConfig:
     """Return the settings of a stored run. If it tested a default release, name that: the default may have changed."""
-    config = RunConfig.from_json(run.get("config", {}))
+    config = replace(RunConfig.from_json(run.get("config", {})), time_limit_s=replay_limit_s(run))
     product, _, release = str(run.get("tested", "")).partition(" ")
     if product != config.system or not is_release(release) or "version" in config.options:
         return config

@@ -152,6 +152,7 @@ def _earlier_failure(finished: Finished) -> str | None:
     The command tests today's program and options under the earlier faults.
     """
     from capsize.report.stored_run import StoredRun
+    from capsize.run.load_time import replay_limit_s
 
     folder, config = finished.folder, finished.config
     if finished.verdict.valid is not True:
@@ -162,7 +163,7 @@ def _earlier_failure(finished: Finished) -> str | None:
         if path == folder or earlier.word != "invalid" or _system_of(earlier) != _system_of(now):
             continue
         if config.faults and (path / SCHEDULE).is_file():
-            limit_s = earlier.facts.child("config").number("time_limit_s") or config.time_limit_s
+            limit_s = replay_limit_s(earlier.facts)
             config = replace(config, schedule=str(path / SCHEDULE), pattern=SchedulePattern(), time_limit_s=limit_s)
         return config.command()
     return None

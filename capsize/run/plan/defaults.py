@@ -14,6 +14,7 @@ from capsize.config import (
     DEFAULT,
     DEFAULT_FAULTS,
     DEFAULT_RUNS,
+    MAX_DEFAULT_LOAD_S,
     OUTAGE_SHARE,
     OUTAGES,
     DefaultRun,
@@ -54,7 +55,8 @@ def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, 
     system = make(config.system, config.options)
     profile, run = profile_of(system), DEFAULT_RUNS[name]
     _check_profile(profile)
-    pattern = _fill_in(config.pattern, _usual_pattern(run, system, config.time_limit_s))
+    available_s = MAX_DEFAULT_LOAD_S if config.is_open_ended else config.time_limit_s
+    pattern = _fill_in(config.pattern, _usual_pattern(run, system, available_s))
     own = tuple(profile or DEFAULT_FAULTS)
     groups = list(own if name == DEFAULT else run.faults)
     is_complete = bool(profile) and profile.pattern is not None  # the adapter names all faults of its first run

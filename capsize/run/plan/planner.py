@@ -24,7 +24,7 @@ from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
 from capsize.cluster.roles import client_names
 from capsize.cluster.system import System, why_without
-from capsize.config import DEFAULT, ESSENTIAL_FAULTS, SPARE_FAULTS, RunConfig
+from capsize.config import DEFAULT, ESSENTIAL_FAULTS, SPARE_FAULTS, RunConfig, is_given
 from capsize.errors import BackendError, Refused, UsageError
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.store import read_given
@@ -94,6 +94,8 @@ def plan_run(config: RunConfig) -> RunPlan:
     system = make(config.system, config.options)
     upgraded = make_upgraded(config, system)
     config = replace(config, backend=backend_for(system, config.backend))
+    if system.rejoin_s and not is_given(config, "recovery_timeout_s"):
+        config = replace(config, recovery_timeout_s=config.recovery_timeout_s + system.rejoin_s)
     client_nodes = client_names(system.roles, names_of(config.nodes))
     workload = loading.make(config.workload, config.seed, max(1, len(client_nodes)) * config.concurrency)
     workload.clients_per_node = config.concurrency

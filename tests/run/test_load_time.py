@@ -1,0 +1,51 @@
+"""A default run waits for the faults of a slow system, and so does its replay."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from capsize.campaign.finding.sources import config_of
+from capsize.config import MAX_DEFAULT_LOAD_S, RunConfig
+from capsize.errors import Refused
+from capsize.run.load_time import LATE_S, LOAD_KEY, late_allowance_s
+from capsize.run.plan.planner import plan_run
+
+
+@pytest.fixture
+def slow(tmp_path: Path) -> str:
+    (tmp_path / "slow.toml").write_text(
+        'name = "slow"\nelection_s = 10\nrejoin_s = 100\nnode.command = ["server"]\n'
+        'client = {command = ["client"], workloads = ["unique-ids"]}'
+    )
+    return str(tmp_path / "slow.toml")
+
+
+def test_without_a_time_limit_faults_wait_for_service_up_to_the_cap(slow: str) -> None:
+    config = plan_run(RunConfig(seed=1, system=slow)).config
+    assert config.pattern.mix == "brisk"
+    assert config.time_limit_s + late_allowance_s(config) == MAX_DEFAULT_LOAD_S
+    assert plan_run(config).config == config
+
+
+@pytest.mark.parametrize("chosen", [{"given": ("time_limit_s",)}, {"time_limit_s": 90}, {"faults": ("kill",)}])
+def test_a_run_with_a_limit_or_named_faults_does_not_go_on(slow: str, chosen: dict) -> None:
+    assert late_allowance_s(plan_run(RunConfig(seed=1, system=slow, **chosen)).config) == LATE_S
+
+
+def test_a_replay_has_the_time_that_the_run_took() -> None:
+    run = {"config": RunConfig(seed=1).to_json()}
+    assert config_of(run).time_limit_s == 30
+    assert config_of(run | {LOAD_KEY: 140.2}).time_limit_s == 141
+
+
+def test_the_time_to_rejoin_lengthens_only_the_default_recovery(slow: str) -> None:
+    assert plan_run(RunConfig(seed=1, system=slow)).config.recovery_timeout_s == 130
+    assert plan_run(RunConfig(seed=1, system=slow, recovery_timeout_s=5)).config.recovery_timeout_s == 5
+
+
+def test_naming_a_workload_offers_its_operations(slow: str) -> None:
+    assert plan_run(RunConfig(seed=1, system=slow, workload="unique-ids")).workload.name == "unique-ids"
+    with pytest.raises(Refused, match=r"add 'kafka' to client\.workloads"):
+        plan_run(RunConfig(seed=1, system=slow, workload="kafka"))
