@@ -59,6 +59,11 @@ LONG_S = 5.0
 """A check that takes longer says what it does."""
 GIVES_UP = frozenset({"kill"})
 """Checks after which the examination ends if they fail: the others need to kill processes."""
+NEED_NO_WRITES = frozenset({"kill", "transfer", "logs"})
+NEED_KEPT_STATE = frozenset({"restart", "snapshot", "dump-log", "recover-quorum"})
+"""Checks of what a node still has after its process has ended."""
+VERDICTS_REST_ON = frozenset({"answers", "lost-answers", "lost-answer", "timeout", "refused"})
+"""A client that would fail one of these checks records a wrong history."""
 
 
 @dataclass(slots=True)
@@ -75,6 +80,11 @@ class Examination:
     def healthy(self) -> bool:
         """Whether no check found a mistake of the adapter."""
         return all(result.verdict != "bad" for result in self.results)
+
+    @property
+    def unchecked(self) -> list[CheckResult]:
+        """The skipped checks that verdicts rest on."""
+        return [result for result in self.results if result.verdict == "skipped" and result.check in VERDICTS_REST_ON]
 
 
 def examine(
@@ -144,7 +154,12 @@ def _examine(
                 why = f"{why.removeprefix('--workload: ')}. The doctor only examines key-value stores; use capsize run"
             report(bad(START, f"{why}{collect_logs_for_error(cluster, logs) if logs else ''}"))
             return examination
-        report(good(START, f"{nodes} nodes on {backend.name} accepted a write"))
+        accepted = "a client" if cluster.lacks("write") else "a write"
+        report(good(START, f"{nodes} nodes on {backend.name} accepted {accepted}"))
+        for name in tuple(wanted):
+            if operation := _lacking_operation(cluster, name):
+                report(skipped(name, f"needs {operation}, which `lacks` names"))
+                wanted.remove(name)
         refused = refused_while_running(cluster)
         examination.coverage = coverage(cluster.system, backend, refused)
         statuses = filter(None, cluster.statuses().values())
@@ -194,6 +209,13 @@ def _logs_kept_if_interrupted(
         raise
 
 
+def _lacking_operation(cluster: ExaminedCluster, check: str) -> str | None:
+    """Return the operation that a check needs, but the clients do not have."""
+    if cluster.lacks("write") and check not in NEED_NO_WRITES:
+        return "write"
+    return "read" if cluster.lacks("read") and check in COMPARE else None
+
+
 def _misread(cluster: ExaminedCluster) -> str:
     try:
         return misread(cluster)
@@ -204,6 +226,10 @@ def _misread(cluster: ExaminedCluster) -> str:
 def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[CheckResult], None]) -> bool:
     """Run the checks `names`; return False if the cluster is unfit for more."""
     for number, name in enumerate(names):
+        cluster.ask_forgets()
+        if cluster.why_forgets and name in NEED_KEPT_STATE:
+            report(skipped(name, f"restarts nodes, but {cluster.why_forgets}"))
+            continue
         verdicts: list[str] = []
         does = (CHECKS[name].__doc__ or "").partition("\n")[0].rstrip(".")
         try:

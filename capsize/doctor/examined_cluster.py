@@ -12,7 +12,7 @@ from typing import TypeVar
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client
-from capsize.cluster.cluster import Cluster
+from capsize.cluster.cluster import LONGER_START, Cluster
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
 from capsize.errors import AdapterError, DefiniteError, in_words
@@ -22,6 +22,7 @@ T = TypeVar("T")
 FIXED_KEY = "capsize-doctor"
 """Written in every examination, so that a later one can find old data under it."""
 READY_S = 60.0
+LONGER_READ = "if it needs longer, set rejoin_s"
 OBJECTS = {"queue": ("enqueue", "dequeue"), "set": ("add", "read")}
 """Workload -> its operations to write and to read, for systems without a register."""
 TRIES = 3
@@ -49,6 +50,9 @@ class ExaminedCluster(Cluster):
         self.timeout_s = timeout_s
         self.is_gone = False
         """Whether the cluster did not come up after its last start."""
+        self.why_forgets = ""
+        """Why a restart would lose the state of a node, as `ask_forgets` last heard."""
+        self._examined_group: str | None = None
         self._make_system = make_system
         self._numbers = itertools.count(1_000_001)
         self._process_ids = itertools.count(1)
@@ -58,7 +62,7 @@ class ExaminedCluster(Cluster):
         """The workload whose clients are examined; "" for the clients of a key-value map."""
         if "write" not in self.system.lacks:
             return ""
-        node = self.nodes[0]
+        node = self.client_nodes[0]
         return next((word for word in OBJECTS if self.system.own_client(word, node, next(self._process_ids))), "")
 
     def writing(self, key: str, value: Value) -> Invocation:
@@ -71,7 +75,7 @@ class ExaminedCluster(Cluster):
 
     def holds(self, key: str, value: Value) -> dict[str, bool]:
         """Return for each node whether it has `value` under `key`. For a queue, only the first node is asked."""
-        asked = self.nodes[:1] if self.workload == "queue" else self.nodes
+        asked = self.client_nodes[:1] if self.workload == "queue" else self.client_nodes
         wanted = (value,) if self.workload == "set" else value
         return {node.name: self.read(node, key) == wanted for node in asked}
 
@@ -79,6 +83,38 @@ class ExaminedCluster(Cluster):
     def reports_leader(self) -> bool:
         """Whether the adapter has status()."""
         return "status" in self.system.capabilities()
+
+    def lacks(self, operation: str) -> bool:
+        """Return whether the clients cannot "read" or "write", not even in a queue or set."""
+        return operation in self.system.lacks and not self.workload
+
+    def ask_forgets(self) -> None:
+        """Update `why_forgets`; the nodes must run."""
+        answers = self.at_once(self.system.forgets).values()
+        self.why_forgets = next((why for why in answers if isinstance(why, str) and why), "")
+
+    @property
+    def main_group(self) -> str | None:
+        return self._examined_group or super().main_group
+
+    @contextmanager
+    def examining(self, group: str | None) -> Generator[None]:
+        """Let statuses and leaders be those of `group` during the block."""
+        self._examined_group = group
+        try:
+            yield
+        finally:
+            self._examined_group = None
+
+    def voters(self) -> tuple[Node, ...]:
+        """Return the nodes that should vote: those of the main group; with roles, the members or the leader's role."""
+        if self.groups.are_named:
+            return tuple(map(self.node, self.groups.voters(self.main_group)))
+        if self.nodes[0].role is None:
+            return self.nodes
+        leader = self.leader()[0] or self.nodes[0]
+        members = self.system.members(leader) if "members" in self.system.capabilities() else ()
+        return tuple(node for node in self.nodes if node.name in members or node.role == leader.role)
 
     def bring_up(self) -> None:
         """Install and start all nodes, and wait until one accepts a write."""
@@ -126,21 +162,23 @@ class ExaminedCluster(Cluster):
 
     def write(self, key: str, value: Value, *, within_s: float = 20.0, among: tuple[Node, ...] | None = None) -> Node:
         """Write on the first node that accepts it, and return that node. Raises AdapterError if none does in time."""
-        return self._anywhere(self.writing(key, value), max(within_s, self.system.start_timeout_s), among or self.nodes)
+        serving = tuple(node for node in among or self.nodes if node in self.client_nodes)
+        within_s = max(within_s + self.system.rejoin_s, self.system.start_timeout_s)
+        return self._anywhere(self.writing(key, value), within_s, serving)
 
     def read(self, node: Node, key: str, *, within_s: float = 20.0) -> Value:
         """Read on this node until it answers. If it refuses, try another one in between: it may not be the leader."""
+        within_s += self.system.rejoin_s
         deadline = time.monotonic() + within_s
-        others = itertools.cycle([each for each in self.nodes if each is not node] or [node])
+        others = itertools.cycle([each for each in self.client_nodes if each is not node] or [node])
         asked = node
         while True:
             try:
                 return self.ask(asked, self.reading(key)).result
             except Exception as error:  # a client may raise anything; it means "not yet"
                 if time.monotonic() > deadline:
-                    raise AdapterError(
-                        f"a read on {node.name} was not answered within {within_s:g} s: {in_words(error)}"
-                    ) from error
+                    problem = f"a read on {node.name} was not answered within {within_s:g} s: {in_words(error)}"
+                    raise AdapterError(f"{problem}; {LONGER_READ}") from error
                 asked = next(others) if asked is node and isinstance(error, DefiniteError) else node
                 time.sleep(0.1)
 
@@ -149,13 +187,15 @@ class ExaminedCluster(Cluster):
 
         Raises AdapterError if there is no answer in time.
         """
+        within_s += self.system.rejoin_s
         deadline = time.monotonic() + within_s
         while True:
             try:
                 return client.invoke(Invocation("read", key)).result
             except Exception as error:  # a client may raise anything; it means "not yet"
                 if time.monotonic() > deadline:
-                    raise AdapterError(f"a read was not answered within {within_s:g} s: {in_words(error)}") from error
+                    problem = f"a read was not answered within {within_s:g} s: {in_words(error)}"
+                    raise AdapterError(f"{problem}; {LONGER_READ}") from error
                 if not isinstance(error, DefiniteError):
                     client.close()
                     client.open()
@@ -167,7 +207,13 @@ class ExaminedCluster(Cluster):
         return [name for name, ended in gone.items() if ended is not True]
 
     def restart_all(self) -> None:
-        """Restart all nodes, and wait until one accepts a write."""
+        """Restart all nodes, and wait until one accepts a write. A system that `forgets` gets a new cluster."""
+        if self.why_forgets:
+            self.kill_all()
+            for node in self.nodes:
+                node.wipe()
+            self.start_anew()
+            return
         self.at_once(self.restart)
         self._come_up()
 
@@ -179,4 +225,4 @@ class ExaminedCluster(Cluster):
                 return node
             except Exception as error:  # a client may raise anything; it means "not here, not yet"
                 last = f"{node.name}: {in_words(error)}"
-        raise AdapterError(f"no node accepted a write within {within_s:g} s; last error: {last}")
+        raise AdapterError(f"no node accepted a write within {within_s:g} s; last error: {last}; {LONGER_START}")

@@ -41,6 +41,20 @@ def leader(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     yield from wrong_fields(cluster.statuses())
     key = cluster.key()  # always the same key: in some systems, each key has its own leader
     cluster.write(key, cluster.number())
+    group = None
+    if cluster.groups.are_named and "group_of" in cluster.system.capabilities():
+        group = cluster.system.group_of(cluster.client_nodes[0], key)
+    if cluster.groups.are_named and group is None:
+        yield note("leader", "not verified: only group_of can tell which group's leader takes a write")
+        return
+    with cluster.examining(group):
+        if _named(cluster)[0] in cluster.client_nodes and len(cluster.client_nodes) > 1:
+            yield from _compare_stalls(cluster, key)
+        else:
+            yield note("leader", "not verified: clients talk to another role, whose writes may not need the leader")
+
+
+def _compare_stalls(cluster: ExaminedCluster, key: str) -> Iterator[CheckResult]:
     tries = 0
     while True:
         named, term = _named(cluster)
@@ -55,7 +69,8 @@ def leader(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             break
     if without_leader_s > SchedulePattern().durations()[1]:  # perhaps only because a request was lost
         election_s = _election(cluster)
-        yield from slow_failover(election_s)
+        if election_s > cluster.system.election_s:  # else default runs wait for the election
+            yield from slow_failover(election_s)
         if 0 < cluster.system.election_s < election_s:
             yield note(
                 "leader",
@@ -115,10 +130,10 @@ def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     if len(cluster.nodes) < 3:
         yield skipped("links", "needs three nodes")
         return
-    isolated, *others = cluster.nodes
-    if cluster.reports_leader:
-        isolated, _ = _named(cluster)
-        others = [node for node in cluster.nodes if node is not isolated]
+    isolated = cluster.client_nodes[0]
+    if cluster.reports_leader and (named := _named(cluster)[0]) in cluster.client_nodes:
+        isolated = named
+    others = [node for node in cluster.nodes if node is not isolated]
     cluster.write(cluster.key(), cluster.number(), among=(isolated, *others))
     isolated.drop_from(others)
     for node in others:
@@ -184,11 +199,12 @@ def _why_isolated_writes(
 
 def _named(cluster: ExaminedCluster, *, not_before: int | None = None) -> tuple[Node, int | None]:
     """Wait until the cluster names a leader; return it with its term."""
-    for _ in attempts(ELECTION_S):
+    within_s = max(ELECTION_S, 2 * cluster.system.election_s)
+    for _ in attempts(within_s):
         node, term = cluster.leader()
         if node is not None and (not_before is None or term is None or term >= not_before):
             return node, term
-    raise AdapterError(f"status() named no leader within {ELECTION_S:g} s")
+    raise AdapterError(f"status() named no leader within {within_s:g} s; if it needs longer, set election_s")
 
 
 def _election(cluster: ExaminedCluster) -> float:

@@ -20,7 +20,7 @@ SETTLED_S = 6.0
 
 def left_over(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that a new cluster has no data of an earlier one."""
-    answers = {node.name: cluster.read(node, FIXED_KEY) for node in cluster.nodes}
+    answers = {node.name: cluster.read(node, FIXED_KEY) for node in cluster.client_nodes}
     there = {name: value for name, value in answers.items() if value not in (None, ())}
     if there:
         name, value = next(iter(there.items()))
@@ -37,11 +37,12 @@ def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that SIGKILL to the process which `command` started ends the whole server."""
     still = cluster.kill_all()
     serving: list[str] = []
-    for node in cluster.nodes:
+    request = cluster.writing(cluster.key(), 1) if cluster.lacks("read") else cluster.reading(FIXED_KEY)
+    for node in cluster.client_nodes:
         client = cluster.unopened(node, timeout_s=CLIENT_TIMEOUT_S)
         try:
             client.open()
-            if outcome_of(client, cluster.reading(FIXED_KEY)).outcome == "ok":
+            if outcome_of(client, request).outcome == "ok":
                 serving.append(node.name)
         except Exception:  # expected: the connection is refused
             continue

@@ -28,10 +28,11 @@ def members(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     if "members" not in has:
         yield skipped("members", why_missing(cluster.system, ["members"]))
         return
-    names = {node.name for node in cluster.nodes}
+    voters = cluster.voters()
+    names = {node.name for node in voters}
     # In some systems, a node that has just started does not vote at once.
-    _eventually(lambda: all(set(cluster.system.members(node)) == names for node in cluster.nodes))
-    for node in cluster.nodes:
+    _eventually(lambda: all(set(cluster.system.members(node)) == names for node in voters))
+    for node in voters:
         members = set(tried(partial(cluster.system.members, node)))
         if members != names:
             expected = ", ".join(sorted(names))
@@ -64,7 +65,7 @@ def snapshot(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     key, value = cluster.key(), cluster.number()
     cluster.write(key, value)
     before = _bases(cluster)
-    for node in cluster.nodes:
+    for node in cluster.voters():
         cluster.system.snapshot(node)
     if not before:
         yield note("snapshot", "not verified: the status has no base_index, which shows that a log became shorter")
@@ -115,7 +116,7 @@ def _ask_to_hand_over(cluster: ExaminedCluster) -> tuple[Node, Node] | None:
     """Ask the leader to hand over to another node, and return both; None if there is no leader."""
     for _ in attempts(DONE_S, POLL_S):
         if (leader := cluster.leader()[0]) is not None:
-            to = next(node for node in cluster.nodes if node is not leader)
+            to = next(node for node in cluster.voters() if node is not leader)
             cluster.system.transfer_leadership(leader, to)
             return leader, to
     return None
@@ -184,9 +185,11 @@ def replica(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield skipped("replica", f"{why_missing(cluster.system, ['replica'])}; replicas are compared only by reads")
         return
 
+    voters = cluster.voters()
+
     def states() -> set[tuple[int, str]]:
-        at = max(cluster.system.replica(node, None)[0] for node in cluster.nodes)
-        return {cluster.system.replica(node, at) for node in cluster.nodes}
+        at = max(cluster.system.replica(node, None)[0] for node in voters)
+        return {cluster.system.replica(node, at) for node in voters}
 
     agreed: list[tuple[int, str]] = []
 
@@ -208,7 +211,7 @@ def replica(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 def _not_the_leader(cluster: ExaminedCluster) -> Node:
     leader, _ = cluster.leader() if cluster.reports_leader else (None, None)
-    return next(node for node in reversed(cluster.nodes) if node is not leader)
+    return next(node for node in reversed(cluster.voters()) if node is not leader)
 
 
 def _eventually(holds: Callable[[], bool], within_s: float | None = None) -> bool:

@@ -144,7 +144,7 @@ def _cas_of_an_absent_key(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 def _own_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     key, value = cluster.key(), cluster.number()
-    before = cluster.read(cluster.nodes[0], key)
+    before = cluster.read(cluster.client_nodes[0], key)
     cluster.write(key, value)
     write, read = OBJECTS[cluster.workload]
     if before not in (None, ()):
@@ -199,7 +199,7 @@ def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str, tries
             "that happens twice looks like a bug of the server",
         )
     if write.outcome == "fail":
-        there = any(cluster.holds(key, value).values())
+        there = not cluster.lacks("read") and any(cluster.holds(key, value).values())
         return bad(
             check,
             f"{what}, and the client reported fail ({write.error}), but the outcome is unknown: "
@@ -218,7 +218,7 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that a refused connection is `fail`, and that no other node answers instead."""
     leader, _ = cluster.leader()
     # Not the leader: without it the others refuse, too, and a client that asks them would go unnoticed.
-    node = next(node for node in reversed(cluster.nodes) if node is not leader)
+    node = next((node for node in reversed(cluster.client_nodes) if node is not leader), cluster.client_nodes[0])
     node.kill()
     write = None
     for _ in range(3):  # the sockets of a killed process may live a moment longer
@@ -226,8 +226,7 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         if write is None or write.outcome != "info":
             break
         time.sleep(0.2)
-    cluster.restart(node)
-    cluster.wait_ready()
+    cluster.restart_all()
     if write is None or write.outcome == "fail":
         yield good("refused", "a refused connection is fail")
     elif write.outcome == "ok":

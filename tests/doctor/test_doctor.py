@@ -222,15 +222,13 @@ def test_a_failover_longer_than_the_faults_of_a_campaign_is_a_note_that_says_wha
 def test_a_request_that_is_lost_with_the_old_leader_is_no_slow_election(monkeypatch: pytest.MonkeyPatch) -> None:
     leader, other = SimpleNamespace(name="n1"), SimpleNamespace(name="n2")
     terms = iter([(leader, 2), (other, 3), (leader, 2), (other, 3)])
-    cluster: Any = SimpleNamespace(
-        reports_leader=True, nodes=(leader, other, other), statuses=dict, key=str, number=int, write=lambda *_: None
-    )
+    cluster: Any = SimpleNamespace(nodes=(leader, other, other))
     cluster.system = SimpleNamespace(election_s=3.0)
     monkeypatch.setattr(leadership, "_named", lambda *_, **__: next(terms))
     monkeypatch.setattr(leadership, "_stall", lambda _, absent, __: 4.3 if absent is leader else 0.1)
     for election_s, verdicts in ((1.2, ["good"]), (5.0, ["note", "note", "good"])):
         monkeypatch.setattr(leadership, "_election", lambda _, took=election_s: took)
-        assert [result.verdict for result in leadership.leader(cluster)] == verdicts
+        assert [result.verdict for result in leadership._compare_stalls(cluster, "k")] == verdicts
 
 
 @pytest.mark.parametrize(
@@ -246,13 +244,11 @@ def test_stalls_that_chance_can_explain_are_measured_again(
     terms: list[int], stalls_s: list[float], verdict: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     nodes = [SimpleNamespace(name=name) for name in ("n1", "n2", "n3")]
-    cluster: Any = SimpleNamespace(
-        reports_leader=True, nodes=nodes, statuses=dict, key=str, number=int, write=lambda *_: None
-    )
+    cluster: Any = SimpleNamespace(nodes=nodes)
     named, stalled = iter(terms), iter(stalls_s)
     monkeypatch.setattr(leadership, "_named", lambda *_, **__: (nodes[0], next(named)))
     monkeypatch.setattr(leadership, "_stall", lambda *_: next(stalled))
-    assert [result.verdict for result in leadership.leader(cluster)] == [verdict]
+    assert [result.verdict for result in leadership._compare_stalls(cluster, "k")] == [verdict]
 
 
 @pytest.mark.realtime
@@ -315,3 +311,18 @@ def test_faults_that_need_a_hook_which_is_not_written_are_refused_with_its_name(
     possible = coverage(ReferenceRaft(), place).lines()[1]
     assert "kill-leader" in possible
     assert "remove-member" in possible
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+def test_checks_that_lacks_or_forgets_rules_out_are_skipped() -> None:
+    class Limited(ReferenceRaft):
+        lacks = frozenset({"read"})
+
+        def forgets(self, node: Node) -> str:
+            return "it keeps its state in memory"
+
+    examination = examined(Limited, "answers", "refused", "dump-log", "fresh")
+    verdicts = {result.check: result.verdict for result in examination.results}
+    assert verdicts == {"start": "good", "refused": "good"} | dict.fromkeys(("answers", "dump-log", "fresh"), "skipped")
+    assert [result.check for result in examination.unchecked] == ["answers"]

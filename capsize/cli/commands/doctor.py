@@ -16,6 +16,7 @@ from capsize.cli.progress import Progress
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for, choose_backend, ssh_options, try_node_image
 from capsize.cluster.loading.find import make
+from capsize.cluster.roles import declared_roles
 from capsize.config import RunConfig, Ssh, check_backend_options, parse_options, words_of
 from capsize.doctor.check_result import CheckResult
 from capsize.doctor.examination import NAMES, Examination, examine
@@ -44,7 +45,7 @@ MAX_GAINS = 2
 @options.store
 @options.as_json
 @options.quiet
-@click.option("--verbose", "-v", is_flag=True, help="Also list the checks that passed, and which faults are possible.")
+@click.option("--verbose", "-v", is_flag=True, help="Also say what each check saw, and which faults are possible.")
 def doctor(
     argument: str,
     system: str,
@@ -83,6 +84,8 @@ def doctor(
     with Progress(quiet=quiet or as_json, status_every_s=STATUS_EVERY_S) as progress:
         first = make(system, chosen)
         count = nodes if nodes is not None else first.node_count or min(NODES, options.hosts_in(ssh) or NODES)
+        if declared_roles(first.roles) and count != first.node_count:
+            raise UsageError(f"--nodes: the roles of {system} have {first.node_count} nodes, not {count}")
         backend = backend_for(first, backend)
         try_node_image(backend, choose_backend(backend, "capsize-asks", **ssh_options(ssh))[0])
         prepare_system(first, choose_backend(backend, "capsize-asks", **ssh_options(ssh))[0])
@@ -95,10 +98,10 @@ def doctor(
             return made
 
         def show(result: CheckResult) -> None:
-            if verbose:
+            if verbose or result.verdict in ("bad", "note"):
                 progress.log(f"{MARKS[result.verdict]} {result.check:<{max(map(len, NAMES))}} {result.message}")
-            else:
-                progress.status(f"checked {result.check}")
+            elif result.verdict == "good":
+                progress.log(f"{MARKS[result.verdict]} {result.check}")
 
         examination = examine(
             lambda: make(system, chosen),
@@ -121,6 +124,7 @@ def doctor(
         ]
         coverage = [] if examination.coverage is None else examination.coverage.lines()
         answer = {"healthy": examination.healthy, "findings": findings, "coverage": coverage}
+        answer["unchecked"] = [result.check for result in examination.unchecked]
         print(json.dumps({"version": 1, "command": "doctor", **answer, "gains": gains}))
         return 0 if examination.healthy else NEEDS_WORK
     print(_headline(examination, system, backend_reasons[0]))
@@ -134,13 +138,15 @@ def _headline(examination: Examination, system: str, backend: str) -> str:
     problems = sum(result.verdict == "bad" for result in examination.results)
     checks = counted_as(len({result.check for result in examination.results if result.verdict != "skipped"}), "check")
     if examination.healthy:
-        return f"HEALTHY  {system} · {checks} · {backend}"
+        word = "HEALTHY BUT INCOMPLETE" if examination.unchecked else "HEALTHY"
+        return f"{word}  {system} · {checks} · {backend}"
     return f"NEEDS WORK  {system} · {counted_as(problems, 'problem')} in {checks} · {backend}"
 
 
 def _details(examination: Examination, gains: Sequence[str], *, verbose: bool) -> list[str]:
     """Return the problems, the notes, what can be tested, and what the adapter could add."""
     lines = [f"{result.check}  {result.message}" for result in examination.results if result.verdict == "bad"]
+    lines += [f"unchecked {result.check}: {result.message}" for result in examination.unchecked]
     lines += [f"note      {each.check}: {each.message}" for each in examination.results if each.verdict == "note"]
     if examination.coverage is not None:
         lines += examination.coverage.lines() if verbose else [examination.coverage.summary()]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from capsize.cli import invoke
-from capsize.doctor.check_result import bad, good, note
+from capsize.doctor.check_result import bad, good, note, skipped
 from capsize.doctor.coverage import Coverage
 from capsize.doctor.examination import Examination
 
@@ -32,7 +32,7 @@ def examination(monkeypatch):
 def test_a_healthy_adapter_gets_a_few_lines(examination, capfd):
     assert invoke(["doctor", "--system", "raft", "--backend", "local"]) == 0
     output = capfd.readouterr()
-    assert output.err == ""
+    assert [line.split()[:2] for line in output.err.splitlines()] == [["good", "answers"], ["note", "leader"]]
     assert [line.split()[0] for line in output.out.splitlines()] == [
         *("HEALTHY", "note", "evidence", "add", "add", "add", "repeat")
     ]
@@ -53,6 +53,13 @@ def test_a_problem_stands_under_the_verdict(examination, capfd):
     verdict, problem, *_ = capfd.readouterr().out.splitlines()
     assert verdict.startswith("NEEDS WORK  raft · 1 problem in 3 checks")
     assert problem == "  refused  another node answered"
+
+
+@pytest.mark.parametrize(("check", "word"), [("timeout", "HEALTHY BUT INCOMPLETE"), ("snapshot", "HEALTHY")])
+def test_the_verdict_says_if_a_check_of_outcomes_was_skipped(examination, capfd, check, word):
+    examination.results.append(skipped(check, "impossible"))
+    assert invoke(["doctor", "raft", "--backend", "local"]) == 0
+    assert capfd.readouterr().out.startswith(f"{word}  raft")
 
 
 def test_two_systems_are_refused(capfd):
