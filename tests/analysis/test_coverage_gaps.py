@@ -66,7 +66,9 @@ def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> Non
     assert "3 faults (the adapter lacks the hooks members, add_member and remove_member)" in note
     assert note.endswith(f" · {command} {more}")
     assert "not tested: cut links" in as_text(finished)
-    assert note in render(finished.folder)
+    screen = render(finished.folder).partition("</header>")[0]
+    assert "<dt>Not tested</dt><dd>cut links" in screen
+    assert f">{command} {more}</code>" in screen
     assert note in json.dumps(as_data(finished), ensure_ascii=False)
     assert mentions(markdown([], title="", note=note), "not tested", "cut links", "power loss")
 

@@ -50,7 +50,7 @@ from capsize.report.logs import focus_of
 from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
 from capsize.report.summary import summarize
 from capsize.report.templates import templates
-from capsize.report.text import ShownAxis, axes_of, remarks, unchecked
+from capsize.report.text import ShownAxis, axes_of, remarks, suspect_client, unchecked
 from capsize.text.formatting import command_line, count, name_text, several_lines, value_text, visible
 from capsize.trace.logs.reader import open_logs
 from capsize.trace.node_timeline import node_timelines
@@ -148,6 +148,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
 
     workload = name_text((run.facts | run.facts.child("config")).get("workload"), 200) or folder.parent.name
     operations = [op for anomaly in order[:MAX_EXPLAINED] for op in anomaly.operations[:MAX_DRAWN]]
+    clues = [(line.label, line.text) for line in diagnosis if line.kind != PARTIAL_TRANSFERS]
+    clues.append(("Note", suspect_client(verdict, run.facts)))
     style = joined_sources(STYLES)
     script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
     page = partial(
@@ -161,7 +163,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         heading=heading_of(run, summary, history, faults, shown),
         summary=summary,
         known_bugs=matches(order),
-        diagnosis=[(visible(line.label, 80), shown(line.text)) for line in diagnosis if line.kind != PARTIAL_TRANSFERS],
+        diagnosis=[(visible(label, 80), shown(text)) for label, text in clues if text],
         unchecked=unchecked(verdict),
         repeat=command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
         remarks=tried(partial(remarks, verdict, run.facts, run.facts.text("repeat")), notes, "No remarks are shown"),

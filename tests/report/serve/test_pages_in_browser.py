@@ -159,7 +159,7 @@ def test_a_run_leads_to_its_report_and_back(visit: Visit) -> None:
     assert "lost-write" in page.locator("main").inner_text()
     page.click("text=Open the report")
     page.wait_for_function("() => document.body?.dataset.ready !== undefined")
-    page.locator(".anomaly .violation a.jump").first.click()
+    page.locator(".example .step", has_text="write 90002").locator("p a.jump").click()
     assert page.locator("#details h3").inner_text().endswith("write [lost] 90002")
     page.fill("[name=search]", "90001")
     page.keyboard.press("Enter")

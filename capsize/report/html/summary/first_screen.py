@@ -11,7 +11,7 @@ from capsize.report.html.imported import length_text
 from capsize.report.html.timeline.faults import RECORDED, FaultRow
 from capsize.report.stored_run import StoredRun
 from capsize.report.summary import Summary
-from capsize.report.text import not_tested, reasons_of, suspect_client, upgrade_text
+from capsize.report.text import not_tested, reasons_of, upgrade_text
 from capsize.text.formatting import count, name_text, visible
 
 FEW_ROWS = 6
@@ -57,7 +57,7 @@ def _lines(run: StoredRun, summary: Summary | None) -> dict[str, str | None]:
     if summary is not None:
         has_room = summary.example is not None and len(summary.rows) + len(summary.logged) <= FEW_ROWS
         observed = {visible(line.label, 80): line.text for line in summary.observed[:1] if has_room}
-        return {**observed, "Possible cause": summary.cause, "Note": suspect_client(verdict, run.facts)}
+        return {**observed, "Possible cause": summary.cause}
     doubtful = (axis for axis, finding in verdict.axes.items() if finding.valid is not True)
     return {
         "Seen": run.root_cause.sentence if run.root_cause.problems else None,

@@ -111,7 +111,7 @@ def _bands(states: NodeStates, rows: Sequence[Row], last_ns: int) -> list[Band]:
 
 def _changes(states: NodeStates, rows: Sequence[Row], last_ns: int) -> Iterator[tuple[int, NodeState]]:
     """Yield the node's state at each row, and the downtimes between the rows, each with its track."""
-    before_ns, answered_term = None, -1
+    up_ns, answered_term = None, -1
     for number, row in enumerate(rows):
         if row.time_ns < 0:
             yield _track(number) - 1, NodeState()
@@ -122,7 +122,7 @@ def _changes(states: NodeStates, rows: Sequence[Row], last_ns: int) -> Iterator[
             state = states.at(max(0, time_ns - JUST_BEFORE_NS))
         if is_own and row.role not in (None, state.role):  # a fault asks for the leader itself, between two polls
             state = NodeState(str(row.role), fault=state.fault)
-        if before_ns is not None and not state.role.startswith(DOWN) and states.was_down(before_ns, time_ns):
+        if up_ns is not None and not state.role.startswith(DOWN) and states.was_down(up_ns, time_ns):
             yield _track(number) - 2, NodeState(DOWN)
         meta = row.operation.meta if is_own and row.operation else {}
         if isinstance(term := meta.get("term"), int):
@@ -131,4 +131,4 @@ def _changes(states: NodeStates, rows: Sequence[Row], last_ns: int) -> Iterator[
         if states.node.source != "trace" and state.term is not None and state.term < answered_term:
             state = NodeState(term=answered_term, fault=state.fault)
         yield _track(number) - 1, state
-        before_ns = time_ns
+        up_ns = None if state.role.startswith(DOWN) else time_ns

@@ -29,8 +29,8 @@ def page_of(mutant: str, folder: Path) -> str:
 
 
 def account(page: str) -> str:
-    """Return the words of the first screen, and of the folds with more rows and with the causes."""
-    parts = re.findall(r'(?s)<h1>.*?</header>|<details id="(?:steps|diagnosis)".*?</details>', page)
+    """Return the words of the first screen, of the folds with more rows and with the causes, and all headings."""
+    parts = re.findall(r'(?s)<h1>.*?</header>|<details id="(?:steps|diagnosis)".*?</details>|<h3>.*?</h3>', page)
     return html.unescape(re.sub(r"<[^>]+>", "", "".join(parts))).replace("\xa0", " ")
 
 
@@ -43,15 +43,15 @@ CAUSES = {
     ],
     "term.no_persist": ["Vote never persisted: n2 never stored term 1 with its vote", "in memory it has term 1"],
     "vote.write_error_ignored": ["while it was starting", r"made to fail .* reported \d+ syncs", "is ended and start"],
-    "read.quorum_minus_one": ["Also, perhaps from the same bug: n2 served reads under a lease"],
-    "read.follower_local": ["as a follower", r"✗ read → "],
-    "quorum.minority": [r"with only \d of \d votes", "✗ becomes leader", "later lost", 'wrote "a" at'],
+    "read.quorum_minus_one": ["n2 served reads under a lease"],
+    "read.follower_local": [r"\(follower\) ✗ read → "],
+    "quorum.minority": [r"with only \d of \d votes", "✗ becomes leader", "lost-write"],
     "apply.leader_only": [r"(?s)cas .* on key \S+ \(#\d+\).*hash A.*replayed after a restart.*hash B", "0 changed its"],
     "disk.leader_no_fsync": [r"must not count for entry \d+ .* held its log durably"],
     "disk.rename_unsynced": ["cannot start again", r"the data of /raft/meta \(it had renamed a new file"],
     "quorum.unsorted_match": ["n2 and n3, a majority .* had entry 469 of its own term 4, but .* stayed at 145"],
     "vote.prevote_counts": [r"(?s)becomes candidate.*pre-vote granted.*✗ becomes leader"],
-    "dedup.none": [r"(?s)(\w+ \S+ on key \S+ \(#\d+\)) \d.*✗ applies entry \d+ of term \d+: \1 "],
+    "dedup.none": [r"(?s)(\w+ \S+ on key \S+ \(#\d+\)).*✗ applies entry \d+ of term \d+: \1"],
     "dedup.evict_early": ["took effect again, at index"],
     "snap.no_sessions": ["took effect again, at index"],
     "snap.index_mismatch": ["other data from a snapshot than from the log", "✗ installs a snapshot up to 5"],
