@@ -12,6 +12,16 @@ from pathlib import Path
 import pytest
 from retry import expect_exit
 
+from capsize.campaign.finding.file import Finding
+from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.replay import Replay
+from capsize.campaign.finding.replay_output import replay_as_text
+from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.text import facts_of, rate_sentence
+from capsize.config import RunConfig
+from capsize.nemesis.faults.partition import Partition
+from capsize.nemesis.schedule import Schedule, Step
+
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "tutorial.md").read_text()
 HOW_TO = (ROOT / "docs" / "how-to" / "test-your-server.md").read_text()
@@ -29,20 +39,30 @@ def test_the_toml_file_of_the_page_is_the_example() -> None:
     assert block == (PEBBLE / "pebble.toml").read_text()
 
 
+@pytest.mark.parametrize("page", [PAGE, (ROOT / "README.md").read_text()], ids=["tutorial", "README"])
+def test_the_samples_of_shrink_and_replay_have_the_words_of_the_product(page: str) -> None:
+    step = Step(1.0, 1.0, "isolate-leader", 0, Partition("leader"))
+    scenario = RealScenario(RunConfig(seed=1, nodes=3), Schedule((step,), 1))
+    finding = Finding("stale-read", scenario, ROOT, "", Tally(10, 10), 2.0, without={step.kind: Tally(0, 2)})
+    assert rate_sentence(finding) in page
+    assert facts_of(finding)[0][1] in page
+    assert replay_as_text(Replay(finding, has_changed=True, clean=3), ROOT) in page
+
+
 def test_the_adapter_has_at_most_60_lines() -> None:
     assert sum(1 for line in (PEBBLE / "pebble_system.py").read_text().splitlines() if line.strip()) <= 60
 
 
 def test_the_pages_have_a_command_for_each_step() -> None:
-    assert [says for _, says in COMMANDS] == ["HEALTHY", "HEALTHY", "VALID", "INVALID", "VALID"]
+    assert [says for _, says in COMMANDS] == ["HEALTHY", "HEALTHY", "VALID", "INVALID", "SHRUNK", "VALID"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "says"),
     [
-        pytest.param(command, says, id=f"{index}-{says}", marks=[] if says == "INVALID" else [pytest.mark.long])
-        for index, (command, says) in enumerate(COMMANDS)
+        pytest.param(command, says, id=f"{index}-{says}", marks=pytest.mark.long)
+        for index, (command, says) in enumerate(COMMANDS[:-2])  # test_shrink_and_replay.py runs the last two
     ],
 )
 @pytest.mark.realtime

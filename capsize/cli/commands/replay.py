@@ -97,7 +97,9 @@ def replay(
                 accept=accepted,
                 command="replay --shrink",
             )
-            return 0 if session.finding.tally.came_back else 2
+            if session.finding.tally.came_back:
+                return 0
+            return COULD_NOT_RUN if session.ended_by else UsageError.exit_code  # as in earlier releases
         if isinstance(finding.scenario, RealScenario):
             if finding.directory != Path.cwd():
                 folder, store, junit = folder.resolve(), store.resolve(), junit and junit.resolve()

@@ -1,6 +1,7 @@
 """From a failed run to a confirmed repair, by the commands."""
 
 import json
+import re
 import shutil
 import signal
 import subprocess
@@ -17,7 +18,7 @@ from capsize.campaign.trial import read_trial
 from capsize.cli import invoke
 
 TOP = Path(__file__).parents[3]
-BUG, REPAIR = 'self.reads == "quorum"', "True"
+BUG, REPAIR = re.search(r"```diff\n-(.*)\n\+(.*)", (TOP / "docs" / "tutorial.md").read_text()).groups()
 
 
 def capsize(line, cwd):
