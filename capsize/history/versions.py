@@ -40,6 +40,8 @@ ANSWERS_OF_WRITES = 2
 """Of a history in which a write says what it found. Readers of version 1 do not check that answer."""
 MOVING_VOTES = 2
 """Of a history whose system declares `moves_votes`. Readers of version 1 take a moved vote for a bug."""
+OWN_LIMITS = 3
+"""Of a history with `rejoin_s`, or nodes without clients. Earlier readers expect service sooner, and from all."""
 TRIAL_OPTIONS = {
     "waits_for_checks": 2,
     "exact_faults": 2,
@@ -67,6 +69,8 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
     value = JsonObject.of(event.get("value"))
     if value.text("phase") == "skip":
         return FIRST
+    if event.get("f") == "liveness" and value.keys() & {"rejoin_s", "without_clients"}:
+        return OWN_LIMITS
     if value.get("moves_votes") is True:
         return MOVING_VOTES
     names = str(event.get("f")), value.child("fault").text("fault")  # a schedule may rename a fault

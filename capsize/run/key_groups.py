@@ -22,8 +22,8 @@ POLL_S = 0.1
 AGAIN_S = 1.0
 """A key in use is asked for this often: it may move."""
 IN_USE_S = 2.0
-MAX_QUESTIONS = 50
-"""Of each of the two kinds, in one round."""
+ROUND_S = 0.2
+"""The time of one round for the keys of the workload, and again for those of probes."""
 TRIES_PER_GROUP = 20
 """With keys spread by a hash, so many tries for each group miss one with a chance of 2 in a billion."""
 
@@ -44,6 +44,7 @@ class KeyGroups:
         self._used_at: dict[str, float] = {}
         self._examples: dict[str, Value] = {}
         self._tried: set[str] = set()
+        self._searched: set[str] = set()
         self._node_number = 0
         self._ending = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="key-groups", daemon=True)
@@ -85,16 +86,26 @@ class KeyGroups:
         """Look up the keys that are due, new ones first; then search for the missing keys of probes."""
         now = time.monotonic()
         due = sorted((self._asked_at.get(text, 0.0), text) for text in list(self._wanted))
-        for asked_at, text in due[:MAX_QUESTIONS]:
-            if now - asked_at >= AGAIN_S:
-                self._locate(self._wanted[text])
-                del self._wanted[text]
-        for _, key in zip(range(MAX_QUESTIONS), self._untried_probe_keys(), strict=False):
+        for asked_at, text in due:
+            if now - asked_at < AGAIN_S or time.monotonic() - now > ROUND_S:
+                break
+            self._note(self._wanted[text], self._ask(self._wanted[text]))
+            del self._wanted[text]
+        self._cluster.groups.in_use = frozenset(name for name, at in list(self._used_at.items()) if now - at < IN_USE_S)
+        self._search_probe_keys(time.monotonic() + ROUND_S)
+
+    def _search_probe_keys(self, until: float) -> None:
+        if new := set(self._cluster.groups.names) - self._searched:  # they may have taken keys that were tried
+            self._searched |= new
+            self._tried.clear()
+        for key in self._untried_probe_keys():
             group = self._ask(key)
             self._tried.add(key)
             if group is not None and self.probe_keys.setdefault(group, key) == key:
-                self._groups[repr(key)] = group
-        self._cluster.groups.in_use = frozenset(name for name, at in list(self._used_at.items()) if now - at < IN_USE_S)
+                self._groups.setdefault(repr(key), group)
+                self._note(key, group)
+            if time.monotonic() >= until:
+                return
 
     def _ask(self, key: Value) -> str | None:
         nodes = self._cluster.client_nodes
@@ -103,16 +114,14 @@ class KeyGroups:
         self.error = None
         return group
 
-    def _locate(self, key: Value) -> None:
-        group, before = self._ask(key), self._groups.get(repr(key))
+    def _note(self, key: Value, group: str | None) -> None:
+        before = self._groups.get(repr(key))
         self._groups[repr(key)], self._asked_at[repr(key)] = group, time.monotonic()
         if group == before or self._ending.is_set():
             return
         self._recorder.nemesis(KEY_GROUP, {"key": key, "name": group})
-        if group is not None and group not in self._examples:
-            self._examples[group] = key
-            if group not in self.probe_keys:  # a new group may have taken keys that were tried
-                self._tried.clear()
+        if group is not None:
+            self._examples.setdefault(group, key)
         if before is not None:
             self.probe_keys.pop(before, None)  # it may have moved, too
             self._tried.clear()

@@ -30,6 +30,7 @@ POLL_S = 0.03
 RETRY_S = 0.2
 SLOW_S = 1.0
 """After this time without an answer, capsize measures the machine."""
+GROUPS_AT_ONCE = 3
 SWEEP_TIMEOUTS = 10
 """A slow cluster gets this many timeouts of a probe to serve all duties once."""
 
@@ -70,15 +71,19 @@ class LastRequests:
 
         The first group that fails ends them: each further one could take as long.
         """
-        for probes in groups:
-            last = LastRequests(probes, self._interrupted, has_stalled=self._has_stalled)
-            last._healed_ns = self._healed_ns
-            if probes.group is None or not probes.can_write or self._interrupted.is_set() or last.is_hopeless():
-                continue
-            is_caught_up = last._send()
-            if last._has_failed or not is_caught_up:
-                return is_caught_up
+        lasts = [self._of_group(probes) for probes in groups if probes.group is not None and probes.can_write]
+        lasts = [last for last in lasts if not last.is_hopeless()]
+        for first in range(0, len(lasts), GROUPS_AT_ONCE):
+            batch = lasts[first : first + GROUPS_AT_ONCE]
+            caught_up = [task.result() for task in [in_background("group", last._send) for last in batch]]
+            if not all(caught_up) or any(last._has_failed for last in batch) or self._interrupted.is_set():
+                return all(caught_up)
         return self._send()
+
+    def _of_group(self, probes: Probes) -> LastRequests:
+        last = LastRequests(probes, self._interrupted, has_stalled=self._has_stalled)
+        last._healed_ns = self._healed_ns
+        return last
 
     def _send(self) -> bool:
         probes, dead = self._probes, self.dead()

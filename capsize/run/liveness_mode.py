@@ -123,15 +123,18 @@ class LivenessMode:
         return [side for side in connectivity.groups if not set(side).isdisjoint(connectivity.leaders)]
 
     def _owes(self, probes: Probes, sides: Sequence[Sequence[str]], now_ns: int) -> bool:
-        since_ns = max(self._connected[1], now_ns - ns(RECENT_S))
-        if probes.group is not None:
-            if probes.group not in self._active.groups.in_use and probes.writes.unserved_since_ns is None:
-                return False
-            since_ns = self._connected[1]  # a single group may get few writes
-        if self._active.groups.are_named:
+        """Return whether faults wait for this service. A group may get few writes or none: it counts while asked."""
+        recent_ns = now_ns - ns(self._limits.suspect_s)
+        if probes.group is not None and probes.writes.last_asked_ns(probes.nodes) < recent_ns:
+            return False
+        if probes.cluster.groups.are_named:
             probes.deadlines.refresh()
         majority = next(filter(None, map(probes.deadlines.able, sides)), ())
-        return any(duty.since_ns < since_ns for duty in self._expected_service(probes, majority, probes.nodes, 0, 0))
+        expected, changed_ns = self._expected_service(probes, majority, probes.nodes, 0, 0), self._connected[1]
+        if probes.group is None:
+            return any(each.since_ns < max(changed_ns, now_ns - ns(RECENT_S)) for each in expected)
+        asked = (each for each in expected if probes.duties.tally(each.duty).last_asked_ns(each.nodes) >= recent_ns)
+        return any(each.since_ns < changed_ns for each in asked)
 
     # -- who owes service --------------------------------------------------------------------------------------------
     def _expected_service(

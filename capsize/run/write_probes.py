@@ -59,6 +59,7 @@ def choose_limits(system: System, recovery_s: float, first_start_s: float) -> Li
         unknown_election_s=max(recovery_s, round(first_start_s, 1)),
         start_timeout_s=max(DEFAULT_START_S, system.start_timeout_s or ELECTIONS * recovery_s),
         first_start_s=round(first_start_s, 1),
+        rejoin_s=system.rejoin_s,
         claims=frozenset(condition for condition, attribute in CLAIMS.items() if getattr(system, attribute)),
     )
 

@@ -49,6 +49,8 @@ class Limits:
     first_start_s: float = 0.0
     """How long the cluster took to start."""
     claims: frozenset[str] = frozenset()
+    rejoin_s: float = 0.0
+    """How long a node may need to find its peers again after any fault, by the adapter's word."""
     without_clients: frozenset[str] = frozenset()
     """The nodes whose role takes no requests."""
     spans_groups: bool = False
@@ -68,6 +70,7 @@ class Limits:
             value.number("start_timeout_s") or start_timeout_s or DEFAULT_START_S,
             value.number("first_start_s") or 0.0,
             frozenset(condition for condition, key in CLAIMS.items() if value.get(key) is True),
+            rejoin_s=value.number("rejoin_s") or 0.0,
             without_clients=frozenset(value.texts("without_clients")),
             spans_groups=timeline.group is None and bool(timeline.groups),
         )
@@ -82,6 +85,7 @@ class Limits:
             "start_timeout_s": self.start_timeout_s,
             "first_start_s": self.first_start_s,
             **{key: condition in self.claims for condition, key in CLAIMS.items()},
+            **({"rejoin_s": self.rejoin_s} if self.rejoin_s else {}),
             **({"without_clients": sorted(self.without_clients)} if self.without_clients else {}),
         }
 

@@ -105,7 +105,8 @@ class Majorities:
         """
         limits, times = self._limits, [0]
         for node in self._nodes:
-            times += [end + (end - start) + ns(limits.usual_s) for start, end in self._outages(node, start_ns)]
+            for start, end in self._outages(node, start_ns):
+                times.append(end + max(end - start, ns(limits.rejoin_s)) + ns(limits.usual_s))
         for node in nodes:
             restarts = (fault for fault in self._faults if node in fault.targets and fault.facts.may("restarts"))
             restart_ns = max((end for fault in restarts if (end := fault.over_ns or NEVER) <= start_ns), default=None)

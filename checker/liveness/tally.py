@@ -96,6 +96,10 @@ class Tally:
         """Return when one of these nodes last served; 0 if none did."""
         return max((self.served_ns.get(node, 0) for node in nodes), default=0)
 
+    def last_asked_ns(self, nodes: Collection[str]) -> int:
+        """Return when a request to one of these nodes last ended, in any way; 0 if none did."""
+        return max([self.last_served_by_ns(nodes), *(self.failed_ns.get(node, 0) for node in nodes)])
+
     def has_served_as_follower(self, node: str) -> bool:
         """Return whether the node has served, in a system whose nodes serve side by side."""
         return self.followers_serve and node in self.served_ns

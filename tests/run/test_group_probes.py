@@ -3,23 +3,30 @@
 import json
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
-from fake_cluster import FakeSystem, World, cluster_of
+from fake_cluster import FakeClient, FakeSystem, World, cluster_of
 from retry import expect_verdict
 
 from capsize.checker.liveness import limits
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.config import RunConfig
-from capsize.errors import AdapterError
+from capsize.errors import AdapterError, DefiniteError
 from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
+from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.run import key_groups
+from capsize.run.clients import final_reads
 from capsize.run.clients.silent_groups import SilentGroups
 from capsize.run.group_probes import GroupProbes
+from capsize.run.last_requests import LastRequests
+from capsize.run.liveness_mode import LivenessMode
+from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 from capsize.run.status_poller import StatusPoller
 from capsize.run.write_probes import Probes
@@ -39,16 +46,16 @@ def run_shards(tmp_path, step, time_limit_s, **options):
 @pytest.mark.slow
 @pytest.mark.realtime
 @pytest.mark.parametrize(
-    ("bug", "fault", "anomaly"),
+    ("bug", "fault", "duration_s", "anomaly"),
     [
-        ("stall", "kill", "majority-stalled"),
-        ("stale-read", "partition", "stale-read"),
-        ("lost-write", "partition", "lost-write"),
+        ("stall", "kill", 4, "majority-stalled"),
+        ("stale-read", "partition", 4, "stale-read"),
+        ("lost-write", "pause-process", 0.1, "lost-write"),
     ],
 )
-def test_a_bug_in_one_group_is_found_and_names_that_group(tmp_path, bug, fault, anomaly):
-    step = {"duration_s": 4, "fault": {"fault": fault, "target": "leader"}}
-    finished = run_shards(tmp_path, step, 4.5, bug=bug)
+def test_a_bug_in_one_group_is_found_and_names_that_group(tmp_path, bug, fault, duration_s, anomaly):
+    step = {"duration_s": duration_s, "fault": {"fault": fault, "target": "leader"}}
+    finished = run_shards(tmp_path, step, max(2.5, duration_s + 0.5), bug=bug)
     expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
     assert anomaly in {each.name for each in finished.verdict.anomalies}
     assert {each.details.get("group") for each in finished.verdict.anomalies} == {"g1"}
@@ -110,6 +117,7 @@ def groups(cluster, recorder, monkeypatch):
     """Return the probes of a run in which n3 has served key 7."""
     monkeypatch.setattr(key_groups.KeyGroups, "start", lambda self: None)
     monkeypatch.setattr(key_groups, "AGAIN_S", 0)
+    monkeypatch.setattr(key_groups, "ROUND_S", 600)
     new = partial(Probes, cluster, recorder, MonotonicClock(), limits.Limits(), reads=["read"], timeout_s=1)
     groups = GroupProbes(new(), recorder, lambda group: new(group=group))
     for _ in range(2):
@@ -132,6 +140,57 @@ def test_a_node_that_has_left_a_group_need_not_serve_it_again(groups, cluster):
     cluster.system.voters["g7"].remove("n3")
     assert list(groups.current()[0].statuses()) == ["n1", "n2"]
     assert groups.current() == [groups.whole]
+
+
+def test_faults_wait_for_a_group_only_while_clients_try_to_write_to_it(groups, cluster, recorder):
+    StatusPoller(cluster, None, recorder, origin_ns=0).hear(cluster.polls(60))
+    group, whole = groups.current()
+    whole.clock = SimpleNamespace(now_ns=lambda: 100 * 10**9)
+    whole.writes.add("n1", "ok", 100 * 10**9, None, not_leader=False)
+    mode = LivenessMode(groups, ActiveFaults(cluster.nodes, print, ClusterAdmin(cluster)), None, print)
+    owed = []
+    for outcome, at_s in (("info", 50), ("info", 100), ("ok", 100)):
+        group.writes.add("n1", outcome, at_s * 10**9, Invocation("write", 7, 1), not_leader=False)
+        owed.append(mode.owed())
+    assert owed == [False, True, False]
+
+
+class Picky(Sharded):
+    """Only the voters of a key's group serve it."""
+
+    def __init__(self):
+        super().__init__()
+        self.voters = {"g0": ["n1", "n2"], "g1": ["n1", "n3"]}
+
+    def group_of(self, node, key):
+        return "g1" if str(key)[-1] in "13579" else "g0"
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+@pytest.mark.parametrize("is_broken", [False, True])
+def test_in_the_end_each_group_must_serve_but_not_through_every_node(tmp_path, monkeypatch, is_broken):
+    system, invoke, send, ended = Picky(), FakeClient.invoke, LastRequests.send, []
+
+    def refusing(client, op):
+        group = system.group_of(None, op.key)
+        if client.name not in system.voters[group] or (is_broken and ended and group == "g1"):
+            raise DefiniteError("not here")
+        return invoke(client, op)
+
+    monkeypatch.setattr(FakeClient, "invoke", refusing)
+    monkeypatch.setattr(LastRequests, "send", lambda *given: ended.append(True) or send(*given))
+    monkeypatch.setattr(limits, "MIN_LIMIT_S", 1.2)
+    monkeypatch.setattr(final_reads, "REFUSED_ENOUGH", 2)
+    config = RunConfig(
+        seed=1, system="fake_cluster:FakeSystem", nodes=3, faults=(), time_limit_s=1.5, recovery_timeout_s=2
+    )
+    monkeypatch.setattr(FakeSystem, "election_s", 0.1, raising=False)
+    verdict = run(
+        config, tmp_path, open_backend=lambda *_: CreatedCluster(cluster_of(World(3), system), "fake")
+    ).verdict
+    expect_verdict(verdict.valid, not is_broken, verdict.axes)
+    assert [(each.name, each.details["group"]) for each in verdict.anomalies] == [("did-not-recover", "g1")] * is_broken
 
 
 def test_a_hundred_steady_groups_cost_one_request_a_node_and_no_lines(cluster, recorder):

@@ -357,3 +357,9 @@ def test_reads_that_stay_refused_beside_writes_are_a_note_or_unknown_until_probe
 )
 def test_other_failed_reads_get_no_note(load: Events) -> None:
     assert judged(load).figures["stalls"] == []
+
+
+def test_a_node_gets_its_declared_time_to_rejoin_after_a_short_fault() -> None:
+    before = fault("pause-process", ["n2"], 3, 4)
+    assert judged(before, CUT, stalled()).valid is False
+    assert judged(before, CUT, stalled(), rejoin_s=20).valid is True

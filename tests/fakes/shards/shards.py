@@ -7,7 +7,7 @@ leader gets no answer. BUG is planted in g1 alone:
 
     stall        a node that has heard of a leader never stands for election
     stale-read   a node that believes to lead answers reads by itself
-    lost-write   a leader acknowledges a write before it has replicated it
+    lost-write   a leader acknowledges every third write without logging it
 """
 
 import asyncio
@@ -144,10 +144,10 @@ class Replica:
             return
         if self.bug == "stale-read" and request["f"] == "read":
             self.answer(request, self.execute(request))
+        elif self.bug == "lost-write" and request["f"] == "write" and request["ticket"] % 3 == 0:
+            self.answer(request, None)
         else:
             self.propose(request)
-            if self.bug == "lost-write" and request["f"] == "write":
-                self.answer(request, None)
 
     def status(self):
         return {"role": self.role, "term": self.term, "applied_index": self.commit, "voters": VOTERS[self.group]}

@@ -98,3 +98,5 @@ def test_a_report_shows_the_group_that_held_the_key_of_its_anomaly():
 
 def test_earlier_releases_refuse_a_history_with_groups():
     assert version_of_history(LAYOUT) == version_of_history(IN_G1) == 3
+    limits = ({}, {"rejoin_s": 9}, {"without_clients": ["n1"]})
+    assert [version_of_history(line("liveness", 0, **each)) for each in limits] == [1, 3, 3]
