@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
+import pickle
 import random
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -16,9 +16,8 @@ from typing import Any
 
 from capsize.campaign.batches import Groups, group_size
 from capsize.campaign.hunt.loop import Hunt, Limits
-from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
-from capsize.campaign.testbeds.testbed import Testbed
-from capsize.campaign.trial import Trial, TrialResult
+from capsize.campaign.testbeds.simulated import simulated_testbed
+from capsize.campaign.trial import TrialResult
 
 RUN_S = (0.2, 1.2)
 """How long a stand-in takes for a trial: on average as long as the reference Raft."""
@@ -33,45 +32,22 @@ def simulate_s(workers: int, runs: int) -> tuple[float, dict[str, Any]]:
 
 
 @dataclass(frozen=True)
-class Sleeping(Testbed):
-    """Generates the trials of the reference Raft, and sleeps instead of running them."""
-
-    core: SimulatedCore
-    spans: list[tuple[float, float]] = field(default_factory=list[tuple[float, float]])
-
-    @property
-    def about(self) -> str:
-        return "a stand-in"
-
-    @property
-    def faults(self) -> tuple[str, ...]:
-        return self.core.faults
-
-    def generate(self, seed: int) -> Trial:
-        return self.core.generate(seed)
-
-    def command(self, trial: Trial, folder: Path) -> str:
-        return self.core.command(trial, folder)
-
-    def execute(self, trial: Trial) -> TrialResult:
-        began, run_s = time.monotonic(), random.Random(trial.seed).uniform(*RUN_S)
-        time.sleep(run_s)
-        self.spans.append((began, began + run_s))
-        return TrialResult(trial, True)
-
-    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
-        return list(map(self.execute, trials))
-
-
-@dataclass(frozen=True)
-class Threads:
-    """Stand-in workers."""
+class StandIns:
+    """Workers that sleep instead of simulating. Tasks and results are pickled, as for processes."""
 
     pool: ThreadPoolExecutor
     size: int
+    spans: list[tuple[float, float]] = field(default_factory=list[tuple[float, float]])
 
     def submit(self, task: Any, given: Any) -> Future[Any]:
-        return self.pool.submit(task.execute, given)
+        return self.pool.submit(self._sleep, pickle.dumps((task, given)))
+
+    def _sleep(self, request: bytes) -> list[TrialResult]:
+        _, trials = pickle.loads(request)
+        began, busy_s = time.monotonic(), sum(random.Random(trial.seed).uniform(*RUN_S) for trial in trials)
+        time.sleep(busy_s)
+        self.spans.append((began, began + busy_s))
+        return [TrialResult(trial, True) for trial in trials]
 
     def end(self, by: str) -> None:
         pass
@@ -79,11 +55,9 @@ class Threads:
 
 def busy_share(folder: Path, workers: int, seconds: float = 30.0) -> float:
     """Return the share of the time of a real `Hunt` in which its stand-in workers were busy."""
-    testbed = Sleeping(simulated_testbed("raft"))
-    with (
-        ThreadPoolExecutor(workers) as pool,
-        closing(Groups(Threads(pool, 2 * workers), max_size=group_size("raft"))) as groups,
-    ):
-        end = time.monotonic() + seconds
-        Hunt(folder, testbed, seed=1, asked={}).run(Limits(seconds), groups)
-    return sum(min(stop, end) - start for start, stop in testbed.spans if start < end) / (workers * seconds)
+    testbed = simulated_testbed("raft", nodes=5)  # without scripts, which are played once before a hunt begins
+    with ThreadPoolExecutor(workers) as pool:
+        stand_ins, end = StandIns(pool, 2 * workers), time.monotonic() + seconds
+        with closing(Groups(stand_ins, max_size=group_size("raft"))) as groups:
+            Hunt(folder, testbed, seed=1, asked={}).run(Limits(seconds), groups)
+    return sum(min(stop, end) - start for start, stop in stand_ins.spans if start < end) / (workers * seconds)

@@ -13,7 +13,7 @@ from concurrent.futures import Future
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar, runtime_checkable
 
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess, Task, Workers, in_order
@@ -27,6 +27,7 @@ GATHER_S = 0.02
 """How long a group waits for one more trial."""
 
 
+@runtime_checkable
 class RunsGroups(Protocol):
     """A testbed that runs several trials faster together."""
 

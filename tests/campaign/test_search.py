@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from capsize.analysis.coverage_point import CoveragePoint
-from capsize.campaign.hunt.search import GENERATION_SIZE, Search
+from capsize.campaign.hunt.search import GENERATION_SIZE, Search, as_stored
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.nemesis.faults import FAULTS
@@ -55,7 +55,7 @@ def test_a_drawn_trial_has_the_name_that_it_has_after_an_interruption() -> None:
             until = replace(trigger_from_json({"leader": "any"}), delay_ms=1377)  # written as 1377, read as 1377.0
             return replace(trial, schedule=Schedule((replace(trial.schedule.steps[0], until=until),), seed))
 
-    for trial in Search(7, WaitsForALeader()).generation(0):
+    for trial in map(as_stored, Search(7, WaitsForALeader()).generation(0)):
         assert Trial.from_json(json.loads(json.dumps(trial.to_json()))).name == trial.name
 
 

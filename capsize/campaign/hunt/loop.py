@@ -25,7 +25,7 @@ from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.focus import Focus
 from capsize.campaign.hunt.folder import HuntFolder
 from capsize.campaign.hunt.scheduler import Job, NewTrial, Scheduler
-from capsize.campaign.hunt.search import Search, as_stored
+from capsize.campaign.hunt.search import Search
 from capsize.campaign.hunt.state import HuntState
 from capsize.campaign.hunt.status import status_line
 from capsize.campaign.hunt.triage import Repetition, Triage
@@ -92,10 +92,10 @@ class Hunt:
         self._focus = focus
         self._log = log
         self._show = show
-        self._finished = {result.trial_name: result for result in self.folder.read_results(self.search.learned)}
-        """Processed results of unfinished generations, by the names of their trials."""
-        self.folder.replace_results(self._finished.values())
-        self._scheduler = Scheduler(self.search, self.triage, self._finished.values(), self._refine)
+        self._finished = self.folder.read_results(self.search.learned)
+        """Processed results of unfinished generations."""
+        self.folder.replace_results(self._finished)
+        self._scheduler = Scheduler(self.search, self.triage, tuple(self._finished), self._refine)
         self._unprocessed = 0
         """New trials that run, or whose result waits for earlier ones."""
         self._running: dict[Future[TrialResult | None], Job] = {}
@@ -108,7 +108,7 @@ class Hunt:
         self._shown_at_s = 0.0
         self._pause_s = 0
         self._saved_at_s = 0.0
-        for result in self._finished.values():
+        for result in self._finished:
             if result.alarms and self.triage.finding_of(result) is None:
                 self.triage.add(result, self.runs)  # interrupted before the finding was written
 
@@ -137,7 +137,7 @@ class Hunt:
     def status(self) -> str:
         """Return the progress in one line."""
         situations = Counter(self.search.situations)
-        for result in self._finished.values():
+        for result in self._finished:
             situations.update(result.situations)
         return status_line(self.runs, len(self.confirmed), situations, self.state.curve)
 
@@ -178,6 +178,7 @@ class Hunt:
             if end_reason and not self._running:
                 return end_reason
             self._collect_jobs(interruption)
+            self.state.seconds = time.monotonic() - began_s
             self._process_results(interruption)
             if self._has_new_run:
                 self._has_new_run = False
@@ -229,7 +230,7 @@ class Hunt:
     def _refine(self, trial: Trial, position: int) -> Trial:
         if self._focus is None:
             return trial
-        return as_stored(self._focus.refine(trial, position, self.state.seed, self.state.tried))
+        return self._focus.refine(trial, position, self.state.seed, self.state.tried)
 
     def _collect_jobs(self, interruption: Interruption) -> None:
         """Wait up to `POLL_S` for jobs to finish, and hand their results to the generation or the triage."""
@@ -312,7 +313,7 @@ class Hunt:
             self.folder.append_results(results)
         for result in results:
             self._unprocessed -= 1
-            self._finished[result.trial_name] = result
+            self._finished.append(result)
             self.state.count(result)
             invalid = result if result.alarms else self.state.never_succeeded.as_invalid(result)
             if invalid is not None:
@@ -326,12 +327,13 @@ class Hunt:
                 self._log(f"left out  {sentence}")
 
     def _end_generation(self, number: int) -> None:
-        names = [name for name, result in self._finished.items() if result.trial.generation <= number]
-        self.search.learn([self._finished.pop(name) for name in names])
+        results = [result for result in self._finished if result.trial.generation <= number]
+        self._finished = [result for result in self._finished if result.trial.generation > number]
+        self.search.learn(results)
         self.folder.write_learned(self.search.lines())
-        self.state.end_generation(self.state.learned_runs + len(names), len(self.search.situations))
+        self.state.end_generation(self.state.learned_runs + len(results), len(self.search.situations))
         self._save()
-        self.folder.replace_results(self._finished.values())
+        self.folder.replace_results(self._finished)
 
     def _show_status(self) -> None:
         if time.monotonic() - self._shown_at_s < POLL_S:

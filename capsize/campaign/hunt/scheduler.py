@@ -6,20 +6,35 @@ from collections import deque
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 
-from capsize.campaign.hunt.search import GENERATION_SIZE, Search
+from capsize.campaign.batches import RunsGroups
+from capsize.campaign.hunt.search import GENERATION_SIZE, Search, as_stored
 from capsize.campaign.hunt.triage import Repetition, Triage
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import LibraryTrial, Trial, TrialResult
+from capsize.campaign.workers import Task
 
 
 @dataclass(frozen=True, slots=True)
 class NewTrial:
     """A job that runs the trial with this `index` in its generation."""
 
-    task: Testbed
+    task: Task[Trial, TrialResult]
     trial: Trial
     generation: Generation
     index: int
+
+
+@dataclass(frozen=True, slots=True)
+class _AsStored:
+    """The task for simulated trials. It leaves `as_stored` to the workers: one process cannot do that for dozens."""
+
+    testbed: RunsGroups
+
+    def execute(self, trial: Trial, /) -> TrialResult:
+        return self.execute_all([trial])[0]
+
+    def execute_all(self, trials: Sequence[Trial]) -> list[TrialResult]:
+        return self.testbed.execute_all(list(map(as_stored, trials)))
 
 
 Job = NewTrial | Repetition
@@ -40,7 +55,7 @@ class Generation:
         names = {result.trial_name for result in finished}
         seeds = {result.trial.seed for result in finished if not result.exact}  # a refined trial keeps only its seed
         for index, trial in enumerate(trials):
-            if finished and (trial.seed in seeds or trial.name in names):
+            if finished and (trial.seed in seeds or as_stored(trial).name in names):
                 self._results[index] = None
             else:
                 self._waiting.append(index)
@@ -62,7 +77,9 @@ class Generation:
         if not isinstance(trial, LibraryTrial):
             earlier = sum(not isinstance(other, LibraryTrial) for other in self._trials[:index])
             trial = refine(trial, self.number * GENERATION_SIZE + earlier)
-        return NewTrial(testbed.testbed_for(trial), trial, self, index)
+            if isinstance(testbed, RunsGroups):
+                return NewTrial(_AsStored(testbed), trial, self, index)
+        return NewTrial(testbed.testbed_for(trial), as_stored(trial), self, index)
 
     def record(self, index: int, result: TrialResult | None) -> None:
         """Record the result of a trial."""

@@ -48,13 +48,12 @@ class Search:
         """Every situation seen so far, with the number of trials that were in it."""
 
     def generation(self, number: int) -> list[Trial]:
-        """Return the trials of a generation, counted from 0."""
+        """Return the trials of a generation, counted from 0. They must run `as_stored`."""
         first = self._first_trials[number * FIRST_TRIALS : (number + 1) * FIRST_TRIALS]
         seeds = (
             stream(self.seed, "trial", number, index).getrandbits(48) for index in range(GENERATION_SIZE - len(first))
         )
-        trials = (replace(trial, generation=number) for trial in (*first, *map(self.testbed.generate, seeds)))
-        return list(map(as_stored, trials))
+        return [replace(trial, generation=number) for trial in (*first, *map(self.testbed.generate, seeds))]
 
     @cached_property
     def _first_trials(self) -> Sequence[Trial]:
@@ -62,7 +61,9 @@ class Search:
 
     def learn(self, results: Sequence[TrialResult]) -> None:
         """Count the situations of one finished generation. Trials that could not run are missing from `results`."""
-        for result in sorted(results, key=lambda result: result.trial.name):
+        for result in sorted(
+            results, key=lambda result: (result.trial.seed, [point.label for point in result.situations])
+        ):
             self.situations.update(result.situations)
         self.learned += 1
 
