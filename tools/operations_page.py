@@ -40,7 +40,7 @@ ANSWERS = {
     "add": "adds the value",
     "enqueue": "appends the element",
     "dequeue": "removes the oldest element and returns it, or `null`",
-    "acquire": "takes the [lock](workloads.md#sets-queues-and-locks); returns a token that grows, or fails if it is held",
+    "acquire": "takes the [lock](workloads.md#sets-queues-and-locks); returns a growing token, or fails if it is held",
     "release": "releases the lock that it holds",
     "txn": "runs the [steps](transactions.md) atomically; returns them, with the values that were read",
     "watch": "returns the [changes](workloads.md#watches) from the revision in `value` on",

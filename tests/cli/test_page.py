@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+import shutil
 from pathlib import Path
 
 import pytest
@@ -76,6 +77,7 @@ def test_every_command_of_a_page_is_run_with_a_shorter_load(
     page = ROOT / path
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))
+    shutil.copytree(ROOT / "examples" / "pebble", tmp_path, dirs_exist_ok=True)
     for name, text in FILES.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)

@@ -444,7 +444,7 @@ def test_a_key_of_a_map_that_is_only_counted_is_told_as_a_counter_and_a_legal_on
 
 
 def counts(told: Anomaly, name: str) -> bool:
-    """Return whether the proof has to count everything (docs/how-to/read-a-report.md, "How small a proof gets")."""
+    """Return whether the proof has to count everything (docs/reference/report.md, "Proofs")."""
     if name == "counter":
         return True
     puts = [typed(op.value) for op in told.operations if op.f in ("enqueue", "append")]
