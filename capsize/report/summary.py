@@ -91,11 +91,13 @@ def summarize(
         if history is None:
             has_history = folder is not None and (folder / HISTORY).is_file()
             history = read_history(folder / HISTORY, problems=[]) if folder and has_history else summary.history
-        summary = _with_sentences(replace(summary, history=history), run)
+        traces = traces or open_traces(folder, run.facts, history)
+        summary = _with_sentences(replace(summary, history=history), run, traces)
         summary = _with_group(summary, run)
         history = summary.history
-        traces = traces if traces is None or traces.history.group == history.group else None
-        summary = _with_rows(summary, traces or open_traces(folder, run.facts, history))
+        if traces.history.group != history.group:
+            traces = open_traces(folder, run.facts, history)
+        summary = _with_rows(summary, traces)
         if folder is not None:
             summary = replace(summary, logged=_logged(summary, run, folder))
         if {*_stopped(summary).texts("nodes")} == wrong_nodes(summary.all_rows):  # the rows say the same
@@ -106,7 +108,7 @@ def summarize(
     return summary
 
 
-def _with_sentences(summary: Summary, run: StoredRun) -> Summary:
+def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary:
     """Add what the verdict says."""
     verdict, order = run.verdict, run.root_cause.order
     observed = [line for line in verdict.added_diagnosis if line.kind not in NOT_OBSERVED]
@@ -118,7 +120,8 @@ def _with_sentences(summary: Summary, run: StoredRun) -> Summary:
     problem = run.root_cause.problems[0]
     assumed = JsonObject.of(next((line.details for line in verdict.added_diagnosis if line.kind == "cause"), None))
     example = _example(run, assumed, summary.history)
-    if any(example is effect for effect in problem.follow):  # a violation that was seen says more than an assumption
+    # A violation that was seen says more than an assumption.
+    if any(example is effect for effect in problem.follow) and not _is_after(problem.lead, example, traces):
         meaning = meaning_of(problem.lead.name, problem.lead.details).sentence
         cause = meaning if problem.lead.name in DISKS else problem.sentence
         summary = replace(summary, cause=cause.removesuffix("."))
@@ -139,6 +142,13 @@ def _with_sentences(summary: Summary, run: StoredRun) -> Summary:
         others=tuple(dict.fromkeys(unknown)),
         known=tuple(matches(order)),
     )
+
+
+def _is_after(violation: Anomaly, answer: Anomaly, traces: Traces) -> bool:
+    """Return whether a violation came after the wrong answer, and so cannot have caused it."""
+    violated_ns = traces.time_ns(violation.events[-1]) if violation.events else None
+    answered_ns = max((op.return_ns for op in answer.operations if op.return_ns is not None), default=None)
+    return violated_ns is not None and answered_ns is not None and violated_ns > answered_ns
 
 
 def _with_group(summary: Summary, run: StoredRun) -> Summary:

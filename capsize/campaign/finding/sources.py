@@ -98,7 +98,8 @@ def leading_anomaly(folder: Path) -> str | None:
     names = [anomaly_name(name) for name in anomaly_names(run.verdict) if not name.startswith(LIBRARY_PREFIX)]
     if not names:
         return None
-    preferred = [run.facts.text(FINDING), *map(finding_name, run.root_cause.order)]
+    seen = [problem.seen for problem in run.root_cause.problems[:1] if problem.seen is not None]
+    preferred = [run.facts.text(FINDING), *map(finding_name, (*seen, *run.root_cause.order))]
     return next((name for name in map(anomaly_name, preferred) if name in names), names[0])
 
 

@@ -14,8 +14,8 @@ import pytest
 from simulated import keep
 from stored_trials import stored_run
 
+from capsize.campaign.finding.issue import open_report_with
 from capsize.campaign.hunt.finding import HuntFinding
-from capsize.campaign.hunt.issue import open_report_with
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.diagnosis.root_cause.violations import KINDS
 from capsize.history.store import read_json, write_json
@@ -71,7 +71,7 @@ def test_a_hunt_lets_the_report_open_with_its_own_finding(tmp_path: Path) -> Non
     finding = HuntFinding(tmp_path / "findings" / "promised-before-durable", result)
     keep(stored_run("reply.before_commit", "lost-write"), finding.run(result))
     report = write_html(finding.run(result))
-    open_report_with(finding)
+    open_report_with(finding.name, finding.run(result))
     assert first_anomaly(report.read_text()) == "promised-before-durable"
     assert header(report.read_text())[0].endswith(KINDS["reply-before-commit"].one)
 
@@ -178,3 +178,12 @@ def test_the_wrong_row_is_legible(lost: Path, open_page: OpenPage, scheme: str) 
     colours = words.evaluate("b => [getComputedStyle(b).color, getComputedStyle(b.parentElement).backgroundColor]")
     ink, paper = (sum(json.loads(f"[{rgb[4:-1]}]")) for rgb in colours)
     assert abs(ink - paper) > 300
+
+
+@pytest.mark.slow
+def test_a_violation_after_the_wrong_response_is_not_called_its_cause(tmp_path: Path) -> None:
+    keep(stored_run("dedup.none", "violation-after-response"), tmp_path)
+    run = StoredRun.read(tmp_path)
+    summary, violation = summarize(run, folder=tmp_path), run.root_cause.problems[0]
+    assert summary.example in violation.follow
+    assert summary.cause != violation.sentence.removesuffix(".")
