@@ -101,7 +101,7 @@ class DaskWorkers:
                 usable = self._usable()
                 self._size = 2 * max(1, len(usable))
                 for remote, sent in under_way:
-                    if sent.workers.isdisjoint(usable) and self._sent.pop(remote, None):
+                    if sent.workers.isdisjoint(usable) and self._sent.pop(remote, None) is not None:
                         self._send_again(remote, sent)
 
     def _send_again(self, remote: Any, sent: _Sent) -> None:
