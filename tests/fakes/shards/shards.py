@@ -7,7 +7,7 @@ leader gets no answer. BUG is planted in g1 alone:
 
     stall        a node that has heard of a leader never stands for election
     stale-read   a node that believes to lead answers reads by itself
-    lost-write   a leader acknowledges every third write without logging it
+    lost-write   a write is acknowledged, but not stored if its key has a value
 """
 
 import asyncio
@@ -127,12 +127,9 @@ class Replica:
         key, value = repr(request["key"]), request.get("value")
         if request["f"] == "read":
             return self.values.get(key)
-        if request["f"] == "write":
+        if self.bug != "lost-write" or key not in self.values:
             self.values[key] = value
-            return None
-        if swaps := self.values.get(key) == value[0]:
-            self.values[key] = value[1]
-        return swaps
+        return None
 
     def answer(self, request, result):
         if self.role == "leader":
@@ -144,8 +141,6 @@ class Replica:
             return
         if self.bug == "stale-read" and request["f"] == "read":
             self.answer(request, self.execute(request))
-        elif self.bug == "lost-write" and request["f"] == "write" and request["ticket"] % 3 == 0:
-            self.answer(request, None)
         else:
             self.propose(request)
 
@@ -179,7 +174,7 @@ def serve(request, writer):
         reply(writer, request, type="ok", result={"groups": {name: each.status() for name, each in replicas.items()}})
     elif request["f"] == "group_of":
         reply(writer, request, type="ok", result=group_of(request["value"]))
-    elif request["f"] in ("read", "write", "cas"):
+    elif request["f"] in ("read", "write"):
         group, ticket = group_of(request["key"]), random.getrandbits(60)
         waiting[ticket] = writer, request
         for node in VOTERS[group]:  # only a leader takes it
