@@ -49,8 +49,8 @@ class Situation:
     """The nodes in a long outage. No target matches them."""
     voters: tuple[str, ...] | None = None
     """The voters of the group that the fault aims at; None if all nodes vote."""
-    of_role: tuple[str, ...] | None = None
-    """The nodes of the role that the fault aims at; None for any."""
+    among: tuple[str, ...] | None = None
+    """The only nodes that the fault may hit, such as those of a role; None for any."""
 
     @property
     def voting(self) -> tuple[str, ...]:
@@ -64,7 +64,7 @@ class Situation:
         candidates = [
             name
             for name in (self.voting if target in OF_VOTERS else self.nodes)
-            if name not in self.away and (self.of_role is None or name in self.of_role or name == target)
+            if name not in self.away and (self.among is None or name in self.among or name == target)
         ]
         if not candidates:
             return ()

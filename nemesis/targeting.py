@@ -113,6 +113,12 @@ class Targeting:
         if self._is_outside_raft() and kind is not None and not kind.needs_status():
             self.fault = replace(fault, target=WITHOUT_LEADER.get(str(fault.target), fault.target))
 
+    def _hosts_of_hooks(self) -> tuple[str, ...] | None:
+        """Return the only nodes on which the fault's hooks can act: those of its group. None for any."""
+        if self._group is None or self.fault.hooks <= OF_ANY_GROUP:
+            return None
+        return self.shared.active.groups.voters(self._group)
+
     def _is_outside_raft(self) -> bool:
         """Return whether the step aims at a role whose nodes do not vote."""
         return bool(self._of_role) and set(self.shared.active.groups.voters(self._group)).isdisjoint(
@@ -292,7 +298,7 @@ class Targeting:
             quorum=quorum,
             recovered=tuple(shared.recovered),
             voters=None if self._is_outside_raft() else shared.active.groups.voters(self._group),
-            of_role=self._of_role,
+            among=self._of_role or self._hosts_of_hooks(),
         )
 
     def _leader(self) -> tuple[str | None, int | None]:

@@ -191,11 +191,12 @@ def _stall_steps(stall: JsonObject) -> Iterator[Step]:
     error = max(errors, key=lambda text: errors.whole(text) or 0, default=None)
     began = "stalled" if error is None else f"stalled: {errors[error]:,} × {error}"
     limit_s = stall.number("limit_s")
+    setting = f" ({stall.text('setting')})" if "setting" in stall else ""
     for step in steps:
         if step.kind == "violation":
             yield Step(step.node, start_ns, "proof", began)
             text = step.text if len(stall.texts("nodes")) == 1 else f"each {step.text}"
-            yield replace(step, text=text if limit_s is None else f"{text}; the limit is {limit_s:g} s")
+            yield replace(step, text=text if limit_s is None else f"{text}; the limit is {limit_s:g} s{setting}")
 
 
 def _role_of(row: Row, traces: Traces) -> str | None:

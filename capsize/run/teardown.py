@@ -132,6 +132,8 @@ def compare_replicas(
     while True:
         at = farthest
         answers = cluster.at_once(lambda node, at=at: cluster.system_of(node).replica(node, at))  # type: ignore[misc]
+        if cluster.groups.are_named:  # other nodes need not have a replica of the main group
+            answers = {name: answers[name] for name in cluster.groups.voters(cluster.main_group)}
         states = {name: answer for name, answer in answers.items() if not isinstance(answer, Exception)}
         failed = {name: str(answer) for name, answer in answers.items() if isinstance(answer, Exception)}
         if len(set(states.values())) > len({index for index, _ in states.values()}):
@@ -191,6 +193,8 @@ def _behind(
     """
 
     def own(node: Node) -> int | None:
+        if cluster.groups.are_named and node.name not in cluster.groups.voters(cluster.main_group):
+            return None
         return states[node.name][0] if node.name in states else cluster.system_of(node).replica(node, None)[0]
 
     behind: dict[str, Behind] = {}

@@ -91,7 +91,8 @@ def _when(stall: Stall) -> str:
 def _promise(stall: Stall) -> str:
     parts = [f"It lasted from {seconds(stall.start_ns)} until at least {seconds(stall.end_ns)}"]
     if stall.limit_s is not None:
-        parts.append(f"the limit is {stall.limit_s:g} s")
+        setting = "" if stall.setting is None else f" ({stall.setting})"
+        parts.append(f"the limit is {stall.limit_s:g} s{setting}")
     if stall.others and stall.faults:
         parts.append(f"the majority was without {joined(list(stall.others))}")
     if stall.conditions:

@@ -54,6 +54,7 @@ class Service:
         if tried_ns is None or tried_ns < deadline_ns:
             return CheckedStall(self.with_facts(stall), "open", self._why_open(stall, deadline_ns))
         stall = self.with_facts(replace(stall, end_ns=tried_ns))
+        stall = replace(stall, setting=_setting(stall))
         doubt = self._doubt(stall, probes)
         return CheckedStall(stall, "open" if doubt else "proved", doubt)
 
@@ -96,6 +97,13 @@ class Service:
         if excuse is not None and len(stall.nodes) == 1:
             return excuse.reason
         return vitals.doubt(self.limits.usual_s)
+
+
+def _setting(stall: Stall) -> str:
+    """Return what gives a slow system more time in this stall."""
+    if stall.final:
+        return "--recovery-timeout"
+    return "election_s" if stall.after is None else "election_s, rejoin_s"
 
 
 def deadline_ns(

@@ -17,7 +17,7 @@ STALLS = frozenset(
     {MAJORITY_STALLED, NODE_STALLED, DID_NOT_RECOVER, LEFT_BEHIND, READS_STALLED, KEY_STALLED, OPERATION_STALLED}
 )
 """The names of their anomalies."""
-OPTIONAL = ("after", "after_ns", "across", "key", "operation", "group")
+OPTIONAL = ("after", "after_ns", "across", "key", "operation", "group", "setting")
 """The facts that JSON has only if they are known."""
 MAX_ERRORS, MAX_ERROR_LENGTH = 3, 120
 
@@ -63,6 +63,8 @@ class Stall:
     """The only kind of operation that is known to have failed."""
     group: str | None = None
     """Of several Raft groups, the one that did not serve."""
+    setting: str | None = None
+    """The attribute or option that lengthens the limit."""
 
     @property
     def seconds(self) -> float:

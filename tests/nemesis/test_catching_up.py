@@ -10,7 +10,9 @@ from capsize.nemesis.catching_up import Progress, catching_up
 
 def cluster(**statuses):
     progress = Progress()
-    admin = SimpleNamespace(statuses=lambda: {name: NodeStatus(name, **fields) for name, fields in statuses.items()})
+    admin = SimpleNamespace(
+        group=None, statuses=lambda: {name: NodeStatus(name, **fields) for name, fields in statuses.items()}
+    )
     return SimpleNamespace(names=("n1", "n2"), admin=admin, notes=lambda kind: progress)
 
 

@@ -93,6 +93,13 @@ def test_to_keep_the_quorum_is_to_keep_that_of_every_group():
     assert {len({*fault.targets} & {*voters}) for voters in VOTERS.values()} == {1}
 
 
+def test_a_fault_that_calls_other_hooks_hits_only_the_main_group(monkeypatch):
+    monkeypatch.setattr(Kill, "hooks", frozenset({"snapshot"}))
+    monkeypatch.setattr(Sharded, "main_group", "meta")
+    faults = inject(active_on(Sharded()), kill("all"), kill("leader"), kill("leader"))
+    assert [each.targets for each in faults] == [VOTERS["meta"], ("n1",), ("n1",)]
+
+
 def test_damage_stays_within_a_minority_of_the_smallest_group(monkeypatch):
     monkeypatch.setitem(VOTERS, "all", tuple(World(7).names))
     active = active_on(Sharded())

@@ -1,6 +1,8 @@
 """Whole runs on a server with many Raft groups, and what a run knows about groups that change."""
 
+import itertools
 import json
+import threading
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -20,7 +22,7 @@ from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
-from capsize.run import key_groups
+from capsize.run import key_groups, teardown
 from capsize.run.clients import final_reads
 from capsize.run.clients.silent_groups import SilentGroups
 from capsize.run.group_probes import GroupProbes
@@ -191,6 +193,18 @@ def test_in_the_end_each_group_must_serve_but_not_through_every_node(tmp_path, m
     ).verdict
     expect_verdict(verdict.valid, not is_broken, verdict.axes)
     assert [(each.name, each.details["group"]) for each in verdict.anomalies] == [("did-not-recover", "g1")] * is_broken
+
+
+def test_only_the_replicas_of_the_main_group_are_compared(cluster, recorder, monkeypatch):
+    states = {"n1": (5, "a"), "n2": (4, "b"), "n3": (0, "none")}
+    monkeypatch.setattr(Sharded, "replica", lambda self, node, at: states[node.name])
+    monkeypatch.setattr(teardown, "detect_starvation", lambda *_: None)
+    monkeypatch.setattr(teardown, "time", SimpleNamespace(monotonic=itertools.count().__next__))
+    cluster.system.voters["g0"].remove("n3")
+    cluster.polls(60)
+    teardown.compare_replicas(cluster, recorder, interrupted=threading.Event(), within_s=2)
+    compared = recorder.nemesis_lines[-1]["value"]
+    assert (list(compared["states"]), list(compared["behind"])) == (["n1", "n2"], ["n2"])
 
 
 def test_a_hundred_steady_groups_cost_one_request_a_node_and_no_lines(cluster, recorder):

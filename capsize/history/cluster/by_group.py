@@ -53,8 +53,6 @@ def in_group(anomaly: Anomaly, group: str | None) -> Anomaly:
 
 def with_group_of_key(anomaly: Anomaly, history: History) -> Anomaly:
     """Return the anomaly with the group that held its key when its last operation began."""
-    if anomaly.key is None or GROUP in anomaly.details:
-        return anomaly
     time_ns = max((op.call_ns for op in anomaly.operations), default=END_NS)
     return in_group(anomaly, Timeline.of(history).groups.group_of(anomaly.key, time_ns))
 
@@ -72,4 +70,4 @@ def focused(history: History, anomalies: Sequence[Anomaly]) -> History:
     else:
         counts = Counter({name: len(rows) for name, rows in _rows_by_group(history).items()})
         name = max(sorted(groups.configurations), key=counts.__getitem__)
-    return history if name == history.group else replace(history, group=name if isinstance(name, str) else None)
+    return replace(history, group=name if isinstance(name, str) else None)

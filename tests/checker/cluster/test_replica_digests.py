@@ -14,6 +14,7 @@ from mentions import mentions_only
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.replica_digests import ReplicaDigests, outvoted
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.groups import KnownGroups
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.recorder import Recorder
@@ -163,7 +164,12 @@ def recorded(
     system = SimpleNamespace(capabilities=lambda: {"replica"}, replica=ask)
     lines: list[Mapping[str, Any]] = []
     recorder = SimpleNamespace(nemesis=nemesis)
-    cluster = cast(Cluster, SimpleNamespace(system=system, system_of=lambda node: system, at_once=at_once, nodes=()))
+    cluster = cast(
+        Cluster,
+        SimpleNamespace(
+            system=system, system_of=lambda node: system, at_once=at_once, nodes=(), groups=KnownGroups(())
+        ),
+    )
     clock = clock or Clock()
     interrupted = cast(threading.Event, clock)
     with pytest.MonkeyPatch.context() as patch:

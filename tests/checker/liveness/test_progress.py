@@ -363,3 +363,10 @@ def test_a_node_gets_its_declared_time_to_rejoin_after_a_short_fault() -> None:
     before = fault("pause-process", ["n2"], 3, 4)
     assert judged(before, CUT, stalled()).valid is False
     assert judged(before, CUT, stalled(), rejoin_s=20).valid is True
+
+
+def test_a_stall_names_the_settings_that_lengthen_its_limit() -> None:
+    after_a_fault = fault("pause-process", ["n2"], 3, 4) + CUT + stalled()
+    runs = (CUT + stalled(), after_a_fault, probes(NODES, 31, 65, final=True) + vitals(40))
+    for events, setting in zip(runs, ("election_s", "election_s, rejoin_s", "--recovery-timeout"), strict=True):
+        assert f" s ({setting})" in judged(events).anomalies[0].because[1]

@@ -6,7 +6,7 @@ from service_events import S, fault, history_of, line, writes
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.durability import Synced, check_durability
 from capsize.checker.cluster.polled_status import PolledState
-from capsize.history.cluster.by_group import focused, with_group_of_key
+from capsize.history.cluster.by_group import by_group, focused, with_group_of_key
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Anomaly
 from capsize.history.versions import version_of_history
@@ -100,3 +100,27 @@ def test_earlier_releases_refuse_a_history_with_groups():
     assert version_of_history(LAYOUT) == version_of_history(IN_G1) == 3
     limits = ({}, {"rejoin_s": 9}, {"without_clients": ["n1"]})
     assert [version_of_history(line("liveness", 0, **each)) for each in limits] == [1, 3, 3]
+
+
+def test_a_group_keeps_its_last_named_voters_while_no_node_names_any():
+    changes = voters(2, g1="n2 n3 n4") + voters(4, g1="n3 n4 n5") + voters(6, g1=None)
+    groups = Timeline(LAYOUT + changes).groups
+    assert groups.voter_sets("g1", 9 * S, 9 * S) == {frozenset({"n3", "n4", "n5"})}
+    assert len(groups.voter_sets("g1", 3 * S, 4 * S)) == 2
+    assert groups.was_dropped("g1", "n3", 6 * S, 6 * S)
+
+
+def test_each_operation_belongs_to_the_group_that_had_its_key_at_the_call():
+    load = writes(["n1"], 8, 11)
+    moved, unknown = MOVED[0] | {"time_ns": 9 * S + 1}, line("key-group", 10.2, key=1, name=None)
+    history = history_of(LAYOUT, IN_G1, [moved], unknown, load)
+    assert [(part.group, len(part)) for part in by_group(history)] == [(None, 6), ("g1", 2), ("g2", 3)]
+    groups = Timeline.of(history).groups
+    assert [groups.group_of(1, op.call_ns) for op in history] == ["g1", "g1", "g2", "g2", "g2", None]
+
+
+def test_a_run_without_groups_stays_as_it_is_and_one_group_is_always_shown():
+    anomaly, plain = Anomaly("stale-read", (), key=1), history_of(writes(["n1"], 0, 1))
+    assert with_group_of_key(anomaly, plain) == anomaly
+    assert focused(plain, [anomaly]) is plain
+    assert focused(history_of(voters(0, g1="n1")), [anomaly]).group == "g1"

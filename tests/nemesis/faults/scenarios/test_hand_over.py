@@ -26,7 +26,7 @@ from capsize.simulator.run import Run, Settings
 def planned(count: int, seed: int = 1, fault: HandOver | None = None) -> tuple[Plan | Skip, World, ActiveFaults]:
     world = World(count)
     world.alive = dict.fromkeys(world.names, True)
-    admin: Any = SimpleNamespace(
+    admin: Any = SimpleNamespace(group=None,
         has=lambda hook: True, system=SimpleNamespace(election_s=2.0), leader=lambda: (world.leader(), 1),
         statuses=lambda: {name: SimpleNamespace(applied_index=9) for name in world.names},
     )  # fmt: skip

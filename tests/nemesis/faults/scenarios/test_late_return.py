@@ -22,7 +22,7 @@ def cluster(terms: dict[str, int] | None = None, election_s: float = 1.0) -> tup
     terms = dict.fromkeys(NAMES, 4) if terms is None else terms
     world = World(5)
     world.alive = dict.fromkeys(world.names, True)
-    admin: Any = SimpleNamespace(
+    admin: Any = SimpleNamespace(group=None,
         has=lambda hook: True, system=SimpleNamespace(election_s=election_s), leader=lambda: ("n2", 4),
         statuses=lambda: {name: SimpleNamespace(term=term, applied_index=9) for name, term in terms.items()},
     )  # fmt: skip

@@ -24,7 +24,9 @@ class Led:
         self.leader = "n2"
         self.led: list[str] = []
         self.looks = dict.fromkeys(self.world.names, 0)
-        admin: Any = SimpleNamespace(leader=lambda: (self.leader, 4), statuses=self.statuses, transfer=self.transfer)
+        admin: Any = SimpleNamespace(
+            group=None, leader=lambda: (self.leader, 4), statuses=self.statuses, transfer=self.transfer
+        )
         self.active = ActiveFaults(nodes_of(self.world), lambda node: node.start(None), admin)  # type: ignore[arg-type]
 
     def statuses(self) -> dict[str, Any]:
