@@ -1,4 +1,4 @@
-"""Systems with many groups are built from Maven, and a default run gives the verdict that their READMEs state."""
+"""Kafka and Hazelcast are built from Maven, and a default run gives the verdict that their READMEs state."""
 
 from __future__ import annotations
 
@@ -36,3 +36,7 @@ def test_kafka_loses_writes_in_a_power_loss(tmp_path: Path) -> None:
 @pytest.mark.docker
 def test_kafka_is_valid_with_fsync(tmp_path: Path) -> None:
     assert default_run("kafka", tmp_path, 0, "--backend", "docker", "--opt", "flush=1").startswith("VALID")
+
+
+def test_hazelcast_is_valid(tmp_path: Path) -> None:
+    assert default_run("hazelcast", tmp_path, 0, "--backend", "local").startswith("VALID")

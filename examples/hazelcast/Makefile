@@ -1,0 +1,16 @@
+# The jars, and a Java runtime that goes with them to the nodes. Needs a JDK (17 or newer) and Maven.
+all: target/classes/Member.class target/java
+
+target/lib: pom.xml
+	rm -rf $@ $@.new
+	mvn -q -B dependency:copy-dependencies -DoutputDirectory=$@.new
+	mv $@.new $@
+
+target/java:
+	rm -rf $@.new
+	jlink --add-modules java.se,jdk.management,jdk.net,jdk.unsupported --strip-debug --no-header-files --no-man-pages --output $@.new
+	$@.new/bin/java -Xshare:dump >/dev/null  # it starts in half the time
+	mv $@.new $@
+
+target/classes/Member.class: Member.java target/lib
+	javac -proc:none -cp 'target/lib/*' -d target/classes Member.java
