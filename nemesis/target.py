@@ -45,7 +45,7 @@ WITHOUT_LEADER = {
     "leader-minority": "minority",
     "follower-minority": "minority",
 }
-"""What replaces a symbol among nodes that never lead."""
+"""What replaces a symbol among nodes that need not have a leader."""
 SINGLE = ("leader", "follower", "one", "first", "old-leader", "recovered", "same", *LOGS)
 
 

@@ -110,8 +110,10 @@ class Targeting:
         active.admin.aim_at(group)
         self._group = active.admin.group
         kind = FAULTS.get(self.step.kind.partition("@")[0])
-        if self._is_outside_raft() and kind is not None and not kind.needs_status():
-            self.fault = replace(fault, target=WITHOUT_LEADER.get(str(fault.target), fault.target))
+        if self._role_lacks_voters() and kind is not None and not kind.needs_status():
+            target = WITHOUT_LEADER.get(str(fault.target), fault.target)
+            has_no_minority = target == "minority" and len(self._of_role or ()) < MIN_VOTERS
+            self.fault = replace(fault, target="one" if has_no_minority else target)
 
     def _hosts_of_hooks(self) -> tuple[str, ...] | None:
         """Return the only nodes on which the fault's hooks can act: those of its group. None for any."""
@@ -119,11 +121,10 @@ class Targeting:
             return None
         return self.shared.active.groups.voters(self._group)
 
-    def _is_outside_raft(self) -> bool:
-        """Return whether the step aims at a role whose nodes do not vote."""
-        return bool(self._of_role) and set(self.shared.active.groups.voters(self._group)).isdisjoint(
-            self._of_role or ()
-        )
+    def _role_lacks_voters(self) -> bool:
+        """Return whether the step aims at a role that lacks voters of the group. Targets then count its own nodes."""
+        voters = self.shared.active.groups.voters(self._group)
+        return self._of_role is not None and not set(voters) <= set(self._of_role)
 
     def _why_not_aimed(self) -> Skip | None:
         """Return why the step's role or group does not exist."""
@@ -297,7 +298,7 @@ class Targeting:
             quorum_without=quorum_without,
             quorum=quorum,
             recovered=tuple(shared.recovered),
-            voters=None if self._is_outside_raft() else shared.active.groups.voters(self._group),
+            voters=None if self._role_lacks_voters() else shared.active.groups.voters(self._group),
             among=self._of_role or self._hosts_of_hooks(),
         )
 

@@ -29,7 +29,7 @@ from capsize.errors import UsageError, no_such
 
 TRACE = "messages.jsonl"
 ROLES = {"L": "leader", "C": "candidate", "F": "follower"}
-NOT_FOR_PROGRAMS = ("status", "shape_messages", "arm", "dump_log", "force_alone", "backup", "restore")
+NOT_FOR_PROGRAMS = ("status", "group_of", "shape_messages", "arm", "dump_log", "force_alone", "backup", "restore")
 """The router provides the first two; the others need a list of failpoints, a program that is stopped, or its files."""
 HOOKS = tuple(name for name in OPTIONAL if name in declarations.REQUESTS and name not in NOT_FOR_PROGRAMS)
 """The hooks that a program can answer."""

@@ -7,7 +7,10 @@ from types import SimpleNamespace
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
+from capsize.campaign.shrink.recorded_schedule import _pin_time
 from capsize.cluster.system import GroupStatus, NodeStatus
+from capsize.config import RunConfig
+from capsize.errors import UsageError
 from capsize.history.clock import MonotonicClock
 from capsize.history.cluster.timeline import Timeline
 from capsize.nemesis.active import ActiveFaults
@@ -19,6 +22,7 @@ from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse
 from capsize.nemesis.succession import Succession
 from capsize.nemesis.trigger import Serving
+from capsize.run.plan.planner import plan_run
 
 VOTERS = {"meta": ("n1", "n2", "n3"), **{f"g{number}": ("n4", "n5", "n6") for number in range(100)}}
 ROLES = ["controller"] * 3 + ["broker"] * 3 + ["store"]
@@ -112,6 +116,7 @@ def test_damage_stays_within_a_minority_of_the_smallest_group(monkeypatch):
         ("kill@broker", "all", "n4 n5 n6"),
         ("kill-leader@controller", "leader", "n1"),
         ("kill@store", "follower", "n7"),
+        ("kill@store", "leader-minority", "n7"),
         ("kill-leader@store", "leader", ""),
         ("kill@nothing", "one", ""),
     ],
@@ -121,11 +126,27 @@ def test_a_fault_hits_only_its_role(kind, target, hit):
     assert (" ".join(fault.targets), bool(fault.skipped)) == (hit, not hit)
 
 
+def test_a_role_that_has_only_the_leader_of_a_group_is_hit_all_the_same(monkeypatch):
+    monkeypatch.setitem(VOTERS, "meta", ("n7", "n1", "n2"))
+    (fault,) = inject(active_on(Sharded()), kill("follower", kind="kill@store", role="store"))
+    assert fault.targets == ("n7",)
+
+
 def test_a_role_in_the_name_of_a_fault_is_stored_with_its_steps():
     schedule = generate_schedule(1, choose(["pause@broker"]), 30)
     names = {(step.kind, step.role, step.fault.word) for step in schedule.steps}
     assert names == {("pause-process@broker", "broker", "pause-process")}
     assert parse(schedule.to_text(), where="schedule") == schedule
+
+
+def test_an_unknown_role_is_refused_before_the_start():
+    with pytest.raises(UsageError, match="unknown role 'broker'"):
+        plan_run(RunConfig(seed=1, faults=("kill@broker",)))
+
+
+def test_a_step_keeps_its_group_when_a_schedule_is_shrunk():
+    (fault,) = inject(active_on(Sharded()), kill("leader", role="controller"))
+    assert _pin_time(kill("leader"), fault).group == "meta"
 
 
 def test_a_leader_stays_down_until_another_leads_although_writes_go_on():

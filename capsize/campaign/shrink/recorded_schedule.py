@@ -41,7 +41,8 @@ def _injected_faults(history: Path) -> dict[str, RecordedFault]:
 
 
 def _pin_time(step: Step, fault: RecordedFault) -> Step:
-    """Return a queued step with the time at which it was injected; any other step as it is."""
+    """Return the step with the Raft group that it hit; a queued one also with the time at which it was injected."""
+    step = replace(step, group=fault.detail("intend").get("group", step.group))
     return replace(step, at_s=round(fault.start_ns / 1e9, 3)) if step.queue else step
 
 

@@ -396,6 +396,9 @@ def _validate(plan: RunPlan) -> RunPlan:
     """Return the plan. Raises Refused for a fault that this system or this number of nodes rules out anywhere."""
     for step in plan.schedule.steps:
         check_target(step.fault.target, _node_names(plan))
+        if step.role is not None and step.role not in plan.system.roles:
+            known = ", ".join(plan.system.roles) or "none"
+            raise UsageError(f"{step.kind}: unknown role {step.role!r}; {plan.system.name} has {known}")
         if step.fault.least_nodes > plan.config.nodes:
             raise Refused(
                 f"--faults: {step.kind} needs {step.fault.least_nodes} nodes or more; --nodes is {plan.config.nodes}"
