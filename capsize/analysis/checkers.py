@@ -149,7 +149,7 @@ def _list_untested(evidence: Evidence) -> list[Verdict]:
     history, timeline, reads = evidence.history, evidence.timeline, evidence.reads
     verdict = coverage_gaps.find_untested(
         evidence.run,
-        {fault.name for fault in timeline.faults.values() if fault.landed},
+        {fault.name.partition("@")[0] for fault in timeline.faults.values() if fault.landed},  # without its role
         replaced=not reads & history.asked or was_asked(history, reads),
         majority_lost_power=coverage_gaps.power_loss_hit_majority(timeline.landed(), len(evidence.nodes)),
         simulated=library_verdict.was_simulated(evidence.folder),
