@@ -6,6 +6,7 @@ and the table in docs/reference/commands.md are made from it.
 
 from __future__ import annotations
 
+import math
 import re
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -29,6 +30,8 @@ USUAL_RATE = 300.0
 
 MAX_DEFAULT_LOAD_S = 600.0
 """Without --time-limit, a default run waits so long for a slow cluster to get through its faults."""
+LOAD_KEY = "load_s"
+"""In run.json: how long the faults took, if a run with the same time limit would not reach them all."""
 
 MAELSTROM = "maelstrom"
 """The system that runs the program of --bin."""
@@ -483,6 +486,13 @@ class RunConfig:
             words += ["--then", f"{key}={value}"]
         words += words_of(self, without=("seed", "system", "workload", "schedule", "faults", "options", "then"))
         return shlex.join([*words, "--seed", str(self.seed)])
+
+
+def replay_limit_s(run: Mapping[str, Any]) -> float:
+    """Return the time limit with which the schedule of a stored run reaches all faults that the run did."""
+    stored = (run.get("config", {}).get("time_limit_s"), run.get(LOAD_KEY))
+    seconds = [value for value in stored if isinstance(value, int | float) and math.isfinite(value)]
+    return max(seconds, default=RunConfig(seed=0).time_limit_s)
 
 
 def _read(config: Any, data: Mapping[str, Any]) -> Any:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import quote
 
-from capsize.config import RunConfig
+from capsize.config import RunConfig, replay_limit_s
 from capsize.diagnosis.known_bugs import matches
 from capsize.history import store
 from capsize.history.cluster.timeline import Timeline
@@ -126,7 +126,8 @@ def _repetition(stored: StoredRun, summary: Summary, files: Files) -> Repetition
         return Repetition(config.command())
     start = json.dumps({key: value for key, value in schedule.items() if key != "steps"} | {"steps": []})
     text = start.removesuffix("]}") + "\n  " + ",\n  ".join(map(json.dumps, steps)) + "\n]}"
-    return Repetition(replace(config, schedule=store.SCHEDULE).command(), store.SCHEDULE, text)
+    config = replace(config, schedule=store.SCHEDULE, time_limit_s=replay_limit_s(stored.facts))
+    return Repetition(config.command(), store.SCHEDULE, text)
 
 
 def _steps_that_struck(steps: Sequence[JsonObject], timeline: Timeline) -> list[JsonObject]:

@@ -8,13 +8,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from capsize.config import RunConfig
+from capsize.config import LOAD_KEY, RunConfig
 from capsize.history.verdict import Verdict
 from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.early_stop import EarlyStop
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
-from capsize.run.load_time import LATE_S, LOAD_KEY, late_allowance_s
+from capsize.run.load_time import LATE_S, late_allowance_s
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
@@ -183,4 +183,4 @@ def _follow_schedule(session: ClusterSession) -> None:
             if warning := early_stop.warning():
                 session.log(f"warning   {warning}")
         if session.config.is_open_ended and load_s - nemesis.clock.held_s > limit_s + LATE_S:
-            session.record.update(**{LOAD_KEY: round(load_s, 1)})
+            session.record.update(**{LOAD_KEY: float(round(load_s))})

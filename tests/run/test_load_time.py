@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
+from fake_cluster import World, cluster_of
 
 from capsize.campaign.finding.sources import config_of
-from capsize.config import MAX_DEFAULT_LOAD_S, RunConfig
+from capsize.config import LOAD_KEY, MAX_DEFAULT_LOAD_S, RunConfig
 from capsize.errors import Refused
-from capsize.run.load_time import LATE_S, LOAD_KEY, late_allowance_s
-from capsize.run.plan.planner import plan_run
+from capsize.history import store
+from capsize.run import runner
+from capsize.run.load_time import LATE_S, late_allowance_s
+from capsize.run.plan.planner import CreatedCluster, plan_run
 
 
 @pytest.fixture
@@ -37,7 +41,7 @@ def test_a_run_with_a_limit_or_named_faults_does_not_go_on(slow: str, chosen: di
 def test_a_replay_has_the_time_that_the_run_took() -> None:
     run = {"config": RunConfig(seed=1).to_json()}
     assert config_of(run).time_limit_s == 30
-    assert config_of(run | {LOAD_KEY: 140.2}).time_limit_s == 141
+    assert config_of(run | {LOAD_KEY: 141.0}).time_limit_s == 141
 
 
 def test_the_time_to_rejoin_lengthens_only_the_default_recovery(slow: str) -> None:
@@ -49,3 +53,22 @@ def test_naming_a_workload_offers_its_operations(slow: str) -> None:
     assert plan_run(RunConfig(seed=1, system=slow, workload="unique-ids")).workload.name == "unique-ids"
     with pytest.raises(Refused, match=r"add 'kafka' to client\.workloads"):
         plan_run(RunConfig(seed=1, system=slow, workload="kafka"))
+
+
+@pytest.mark.slow
+@pytest.mark.realtime
+def test_a_run_goes_on_for_its_faults_names_them_and_stores_its_length(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(RunConfig, "is_open_ended", True)  # so that a limit of 1 s stands for the usual 30 s
+    monkeypatch.setattr(runner, "LATE_S", 0.0)
+    config = RunConfig(seed=1, system="fake_cluster:FakeSystem", faults=("default-2",), time_limit_s=1.0)
+    listener = Mock()
+
+    def create(plan, label) -> CreatedCluster:
+        return CreatedCluster(cluster_of(World(), plan.system, ("processes", "network")), "fake")
+
+    finished = runner.run(config, tmp_path, open_backend=create, listener=listener)
+    assert "before its turn" not in (finished.folder / store.HISTORY).read_text()
+    assert any("1 more fault: " in call.args[0].waits_for for call in listener.show.call_args_list)
+    assert config_of(store.read_json(finished.folder / store.RUN)).time_limit_s > 2

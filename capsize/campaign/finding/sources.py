@@ -19,14 +19,13 @@ from capsize.campaign.shrink.recorded_schedule import only_struck
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.trial import TRIAL, read_trial
 from capsize.cluster.fetch.versions import is_release
-from capsize.config import RunConfig
+from capsize.config import RunConfig, replay_limit_s
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
 from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.stored_run import FINDING, StoredRun
-from capsize.run.load_time import replay_limit_s
 
 LIBRARY_PREFIX = f"{library_verdict.FOLDER}-"
 

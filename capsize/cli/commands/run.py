@@ -16,7 +16,7 @@ import click
 from capsize.analysis.ignoring import Ignored
 from capsize.cli import ci_output, options
 from capsize.cli.progress import Progress
-from capsize.config import RunConfig, SchedulePattern, words_of
+from capsize.config import RunConfig, SchedulePattern, replay_limit_s, words_of
 from capsize.history.store import SCHEDULE
 from capsize.report.text import not_tested, note_lines, render, unchecked
 from capsize.text.wrapping import wrapped
@@ -152,7 +152,6 @@ def _earlier_failure(finished: Finished) -> str | None:
     The command tests today's program and options under the earlier faults.
     """
     from capsize.report.stored_run import StoredRun
-    from capsize.run.load_time import replay_limit_s
 
     folder, config = finished.folder, finished.config
     if finished.verdict.valid is not True:
