@@ -37,6 +37,8 @@ TRIES_THAT_SHOULD_DO = 20
 """An operation type that never succeeded in this many tries counts as untested."""
 ENOUGH_ANSWERS, ENOUGH_SHARE = 5, 0.01
 """A load that reaches neither has only stray answers, as a node gives them between two kills."""
+RESTART_NS = 3 * 10**9
+"""A restart and an election take this long even in a quick system."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,6 +137,8 @@ def _served_nothing(history: History, timeline: Timeline) -> str | None:
     landed_ns = [fault.time_ns("inject") or fault.start_ns for fault in timeline.faults.values() if fault.landed]
     _, end_ns = _load(timeline)
     if not landed_ns or end_ns is None or "by-hand" in timeline.phases:  # a test may expect only refusals
+        return None
+    if end_ns - min(landed_ns) < RESTART_NS:  # a fault at the very end of the load is tested by the final reads
         return None
     columns = history.columns
     since = columns.outcome[(columns.call_ns >= min(landed_ns)) & (columns.call_ns < end_ns)]

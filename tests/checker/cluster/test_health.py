@@ -314,20 +314,26 @@ def valid(*parts: list[Event], axis: Axis = Axis.COVERAGE) -> object:
     return judged(events, kinds=()).axes[axis].valid
 
 
-SLOW_KILL = [fault("kill", "intend", 2.2), fault("kill", "inject", 3), fault("kill", "probe", 3.1, landed=True)]
+def kill_at(at_s: float) -> list[Event]:
+    return [fault("kill", "intend", 1.6), fault("kill", "inject", at_s), fault("kill", "probe", 3.1, landed=True)]
+
+
+EARLY_LOAD = [phase("load", 0), *op(1, "write", 1, "ok", value=5), *op(1, "read", 1.5, "ok", result=5)]
+SLOW_KILL = kill_at(2)
 COVERAGE = {
-    "nothing served since the fault": (LANDED + many(1, "fail"), "unknown"),
-    "nothing asked": (LANDED, True),
+    "nothing served since the fault": (SLOW_KILL + many(1, "fail"), "unknown"),
+    "the fault came at the end": (kill_at(2.001) + many(1, "fail"), True),
+    "nothing asked": (SLOW_KILL, True),
     "no fault": (many(1, "fail"), True),
     "skipped fault": ([fault("kill", "skip", 3), *many(1, "fail")], True),
     "missed fault": ([fault("kill", "probe", 3, landed=False)], "unknown"),
-    "by hand": ([phase("by-hand", 0), *LANDED, *many(1, "fail")], True),
-    "served while the fault began": (SLOW_KILL + many(9, "ok", 2.5) + many(1, "fail"), "unknown"),
-    "served when it had landed": (SLOW_KILL + many(1, "ok", 3) + many(1, "fail"), True),
-    "served after the load": (LANDED + many(1, "fail") + many(1, "ok", 5), "unknown"),
-    "one in a hundred": (LANDED + many(1, "ok", 3.5) + many(99, "fail"), True),
-    "a stray answer": (LANDED + many(1, "ok", 3.5) + many(100, "fail"), "unknown"),
-    "five answers": (LANDED + many(5, "ok", 3.5) + many(600, "fail"), True),
+    "by hand": ([phase("by-hand", 0), *SLOW_KILL, *many(1, "fail")], True),
+    "served while the fault began": (SLOW_KILL + many(9, "ok", 1.8) + many(1, "fail"), "unknown"),
+    "served when it had landed": (SLOW_KILL + many(1, "ok", 2) + many(1, "fail"), True),
+    "served after the load": (SLOW_KILL + many(1, "fail") + many(1, "ok", 5), "unknown"),
+    "one in a hundred": (SLOW_KILL + many(1, "ok", 3.5) + many(99, "fail"), True),
+    "a stray answer": (SLOW_KILL + many(1, "ok", 3.5) + many(100, "fail"), "unknown"),
+    "five answers": (SLOW_KILL + many(5, "ok", 3.5) + many(600, "fail"), True),
     "a kind failed 19 times": (many(19, "fail", f="delete"), True),
     "a kind failed 20 times": (many(20, "fail", f="delete"), "unknown"),
     "stopped at an anomaly": ([phase("stopped", 4)], "unknown"),
@@ -344,7 +350,7 @@ COVERAGE = {
 @pytest.mark.parametrize("case", COVERAGE)
 def test_one_fact_decides_about_coverage(case: str) -> None:
     events, expected = COVERAGE[case]
-    assert valid(LOAD, events, FINAL, DONE) == expected
+    assert valid(EARLY_LOAD, events, FINAL, DONE) == expected
 
 
 @pytest.mark.parametrize(("until_s", "expected"), [(None, "unknown"), (12.9, "unknown"), (13, False)])
