@@ -36,6 +36,7 @@ from capsize.trace.seeking_reader import Traces, open_traces
 log = logging.getLogger(__name__)
 MAX_ROWS = 8
 MAX_PLAIN_VALUE = 24
+MAX_WHOLE_LIST = 48
 NOT_OBSERVED = ("cause", "other-cause", "no-cause", "cause-log", "crash-time", "group")
 """Lines of the diagnosis that other fields of a summary replace."""
 LOG_SLACK_NS = 10**9
@@ -200,6 +201,8 @@ def _with_rows(summary: Summary, traces: Traces) -> Summary:
         return summary
     if "cycle" in example.details:
         return replace(summary, proof=None)
+    if any(isinstance(op.result, tuple) and len(str(op.result)) > MAX_WHOLE_LIST for op in example.operations):
+        return summary  # the rows may cut the very element that is wrong
     is_plain = example.name in ("stale-read", "lost-write") and len(example.operations) <= MAX_OPERATIONS
     is_plain &= all(
         not isinstance(op.result, tuple) and len(str(op.result)) <= MAX_PLAIN_VALUE for op in example.operations

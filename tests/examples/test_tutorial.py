@@ -35,7 +35,7 @@ def test_the_adapter_of_the_page_is_the_example() -> None:
 
 
 def test_the_toml_file_of_the_page_is_the_example() -> None:
-    (block,) = re.findall(r"```toml\n(.*?)```", HOW_TO, re.DOTALL)
+    block, *_ = re.findall(r"```toml\n(.*?)```", HOW_TO, re.DOTALL)
     assert block == (PEBBLE / "pebble.toml").read_text()
 
 

@@ -75,6 +75,8 @@ class World:
 class FakeNode:
     """A node, its agent and all parts of the agent in one object."""
 
+    role = None
+
     def __init__(self, world: World, name: str) -> None:
         self.world, self.name = world, name
         self.address = self.advertised_host = "127.0.0.1"

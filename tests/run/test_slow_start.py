@@ -24,8 +24,8 @@ def test_a_slow_start_is_awaited_after_a_warning_with_the_reason():
     assert "no leader" in session.messages[0]
 
 
-def test_a_cluster_that_never_starts_names_the_option():
-    with pytest.raises(NotReady, match=r"no leader.*start_timeout_s"):
+def test_a_cluster_that_never_starts_keeps_the_first_reason():
+    with pytest.raises(NotReady, match=r"no leader; nor 90 s later"):
         session_of(0.0, NotReady("no leader"), NotReady("still none"))._wait_ready()
 
 

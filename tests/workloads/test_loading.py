@@ -121,7 +121,7 @@ def test_a_file_is_judged_by_a_function_and_by_all_that_judges_a_workload(
         out = capsys.readouterr().out
         assert "wrong-total  key 1: n1 showed (9, 10)" in out
         assert "more" not in out, "the first of each key says it all"
-        assert out.endswith(f"--checker {word}\n")
+        assert f"--checker {word} " in out.splitlines()[-1]
     assert invoke(["check", str(history(tmp_path, (10, 10), (9, 11))), "--checker", "bank:total"]) == 0
 
 

@@ -108,7 +108,7 @@ class PathResult:
             )
         notes = [figures.get("also_possible", ""), *self.notes]
         notes += warnings(self.verdict, {}) if self.verdict.valid is True else []
-        notes += unchecked(self.verdict) if self.summary is None else []
+        notes += unchecked(self.verdict) if self.summary is None or "stored" in figures else []
         lines += [f"  note    {note}" for note in notes if note]
         lines += [*slow_probe_lines(self.verdict), *untested_lines(self.verdict)]
         if self.report is not None:

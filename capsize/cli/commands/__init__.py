@@ -18,7 +18,7 @@ COMMAND_GROUPS = {
     "Find a bug": {
         "run": "Test a cluster once, and check its history.",
         "campaign": "Run many tests, and print one verdict.",
-        "hunt": "Search for bugs for hours, and write them up.",
+        "hunt": "Search for bugs for minutes or hours, and write them up.",
         "simulate": "Run a Raft library in virtual time.",
         "check": "Check histories and stored runs.",
     },

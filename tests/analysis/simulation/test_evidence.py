@@ -40,7 +40,7 @@ ANSWERS = {
 def expect_same_as_in_the_hunt(testbed, trial: Trial, folder: Path) -> Verdict:
     """Store a trial; the hunt's result, verdict.json and a new check must agree."""
     result = testbed.execute(trial)
-    testbed.keep(trial, folder, "capsize simulate")
+    testbed.keep(trial, folder, testbed.command(trial, folder))
     verdict = Verdict.from_json(expect_same_verdict(folder))
     assert (verdict.valid, set(anomaly_names(verdict))) == (result.valid, set(result.alarms))
     return verdict
@@ -110,9 +110,9 @@ def test_readers_of_version_1_refuse_a_simulated_run(violation: Path) -> None:
     assert json.loads((violation / "run.json").read_text())["version"] == 2
 
 
-def test_replay_names_the_command_that_repeats_a_simulated_run(violation: Path, capsys) -> None:
-    assert invoke(["replay", str(violation)]) == 254
-    assert "`capsize simulate`" in capsys.readouterr().err
+def test_replay_repeats_a_simulated_run_with_its_driver(violation: Path, tmp_path: Path, capsys) -> None:
+    assert invoke(["replay", str(violation), "--store", str(tmp_path)]) == 1
+    assert "violation-own-rule came back" in capsys.readouterr().out
 
 
 def test_the_verdict_follows_from_the_facts_and_not_from_the_stored_one(run: Path) -> None:

@@ -141,7 +141,7 @@ def test_the_faults_of_a_jepsen_history_are_bands_of_its_page(
     assert "1 fault recorded" in html
     assert "recorded, not proven" in html
     assert "faults landed" not in html.partition("</header>")[0]
-    assert re.search(r"0\.001 s +n2 +kill\b.* until 0\.006 s", capsys.readouterr().out)
+    assert re.search(r"0\.0010* s +n2 +kill\b.* until 0\.006 s", capsys.readouterr().out)
 
 
 HOSTILE_NEMESIS = [

@@ -24,8 +24,10 @@ def test_longer_timeouts_make_longer_elections(name: str, options: dict[str, str
     assert make(name, {}).election_s < least_s <= make(name, options).election_s
 
 
-def test_slow_elections_get_no_brisk_faults() -> None:
-    assert plan_run(RunConfig(seed=1, system="etcd", options={"election_ms": "20000"})).config.pattern.mix == "turns"
+def test_slow_elections_get_brisk_faults_only_if_the_run_may_last() -> None:
+    slow = {"seed": 1, "system": "etcd", "options": {"election_ms": "20000"}}
+    assert plan_run(RunConfig(**slow)).config.pattern.mix == "brisk"
+    assert plan_run(RunConfig(**slow, time_limit_s=31)).config.pattern.mix == "turns"
 
 
 @pytest.mark.parametrize("programs", [("etcd", "etcdutl"), ("etcd",)])

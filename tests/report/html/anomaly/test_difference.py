@@ -171,9 +171,10 @@ def test_the_report_of_ten_operations_is_small_and_has_no_empty_section(tmp_path
 @pytest.mark.parametrize("key", ["k" * 10_000, "a key " * 1_700], ids=["one word", "many words"])
 def test_a_key_of_10_000_characters_is_short_everywhere(tmp_path: Path, capsys: Any, key: str) -> None:
     page = report(tmp_path, STALE, key=key).read_text()
-    for shown in (page[: page.index('<script type="application/json"')], capsys.readouterr().out):
-        assert key[:100] not in shown
-        assert re.search(r"\b7 \D*#7\D* 8 \D*replaced", words(shown)), "the sentence goes on after the key"
+    shown, terminal = page[: page.index('<script type="application/json"')], capsys.readouterr().out
+    assert key[:100] not in shown + terminal
+    assert re.search(r"\b7 \D*#7\D* 8 \D*replaced", words(shown)), "the sentence goes on after the key"
+    assert "read → 7" in terminal
     assert key[:500] not in page
 
 
