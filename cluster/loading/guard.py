@@ -26,6 +26,11 @@ WITHIN_S: Mapping[str, float] = {
     "learners": 10.0, "force_alone": 60.0, "backup": 60.0, "restore": 120.0, "group_of": 10.0,
 }  # fmt: skip
 """How long a hook may take before it counts as hanging; callers of `status` have their own limit."""
+LENGTHENED_BY: Mapping[str, str] = {
+    **dict.fromkeys(("transfer_leadership", "add_member", "remove_member", "snapshot"), "rejoin_s"),
+    **dict.fromkeys(("prepare", "library", "install", "restore", "dump_log", "force_alone", "backup"), "start_timeout_s"),
+}
+"""The settings that give slow work more time. Other hooks are asked again and again, also of nodes that are cut off."""
 
 
 def _is(kind: type) -> Callable[[object], bool]:
@@ -89,7 +94,7 @@ def _guard_hook(system: System, name: str, hook: Callable[..., Any]) -> Callable
     def guarded(*args: Any) -> Any:
         arguments = ", ".join(map(_shown, args))
         where = f"{adapter}.{name}({arguments})"
-        result = _bounded(where, name, hook, args)
+        result = _bounded(where, system, name, hook, args) if name in WITHIN_S else hook(*args)
         expected = RETURNS.get(name)
         if expected is not None and not expected[1](result):
             raise AdapterError(f"{where} returned {brief(result)}; expected {expected[0]}")
@@ -105,18 +110,23 @@ def _shown(argument: object) -> str:
     return argument.name if isinstance(argument, Node) else repr(argument)
 
 
-def _bounded(where: str, name: str, hook: Callable[..., Any], args: tuple[Any, ...]) -> Any:
-    """Call the hook, in a separate thread if it has a time limit; a hook that hangs keeps that thread."""
-    if name not in WITHIN_S:
-        return hook(*args)
+def limit_s(system: System, name: str) -> float:
+    """Return how long a hook of `WITHIN_S` may take."""
+    return max(WITHIN_S[name], getattr(system, LENGTHENED_BY[name]) if name in LENGTHENED_BY else 0.0)
+
+
+def _bounded(where: str, system: System, name: str, hook: Callable[..., Any], args: tuple[Any, ...]) -> Any:
+    """Call the hook in a separate thread; a hook that hangs keeps that thread."""
+    within_s = limit_s(system, name)
     answer = in_background(where, lambda: hook(*args))
     try:
-        return answer.result(WITHIN_S[name])
+        return answer.result(within_s)
     except (CapsizeError, DefiniteError):
         raise
     except Exception as error:  # an adapter's own code
         if not answer.done():
-            raise AdapterError(f"{where} did not return within {WITHIN_S[name]:g} s") from None
+            remedy = f"{LENGTHENED_BY[name]} gives it longer" if name in LENGTHENED_BY else "this limit is fixed"
+            raise AdapterError(f"{where} did not return within {within_s:g} s; {remedy}") from None
         raise AdapterError(f"{where} raised {in_words(error)}{line_of(error)}") from error
 
 

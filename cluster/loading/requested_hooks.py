@@ -14,7 +14,7 @@ from types import NoneType
 from typing import Any, Protocol
 
 from capsize.cluster.loading.declarations import REQUESTS, Hook
-from capsize.cluster.loading.guard import WITHIN_S
+from capsize.cluster.loading.guard import WITHIN_S, limit_s
 from capsize.cluster.loading.typed_values import WrongValueError, convert
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.json_lines import ProgramClient
@@ -72,7 +72,7 @@ class HookRequests:
 
     def _send(self, hook: Hook, node: Node, value: Any) -> Any:
         client = self._connect(node)
-        client.timeout_s = SHARE * WITHIN_S.get(hook.name, USUAL_S)
+        client.timeout_s = SHARE * (limit_s(self._system, hook.name) if hook.name in WITHIN_S else USUAL_S)
         with contextlib.closing(client):
             try:
                 client.open()

@@ -174,6 +174,9 @@ def test_a_hook_that_hangs_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> No
     monkeypatch.setattr(guard_file, "WITHIN_S", {"install": 0.1})
     with pytest.raises(AdapterError, match=r"Hanging\.install\('n1'\) did not return within 0\.1 s"):
         guard(Hanging()).install(NODE)
+    Hanging.start_timeout_s = 0.2
+    with pytest.raises(AdapterError, match=r"within 0\.2 s; start_timeout_s"):
+        guard(Hanging()).install(NODE)
 
 
 def test_a_client_that_answers_nonsense_is_named_and_closing_never_raises() -> None:
