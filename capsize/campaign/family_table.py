@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
+from capsize.history.health_figures import HealthFigures
 from capsize.nemesis.families import TYPICAL_FAULTS, family_of
 from capsize.run.runner import Finished
 
@@ -32,8 +33,8 @@ def count_families(runs: Iterable[Finished]) -> list[FamilyRow]:
 def _count(runs: Sequence[Finished]) -> list[FamilyRow]:
     landed = Counter[str | None]()
     for run in runs:
-        for name, counts in run.verdict.figures.get("health", {}).get("faults", {}).items():
-            landed[family_of(name)] += counts["landed"]
+        for name, counts in HealthFigures.of(run.verdict.figures).faults.items():
+            landed[family_of(name)] += counts.landed
     rows: list[FamilyRow] = []
     for family, faults in TYPICAL_FAULTS.items():
         reasons = [run.families[family] for run in runs if run.families]

@@ -6,13 +6,14 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from capsize.analysis.simulation.applied_checks import DEADLINES, LABELS, LIVENESS, REASONS, SAFETY
+from capsize.analysis.simulation.applied_checks import DEADLINES, LABELS, LIVENESS, REASONS, REFERENCE_REASONS, SAFETY
 from capsize.campaign.hunt.never_succeeded import NeverSucceeded
 from capsize.campaign.testbeds.diagnosed import Diagnosed
 from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, validity_name
 from capsize.report.ci_result import Result
+from capsize.simulator.drivers import reference
 from capsize.text.formatting import count
 from capsize.text.wrapping import wrapped
 
@@ -45,13 +46,13 @@ class CheckCounts:
             for check in LABELS
         }
 
-    def as_text(self) -> list[str]:
-        """Return the counts, and a line for each obstacle."""
+    def as_text(self, *, has_driver: bool = True) -> list[str]:
+        """Return the counts, and a line for each obstacle. The reference Raft has no driver to change."""
         lines: list[str] = []
         for axis, checks in (("safety", SAFETY), ("liveness", LIVENESS), ("deadlines", DEADLINES)):
             if judged := [f"{label} {self._judged[check]:,}" for check, label in checks.items() if self._judged[check]]:
                 lines.append(f"  judged  {axis}: {', '.join(judged)}")
-        for obstacle, reason in REASONS.items():
+        for obstacle, reason in (REASONS if has_driver else REFERENCE_REASONS).items():
             counts = {label: self._skipped[check, obstacle] for check, label in LABELS.items()}
             if skipped := [f"{label} {runs:,}" for label, runs in counts.items() if runs]:
                 lines.append(f"  skipped {', '.join(skipped)}: {reason}")
@@ -180,7 +181,7 @@ class Results:
         if complete and self.proved and not self.invalid and not ignored:
             played = f"{count(len(scripts), 'script')} breaks {self.about}: {count(len(trials), 'run')}"
             lines.append(f"No single fault at any place of {played}.")
-        lines += self.checks.as_text()
+        lines += self.checks.as_text(has_driver=self.about != reference.NAME)
         if weak and self.proved:
             why = f"the first one: seed {weak[0].trial.seed}, {weak[0].missing}"
             lines.append(f"  note    {len(weak):,} of {count(len(trials), 'run')} proved too little; {why}")

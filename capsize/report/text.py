@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capsize.diagnosis.known_bugs import matches
+from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
 from capsize.text.formatting import count, terminal_line, visible
@@ -45,13 +46,8 @@ def note_lines(text: str, commands: Sequence[str] = ()) -> list[str]:
     return [*wrapped("  note    ", text, NOTE_LINES), *(f"            {terminal_line(each)}" for each in commands)]
 
 
-def health_of(verdict: Verdict) -> JsonObject:
-    """Return the figures of a run's health: operations, faults, outcomes …"""
-    return JsonObject.of(verdict.figures.get("health"))
-
-
 def operations_of(*verdicts: Verdict) -> int:
-    return sum(health_of(verdict).whole("operations") or 0 for verdict in verdicts)
+    return sum(HealthFigures.of(verdict.figures).operations or 0 for verdict in verdicts)
 
 
 def headline(verdict: Verdict, *, workload: str, seed: int) -> str:
@@ -79,10 +75,11 @@ def faults_landed(*verdicts: Verdict) -> str:
 
 def landed_counts(*verdicts: Verdict) -> str | None:
     """Return "8/9, 1 skipped": the faults that landed, of those intended; None if the runs had no faults."""
-    kinds = [JsonObject.of(by) for verdict in verdicts for by in health_of(verdict).child("faults").values()]
+    kinds = [kind for verdict in verdicts for kind in HealthFigures.of(verdict.figures).faults.values()]
     if not kinds:
         return None
-    intended, landed, skipped = (sum(by.whole(w) or 0 for by in kinds) for w in ("intended", "landed", "skipped"))
+    intended, landed = sum(kind.intended for kind in kinds), sum(kind.landed for kind in kinds)
+    skipped = sum(kind.skipped for kind in kinds)
     return f"{landed}/{intended}" + (f", {skipped} skipped" if skipped else "")
 
 
@@ -121,7 +118,7 @@ def render(
         lines += [line for note in warnings(verdict, run) for line in note_lines(note)]
         lines += gaps_line([verdict], JsonObject.of(verdict.figures.get("untested")).text("summary"))
     else:
-        lines += [line for note in (*unchecked(verdict), *remarks(verdict, run, repeat)) for line in note_lines(note)]
+        lines += [line for note in (*unchecked(verdict), *remarks(verdict, run)) for line in note_lines(note)]
         lines += untested_lines(verdict)
     return "\n".join(map(terminal_line, [*lines, *ending]))
 
@@ -145,18 +142,18 @@ def slow_probe_lines(verdict: Verdict) -> list[str]:
 
 def warnings(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
     """Return the remarks without which a valid verdict would promise too much."""
-    notes = (low_rate(verdict, run), few_succeeded(verdict, below=FEW_SUCCEEDED))
+    notes = (low_rate(verdict, run), few_succeeded(verdict, below=FEW_SUCCEEDED), longest_stall(verdict, LONG_GAP_S))
     return [note for note in notes if note]
 
 
-def remarks(verdict: Verdict, run: Mapping[str, Any], repeat: str) -> list[str]:
+def remarks(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
     """Return the notes on how the faults and the load went."""
     notes = (
         *skip_reasons(verdict),
         *missed_faults(verdict),
         low_rate(verdict, run),
         few_succeeded(verdict),
-        long_gap(verdict, repeat),
+        long_gap(verdict, run),
         longest_stall(verdict),
         simulated(verdict),
     )
@@ -314,8 +311,8 @@ def client_program(run: Mapping[str, Any]) -> str:
 
 def low_rate(verdict: Verdict, run: Mapping[str, Any]) -> str:
     """Return a note if clients sent far fewer operations than the user asked for, or hardly any, else ""."""
-    rate, failures = map(health_of(verdict).child, ("rate", "failures"))
-    wanted, asked = rate.get("wanted"), rate.get("asked")
+    health = HealthFigures.of(verdict.figures)
+    wanted, asked, failures = health.wanted_rate, health.asked_rate, health.failures
     if wanted is None or asked is None:
         return ""
     from capsize.checker.failure_reasons import NO_ANSWER
@@ -334,8 +331,8 @@ def low_rate(verdict: Verdict, run: Mapping[str, Any]) -> str:
 
 def few_succeeded(verdict: Verdict, below: float = MANY_FAILED) -> str:
     """Return a note with the reasons if a run is valid but less than this share of operations succeeded, else ""."""
-    outcomes, failures = map(health_of(verdict).child, ("outcomes", "failures"))
-    ok, asked = (sum(by.get("ok", 0) for by in outcomes.values()), sum(sum(by.values()) for by in outcomes.values()))
+    health = HealthFigures.of(verdict.figures)
+    ok, asked, failures = health.successes, sum(by.total() for by in health.outcomes.values()), health.failures
     if verdict.valid is not True or ok >= below * asked:
         return ""
     from capsize.checker.failure_reasons import NOT_LEADER
@@ -347,31 +344,30 @@ def few_succeeded(verdict: Verdict, below: float = MANY_FAILED) -> str:
     return f"only {ok:,} of {asked:,} operations succeeded{little}{why and f': {why}'}"
 
 
-def long_gap(verdict: Verdict, repeat: str) -> str:
-    """Return a note if nothing succeeded for long and several kinds of faults may have overlapped, else ""."""
-    health = health_of(verdict)
-    gap_s = health.get("longest_gap_s") or 0
-    if gap_s < LONG_GAP_S or len(health.child("faults")) < 2 or "--mix" in repeat or "--schedule" in repeat:
-        return ""
-    return f"no operation succeeded for {gap_s:.0f} s; --mix turns injects one fault at a time"
+def long_gap(verdict: Verdict, run: Mapping[str, Any]) -> str | None:
+    """Return a note if nothing succeeded for long, and several kinds of faults may have overlapped."""
+    health, config = HealthFigures.of(verdict.figures), JsonObject.of(run.get("config"))
+    may_overlap = config.child("pattern").text("mix") == "overlap" and not config.get("schedule")
+    if (health.longest_gap_s or 0) < LONG_GAP_S or len(health.faults) < 2 or not may_overlap:
+        return None
+    return f"no operation succeeded for {health.longest_gap_s:.0f} s; --mix turns injects one fault at a time"
 
 
-def longest_stall(verdict: Verdict) -> str:
-    """Return a note on the longest stall that broke no promise, else ""."""
+def longest_stall(verdict: Verdict, least_s: float = 0.0) -> str | None:
+    """Return a note on the longest stall that broke no promise, if it lasted `least_s`."""
     stalls = JsonObject.of(verdict.figures.get("progress")).children("stalls")
-    return stalls[0].text("note") if stalls else ""
+    return next((stall.text("note") for stall in stalls if (stall.number("seconds") or 0) >= least_s), None)
 
 
 def skip_reasons(verdict: Verdict) -> list[str]:
     """Return why faults were skipped. The axes name a kind that never landed, unless the run could do without it."""
-    health = health_of(verdict)
     notes: list[str] = []
     never_landed: dict[str, list[str]] = {}
-    for kind, reasons in health.child("skipped_because").items():
-        by = health.child("faults").child(kind)
-        if by.get("landed") and reasons:
+    for kind, faults in HealthFigures.of(verdict.figures).faults.items():
+        reasons = faults.skipped_because
+        if faults.landed and reasons:
             more = f" (and {count(len(reasons) - 1, 'other reason')}, in the report)" if len(reasons) > 1 else ""
-            notes.append(f"{kind}: {by.get('skipped', 0)} skipped: {reasons[0]}{more}")
+            notes.append(f"{kind}: {faults.skipped} skipped: {reasons[0]}{more}")
         elif reasons and verdict.valid is True:
             never_landed.setdefault(reasons[0], []).append(kind)
     left_out = [f"{', '.join(kinds)}: skipped: {reason}" for reason, kinds in never_landed.items()]
@@ -380,10 +376,9 @@ def skip_reasons(verdict: Verdict) -> list[str]:
 
 def missed_faults(verdict: Verdict) -> list[str]:
     """Return which faults did not land, for kinds that mostly did."""
-    health = health_of(verdict)
     notes: list[str] = []
-    for kind, seen in health.child("missed_because").items():
-        landed = health.child("faults").child(kind).get("landed", 0)
-        if landed >= len(seen):
-            notes.append(f"{kind}: {len(seen)} of {landed + len(seen)} did not land, {seen[0]}")
+    for kind, faults in HealthFigures.of(verdict.figures).faults.items():
+        missed = len(faults.missed_because)
+        if 0 < missed <= faults.landed:
+            notes.append(f"{kind}: {missed} of {faults.landed + missed} did not land, {faults.missed_because[0]}")
     return notes[:REASONS_SHOWN]

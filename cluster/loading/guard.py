@@ -28,7 +28,9 @@ WITHIN_S: Mapping[str, float] = {
 """How long a hook may take before it counts as hanging; callers of `status` have their own limit."""
 LENGTHENED_BY: Mapping[str, str] = {
     **dict.fromkeys(("transfer_leadership", "add_member", "remove_member", "snapshot"), "rejoin_s"),
-    **dict.fromkeys(("prepare", "library", "install", "restore", "dump_log", "force_alone", "backup"), "start_timeout_s"),
+    **dict.fromkeys(
+        ("prepare", "library", "install", "restore", "dump_log", "force_alone", "backup"), "start_timeout_s"
+    ),
 }
 """The settings that give slow work more time. Other hooks are asked again and again, also of nodes that are cut off."""
 

@@ -77,15 +77,6 @@ def test_refusals_by_other_nodes_than_the_leader_are_no_reason_for_doubt() -> No
     assert "note" not in text(of)
 
 
-def test_a_long_silence_under_faults_that_overlap_names_the_mix_that_has_one_at_a_time() -> None:
-    of = verdict(True, longest_gap_s=42.304)
-    assert re.search(r"  note +no operation\D*42 s\b.*--mix turns", text(of))
-    assert "no operation succeeded" not in text(verdict(True, longest_gap_s=9.0))
-    assert "no operation succeeded" not in render(
-        of, workload="register", seed=7, report=None, repeat=f"{REPEAT} --mix turns"
-    )
-
-
 def test_why_faults_were_skipped_is_a_note_unless_the_verdict_gives_it_as_a_reason() -> None:
     faults = {
         "kill-leader": {"intended": 4, "landed": 4, "skipped": 2, "failed": 0},

@@ -50,6 +50,12 @@ REASONS: Mapping[str, str] = {
     Obstacle.ALL_DROPPABLE: "`drops` in `hello` excused every request",
     Obstacle.NO_FACTS: "no node did what it checks; the driver must report the steps `members`, `vote` and `logged`",
 }
+REFERENCE_REASONS: Mapping[str, str] = {
+    **REASONS,
+    Obstacle.NO_CLAIM: "the reference Raft makes no such claim with these settings",
+    Obstacle.NO_TIMEOUT: "the reference Raft promises no deadlines",
+    Obstacle.NO_PROMISE: "the reference Raft makes no such promise",
+}
 
 
 def list_checks(evidence: SimulatedEvidence) -> list[Verdict]:

@@ -11,6 +11,7 @@ from typing import Any
 
 from capsize.history import store
 from capsize.history.cluster.timeline import Timeline
+from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.families import family_of
 from capsize.text.formatting import count
@@ -43,10 +44,10 @@ class Tried:
     def add(self, run: Path, workload: str) -> list[str]:
         """Count a stored run; return a sentence for each thing that is left out from now on. Raises StoreError."""
         verdict = JsonObject.of(store.read_json(run / store.VERDICT))
-        health = verdict.child("figures").child("health")
+        health = HealthFigures.of(verdict.child("figures"))
         self.unknown_runs += verdict.get("valid") == "unknown"
-        self.operations += health.get("operations", 0)
-        return [*self._add_workload(workload, health.child("outcomes")), *self.add_faults(run)]
+        self.operations += health.operations or 0
+        return [*self._add_workload(workload, health.outcomes), *self.add_faults(run)]
 
     def _add_workload(self, workload: str, outcomes: Mapping[str, Any]) -> list[str]:
         self.runs[workload] += 1

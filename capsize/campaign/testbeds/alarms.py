@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name
 from capsize.analysis.simulation.health import NEVER
+from capsize.history.health_figures import HealthFigures
 from capsize.history.verdict import Axis, Verdict
 
 
@@ -31,7 +32,7 @@ def any_succeeded(verdict: Verdict) -> bool:
 
 def count_successes(verdict: Verdict) -> int:
     """Return how many operations succeeded."""
-    return sum(int(by.get("ok", 0)) for by in verdict.figures.get("health", {}).get("outcomes", {}).values())
+    return HealthFigures.of(verdict.figures).successes
 
 
 def why_unknown(verdict: Verdict) -> str:

@@ -20,6 +20,7 @@ from capsize.history.formats import read_history, recognise
 from capsize.history.formats.append_answers import with_reads_for_appends
 from capsize.history.formats.folders import is_run
 from capsize.history.formats.joined import Joined, files_of
+from capsize.history.health_figures import HealthFigures
 from capsize.history.store import HISTORY, RUN, read_json
 from capsize.history.verdict import Verdict, validity_name
 from capsize.report.text import (
@@ -324,8 +325,8 @@ def _check_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -
     workload = _workload_of(run)
 
     def take(verdict: Verdict) -> None:
-        figures = verdict.figures.get("health", {})  # a time limit may end before they are known
-        operations, keys = int(figures.get("operations", 0)), int(figures.get("keys", 0))
+        health = HealthFigures.of(verdict.figures)
+        operations, keys = health.operations or 0, health.keys or 0  # a time limit may end before they are known
         on_verdict(
             PathResult(
                 path,

@@ -13,6 +13,7 @@ from capsize.checker.explain.roles import ROLES
 from capsize.checker.models.model import plain
 from capsize.diagnosis.root_cause.consequences import LOSSES
 from capsize.diagnosis.root_cause.parts import short_key
+from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import seconds
@@ -173,8 +174,7 @@ def _role(wrong: Wrong) -> str:
 
 def _kinds_answered(figures: Mapping[str, Any]) -> int:
     """Return how many kinds of operations succeeded."""
-    health: Any = figures.get("health", {})
-    return sum(1 for by in (health.get("outcomes") or {}).values() if by.get("ok"))
+    return sum(1 for by in HealthFigures.of(figures).outcomes.values() if by["ok"])
 
 
 def _seen(group: Sequence[Wrong]) -> str:

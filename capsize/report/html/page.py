@@ -166,7 +166,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         diagnosis=[(visible(label, 80), shown(text)) for label, text in clues if text],
         unchecked=unchecked(verdict),
         repeat=command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
-        remarks=tried(partial(remarks, verdict, run.facts, run.facts.text("repeat")), notes, "No remarks are shown"),
+        remarks=tried(partial(remarks, verdict, run.facts), notes, "No remarks are shown"),
         logs=logs,
         log_data=Markup(embedded(logs.data if logs else [])),
         in_folder=in_folder,

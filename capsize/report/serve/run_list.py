@@ -13,11 +13,12 @@ from typing import Any
 
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import StoreError
+from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.store import CAMPAIGNS, HISTORY, REPORT, RUN, VERDICT
 from capsize.report.serve.confined import Confined
 from capsize.report.stored_run import StoredRun
-from capsize.report.text import faults_landed, health_of
+from capsize.report.text import faults_landed
 from capsize.text.formatting import command_line, name_text, visible
 
 log = logging.getLogger(__name__)
@@ -136,7 +137,7 @@ class Catalogue:
     def _read(self, name: str, run_id: str, *, has_report: bool) -> RunRow:
         run = self.run(name, run_id)
         facts, verdict = run.facts, run.verdict
-        config, health = facts.child("config"), health_of(verdict)
+        config, health = facts.child("config"), HealthFigures.of(verdict.figures)
         # A hunt's config lists all faults that its runs are drawn from
         faults = facts.array("kinds") if config.get("schedule") and "kinds" in facts else config.array("faults")
         names = Counter(visible(anomaly.name, 60) for anomaly in verdict.anomalies)
@@ -156,8 +157,8 @@ class Catalogue:
             faults=tuple(name_text(word, 60) for word in faults[:40]),
             options=" ".join(f"{visible(key, 40)}={name_text(value, 80)}" for key, value in options.items()),
             seed=facts.whole("seed"),
-            operations=health.whole("operations"),
-            landed=faults_landed(verdict) if health.child("faults") else "",
+            operations=health.operations,
+            landed=faults_landed(verdict) if health.faults else "",
             anomalies=tuple(names.most_common(20)),
             missing=tuple(axis for axis, finding in verdict.axes.items() if finding.valid == "unknown"),
             because=visible(next(filter(None, reasons), ""), 300) or name_text(facts.get("error"), 2000),
