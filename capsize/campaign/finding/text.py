@@ -38,6 +38,7 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
             others.append(name)
     lines.append(("with", ", ".join([*others, count(config.nodes, "node"), f"the workload {config.workload}"])))
     if finding.causes:
-        rest = f" ({count(len(finding.causes) - 1, 'other')} too)" if len(finding.causes) > 1 else ""
-        lines.append(("cause", f"every failing history fits this{rest}: {general_clause(finding.causes[0])}"))
+        best, *weaker = finding.causes
+        rest = f" ({count(len(weaker), 'other')} too)" if weaker else ""
+        lines.append(("cause", f"every failing history fits this{rest}: {general_clause(best)}"))
     return lines

@@ -8,6 +8,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from datetime import UTC, datetime
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -29,7 +30,7 @@ from capsize.cluster.loading.find import load
 from capsize.config import parse_options
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import CapsizeError, UsageError
-from capsize.history.store import read_json, store_errors
+from capsize.history.store import link_latest, new_folder, read_json, store_errors
 from capsize.raft.mutants import UnknownMutant, find
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.nemesis import load as load_schedule
@@ -101,6 +102,9 @@ REPORT = Path("report.html")
     metavar="PATH",
     help="Write an HTML report of the first invalid run, or else of the first run, to this .html file.",
 )
+@click.option(
+    "--store", type=options.PATH, metavar="FOLDER", help="Keep the first invalid run here, for `capsize shrink`."
+)
 @options.workers
 @click.option("--jobs", "-j", type=options.Number(int, 1), show_default=False, help="The same as --workers N.")
 @options.ignore
@@ -124,6 +128,7 @@ def simulate(
     coverage: str | None,
     save_schedule: Path | None,
     report: Path | None,
+    store: Path | None,
     workers: str,
     jobs: int | None,
     ignore: Sequence[str],
@@ -209,6 +214,7 @@ def simulate(
             progress.status("diagnosing the first invalid run")
             with suppress(Interrupted, CapsizeError), interruptible():  # the results stand without a diagnosis
                 results.diagnosed = testbed.diagnose(results.shown, repeat)
+        stored = _store_run(testbed, results.shown, store) if store is not None and results.invalid else None
     cases, note = results.as_cases(repeating), "; ".join(results.notes)
     ci_output.deliver(cases, title="capsize simulate", repeat=repeat, junit=junit, summary=summary, note=note)
     if as_json:
@@ -220,11 +226,21 @@ def simulate(
     else:
         complete = bool(scripts) and (seed, runs, results.interrupted) == (None, None, None)
         ending = [] if report is None else [f"  report  {report}"]
-        if results.invalid or results.weak:
+        if stored is not None:
+            ending.append(f"  next    {shlex.join(['capsize', 'shrink', str(stored)])}")
+        elif results.invalid or results.weak:
             ending.append(f"  repeat  {repeat}{'' if report else f' --report {REPORT}'}")
         lines = [*results.as_text(complete=complete, reserved=len(ending)), *(reached.as_text() if reached else ())]
         print("\n".join(map(terminal_line, [*lines, *ending])))
     return results.exit_code
+
+
+def _store_run(testbed: SimulatedCore, trial: Trial, store: Path) -> Path:
+    """Keep a trial as the latest run of the store, and return its folder."""
+    folder = new_folder(store, "simulate", trial.seed, datetime.now(UTC))
+    testbed.keep(trial, folder, testbed.command(trial, folder))
+    link_latest(folder)
+    return folder
 
 
 def _execute_trials(

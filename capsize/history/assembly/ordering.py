@@ -5,9 +5,13 @@ See docs/reference/history-format.md, "Order".
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
+from typing import Any
 
 import numpy as np
+from numpy.typing import NDArray
 
 from capsize.history.operation import FAIL
 from capsize.history.recording import AnyRecording, Columns, Ints, Recording
@@ -50,6 +54,8 @@ def rearranged(history: AnyRecording, rows: Ints) -> AnyRecording:
     new_row = np.empty_like(history.columns.row)
     new_row[rows[::-1]] = numbers[::-1]
     own_fields = history.own_fields
+    if (by_old_row := history.own_fields) is not None:
+        own_fields = partial(_of_old_row, by_old_row, rows)
     return replace(
         history.take(rows).with_columns(row=numbers),
         extras=history.extras.renumbered(new_row),
@@ -57,8 +63,12 @@ def rearranged(history: AnyRecording, rows: Ints) -> AnyRecording:
         first_lines=history.first_lines[rows],
         last_lines=history.last_lines[rows],
         files=[history.files[row] for row in rows.tolist()] if history.files else (),
-        own_fields=None if own_fields is None else lambda row: own_fields(int(rows[row])),
+        own_fields=own_fields,
     )
+
+
+def _of_old_row(lookup: Callable[[int], Any], rows: NDArray[Any], row: int) -> Any:
+    return lookup(int(rows[row]))
 
 
 def _by_event(columns: Columns, of_calls: Ints, of_returns: Ints) -> Ints:

@@ -13,8 +13,6 @@ import pytest
 from retry import Inconclusive, expect_exit
 
 from capsize.campaign.finding.sources import read_finding
-from capsize.campaign.testbeds.simulated import simulated_testbed
-from capsize.campaign.trial import read_trial
 from capsize.cli import invoke
 
 TOP = Path(__file__).parents[3]
@@ -31,9 +29,9 @@ def capsize(line, cwd):
 def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("capsize.campaign.shrink.simulated.MAX_TRIES", 10)
-    trial = read_trial(TOP / "tests" / "golden" / "trials" / "vote.no_fsync.json")
-    simulated_testbed("raft").keep(trial, Path("run"), "capsize simulate")
-    assert invoke(["shrink", "run", "--out", "tests/bug.json"]) == 0
+    trial = TOP / "tests" / "golden" / "trials" / "vote.no_fsync.json"
+    assert invoke(["simulate", "--trial", str(trial), "--store", "store"]) == 1
+    assert invoke(["shrink", "store/latest", "--out", "tests/bug.json"]) == 0
     assert invoke(["replay", "tests", "--junit", "junit.xml"]) == 1
     assert len(ElementTree.parse("junit.xml").findall(".//failure")) == 1
     capsys.readouterr()
