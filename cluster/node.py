@@ -174,6 +174,9 @@ class Node:
             raise BackendError(f"{self.name}: cannot upload {source}: there is no such file or folder here")
         if not isinstance(source, bytes):
             self.uploaded.add(source)
+        self._copy(source, target, mode)
+
+    def _copy(self, source: Path | bytes, target: str, mode: int) -> None:
         file_transfer.upload(
             self.agent, source, target, mode=mode, work_dir=f"{self.root}/run", write_file=self._write_file
         )

@@ -99,9 +99,9 @@ class LocalNode(Node):
             data = file.read()
         return data, offset + len(data)
 
-    def upload(self, source: Path | bytes, target: str, *, mode: int = 0o644) -> None:
+    def _copy(self, source: Path | bytes, target: str, mode: int) -> None:
         if isinstance(source, bytes) or not source.is_file():
-            super().upload(source, target, mode=mode)
+            super()._copy(source, target, mode)
             return
         passing = f"{self.root}/run/upload-{secrets.token_hex(4)}"
         shutil.copyfile(source, passing)  # the kernel copies: servers have tens of megabytes

@@ -78,6 +78,7 @@ def test_the_bug_of_pebble_is_found_shrunk_repaired_and_confirmed(tmp_path):
     after = subprocess.run(
         [sys.executable, "-m", "pytest", "second/tests"], cwd=tmp_path, capture_output=True, text=True, check=False
     )
+    assert "unchanged" not in after.stdout
     if "UNKNOWN" in after.stdout:
         raise Inconclusive(after.stdout)
     assert "1 passed" in after.stdout
