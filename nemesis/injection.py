@@ -95,7 +95,8 @@ class Injection(Targeting):
         over = self._over(plan)
         if caught is None:
             self._intend(detail)
-        shared.under_way[self.number] = f"{self.step.kind} {','.join(plan.targets)}"
+        group = "" if self._group is None else f" of {self._group}"
+        shared.under_way[self.number] = f"{self.step.kind} {','.join(plan.targets)}{group}"
         more: Mapping[str, Any] = {}
         declined = ""
         try:

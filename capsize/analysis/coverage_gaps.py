@@ -117,6 +117,10 @@ def find_untested(
         "unverified_snapshots": unverified,
         **build_note(faults, config, states, library, _describe_adapter_gaps(hooks, unverified)).to_json(),
     }
+    if len(hooks) > 1:  # the terminal has one line for it
+        gap = f"{sum(len(group['faults']) for group in hooks)} faults that need more hooks"
+        gaps = [gap, *_describe_adapter_gaps((), unverified)]
+        figures["brief"] = build_note(faults, config, states, library, gaps).to_json()["summary"]
     return Verdict(NAME, {}, figures=figures)
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.system import OPTIONAL, System
-from capsize.doctor import leadership, lifecycle, optional_hooks, outcomes, recovery
+from capsize.doctor import groups, leadership, lifecycle, optional_hooks, outcomes, recovery
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import Coverage, coverage
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
@@ -31,6 +31,7 @@ CHECKS: Mapping[str, Check] = {
     "answers": outcomes.answers,
     "lost-answers": outcomes.lost_answers,
     "refused": outcomes.refused,
+    "groups": groups.groups,
     "leader": leadership.leader,
     "links": leadership.links,
     "cache": outcomes.cache,

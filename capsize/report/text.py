@@ -116,7 +116,8 @@ def render(
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
     if verdict.valid is True and report is not None:
         lines += [line for note in warnings(verdict, run) for line in note_lines(note)]
-        lines += gaps_line([verdict], JsonObject.of(verdict.figures.get("untested")).text("summary"))
+        untested = JsonObject.of(verdict.figures.get("untested"))
+        lines += gaps_line([verdict], untested.text("brief") or untested.text("summary"))
     else:
         lines += [line for note in (*unchecked(verdict), *remarks(verdict, run)) for line in note_lines(note)]
         lines += untested_lines(verdict)

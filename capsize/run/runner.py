@@ -91,7 +91,7 @@ def run(
             with session.advise_on_errors():
                 _follow_schedule(session)
                 if plan.default_faults is not None:
-                    _excuse_faults_without_turn(session)
+                    _make_unstarted_faults_optional(session)
             session.finish(remove=True)
             with session.advise_on_errors():
                 verdict = check_run(record.folder, plan.workload, session.log)
@@ -112,7 +112,7 @@ def run(
         return replace(finished, interrupted=interruption.by)
 
 
-def _excuse_faults_without_turn(session: ClusterSession) -> None:
+def _make_unstarted_faults_optional(session: ClusterSession) -> None:
     """Require only those default faults for which a slow cluster left time. The verdict lists the others as skipped."""
     left_out = session.nemesis.without_turn
     had_turn = [kind for kind in session.record.metadata["kinds"] if kind not in left_out]

@@ -65,6 +65,7 @@ def test_a_valid_run_says_everywhere_what_it_did_not_test(tmp_path: Path) -> Non
     assert len(note.split(";")[0].split(",")) == 3
     assert "3 faults (the adapter lacks the hooks members, add_member and remove_member)" in note
     assert note.endswith(f" · {command} {more}")
+    assert finished.verdict.figures["untested"]["brief"].endswith("faults that need more hooks")
     assert "not tested: cut links" in as_text(finished)
     screen = render(finished.folder).partition("</header>")[0]
     assert "<dt>Not tested</dt><dd>cut links" in screen

@@ -52,7 +52,7 @@ def nothing_stays() -> Iterator[None]:
 def test_a_right_adapter_is_healthy() -> None:
     examination = examined(ReferenceRaft)
     assert bad(examination) == {}
-    assert {result.check for result in examination.results} >= CHECKS.keys() - {"lost-answers"}
+    assert {result.check for result in examination.results} >= CHECKS.keys() - {"lost-answers", "groups"}
     assert examination.coverage.lines()[0].startswith("evidence  L3")
     assert any(re.match(r"refused   (.*, )?pause-disk[,:]", line) for line in examination.coverage.lines())
 

@@ -98,7 +98,7 @@ class FinalReads:
     def _read(self, worker: Worker, share: range) -> None:
         left = self._left[worker.node]
         with contextlib.suppress(StoreError):  # the recorder keeps it, and the run ends
-            numbers = deque(share)
+            numbers, tried = deque(share), set[int]()
             while numbers:
                 number = numbers.popleft()
                 while number in left and not self._is_over(worker.node):
@@ -111,6 +111,10 @@ class FinalReads:
                             left.difference_update(share)
                         case _ if worker.refusals >= REFUSED_ENOUGH and number in self._answered:
                             left.discard(number)
+                        case _ if self._in_turns and worker.refusals and number not in tried:
+                            tried.add(number)  # no pause: a node refuses all keys of the groups that it lacks
+                            numbers.append(number)
+                            break
                         case _:
                             self._interrupted.wait(RETRY_S)
                             if self._in_turns:

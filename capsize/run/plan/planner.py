@@ -39,7 +39,14 @@ from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse, s
 from capsize.nemesis.target import asks_for_status, check_target
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.plan import requirements
-from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, outage_length_s, profile_of, resolve_defaults
+from capsize.run.plan.defaults import (
+    BRISK_ELECTIONS,
+    DefaultFaults,
+    explain_no_outage,
+    outage_length_s,
+    profile_of,
+    resolve_defaults,
+)
 from capsize.run.plan.membership_overlaps import add_membership_overlaps, aim_at_founder
 from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.run.plan.upgrade import blaming_then, check_upgrades, make_upgraded
@@ -306,7 +313,9 @@ def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
     generated = generate_schedule(config.seed, short, config.time_limit_s, pattern=config.pattern, every_s=every_s)
     if plan.default_faults is not None:
         steps = bring_forward(generated.steps, ESSENTIAL_FAULTS)
-        if config.faults == (DEFAULT,) and profile_of(plan.system).pattern is None:
+        # The load of a slow system outlasts the time limit anyway, so no time would ever be left for a spare fault.
+        is_slow = config.is_open_ended and BRISK_ELECTIONS * plan.system.election_s > config.time_limit_s
+        if config.faults == (DEFAULT,) and profile_of(plan.system).pattern is None and not is_slow:
             steps = put_last(steps, SPARE_FAULTS[config.seed % len(SPARE_FAULTS)])
         generated = replace(generated, steps=tuple(steps))
     generated = add_outages(generated, faults, config.nodes, config.time_limit_s, outage_length_s(config, plan.system))

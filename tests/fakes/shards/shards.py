@@ -8,6 +8,8 @@ leader gets no answer. BUG is planted in g1 alone:
     stall        a node that has heard of a leader never stands for election
     stale-read   a node that believes to lead answers reads by itself
     lost-write   a write is acknowledged, but not stored if its key has a value
+
+With `wrong-group` the store is sound, but misreports where its keys are.
 """
 
 import asyncio
@@ -29,8 +31,9 @@ JOURNAL = Path(DATA) / "journal"
 links, waiting = {}, {}
 
 
-def group_of(key):
-    return f"g{(key if isinstance(key, int) else zlib.crc32(str(key).encode())) % int(COUNT)}"
+def group_of(key, shift=0):
+    number = key if isinstance(key, int) else zlib.crc32(str(key).encode())
+    return f"g{(number + shift) % int(COUNT)}"
 
 
 def send(node, kind, group, **fields):
@@ -173,7 +176,7 @@ def serve(request, writer):
     if request["f"] == "status":
         reply(writer, request, type="ok", result={"groups": {name: each.status() for name, each in replicas.items()}})
     elif request["f"] == "group_of":
-        reply(writer, request, type="ok", result=group_of(request["value"]))
+        reply(writer, request, type="ok", result=group_of(request["value"], 2 if BUG == "wrong-group" else 0))
     elif request["f"] in ("read", "write"):
         group, ticket = group_of(request["key"]), random.getrandbits(60)
         waiting[ticket] = writer, request

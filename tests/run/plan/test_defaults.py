@@ -149,6 +149,11 @@ def test_spare_faults_come_last_in_the_first_round_and_do_not_lengthen_the_load(
     assert {(step.kind, step.optional) for step in first_round[-len(spare) :]} == {(kind, True) for kind in spare}
 
 
+def test_a_slow_system_gets_a_turn_for_its_spare_faults_too() -> None:
+    plan = planned("--opt election_ms=5000")
+    assert {step.kind for step in plan.schedule.steps if not step.optional} >= set(SPARE_FAULTS[1])
+
+
 def declare(monkeypatch: pytest.MonkeyPatch, toml: str) -> None:
     profile = convert(tomllib.loads(toml), ATTRIBUTES["default_faults"], "default_faults")
     monkeypatch.setattr(load("etcd"), "default_faults", profile)
