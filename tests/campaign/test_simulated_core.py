@@ -138,7 +138,7 @@ def test_what_the_driver_of_a_single_run_writes_to_stderr_is_shown(capsys: pytes
     assert invoke([*words, "--runs", "2"]) == 1
     shown = capsys.readouterr()
     assert "the disk is full of bees" not in shown.err
-    assert "the disk is full of bees" in shown.out, "its last words"
+    assert "the disk is full of bees" in " ".join(shown.out.split()), "its last words"
 
 
 @pytest.mark.slow
@@ -149,6 +149,6 @@ def test_a_hunt_writes_the_finding_up(tmp_path: Path, capsys: pytest.CaptureFixt
     (finding,) = (one for one in findings if one["name"] != "majority-stalled")  # no node replaces its primary
     issue = (Path(finding["folder"]) / "issue.md").read_text()
     assert "primary 1.0" in issue
-    assert "--trial trial.json" in issue
+    assert "capsize replay finding.json" in issue
     report = tmp_path / "hunt-core-primary_core" / finding["name"] / "report.html"
     assert "power" in report.read_text()

@@ -26,7 +26,7 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
     """Return labelled lines. A fault or setting is called needed only if the tries without it show that."""
     scenario = finding.scenario
     if not isinstance(scenario, RealScenario):
-        return [("with", scenario.trial.size)]
+        return [("with", f"{scenario.trial.size}; the simulator's checks of liveness may add faults")]
     config, lines = scenario.config, list[tuple[str, str]]()
     kinds = list(dict.fromkeys(step.kind for step in scenario.schedule.steps))
     others = [] if kinds else ["no fault"]

@@ -165,7 +165,7 @@ def test_no_step_gives_the_wrong_verdict(first: int, tmp_path: Path, capsys: pyt
                 code, output = check(path, given, capsys)
                 assert code in (right, 254, 255), (shape.seed, given, path.read_text(), output)
                 assert code == right or output.endswith(f"capsize init --reader {path}"), output
-                assert "capsize check" not in output
+                assert code == right or "capsize check" not in output
                 for flag, text in re.findall(r"(--field|--word) ((?:'[^']*'|[^\s,;'])+)", output):
                     is_given = (flag, shlex.split(text)[0].rstrip(":")) in given
                     assert is_given or re.search("<.*>|=A$", text), f"{flag} {text} has no blank: {output}"

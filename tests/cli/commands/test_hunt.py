@@ -69,7 +69,7 @@ def test_a_planted_bug_is_found_made_small_written_up_and_repeated(
     folder = Path(finding["folder"])
     issue = (folder / "issue.md").read_text()
     assert 'mutant="quorum.minority"' in issue
-    assert "capsize simulate --trial trial.json" in issue
+    assert "capsize replay finding.json" in issue
     assert (folder.parents[1] / finding["name"] / "report.html").exists()
     monkeypatch.chdir(folder)
     assert invoke(["simulate", "--trial", "trial.json"]) == 1
