@@ -103,7 +103,8 @@ def expected(words: list[str]) -> dict[Axis, Validity]:
         met = met and "landed" in outcomes and outcomes.count("landed") >= outcomes.count("missed")
     first = next((at for at, word in enumerate(words) if word.endswith("landed")), begin)
     since = [word for word in words[first:begin] if word.startswith(NODES)]
-    served = not since or not all(word.endswith(("fail", "info")) for word in since)
+    is_at_the_end = "recover" in words and words.index("recover") - first < 3
+    served = is_at_the_end or not since or not all(word.endswith(("fail", "info")) for word in since)
     coverage = served and told and seen and met and whole and "interrupted" not in words
     return {Axis.HARNESS: harness, Axis.LIVENESS: liveness, Axis.COVERAGE: True if coverage else "unknown"}
 

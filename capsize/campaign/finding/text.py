@@ -39,6 +39,6 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
     lines.append(("with", ", ".join([*others, count(config.nodes, "node"), f"the workload {config.workload}"])))
     if finding.causes:
         best, *weaker = finding.causes
-        rest = f" ({count(len(weaker), 'other')} too)" if weaker else ""
-        lines.append(("cause", f"every failing history fits this{rest}: {general_clause(best)}"))
+        rest = f" (or {count(len(weaker), 'other cause')})" if weaker else ""
+        lines.append(("cause", f"every failing history fits this: {general_clause(best)}{rest}"))
     return lines
