@@ -13,7 +13,6 @@ from capsize.campaign.trial import ScriptTrial, Trial, TrialResult
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict, validity_name
 from capsize.report.ci_result import Result
-from capsize.simulator.drivers import reference
 from capsize.text.formatting import count
 from capsize.text.wrapping import wrapped
 
@@ -62,8 +61,8 @@ class CheckCounts:
 class Results:
     """The finished runs of the core `about`. Runs that show a finding in `ignore` are only counted."""
 
-    def __init__(self, about: str, ignore: Sequence[str] = ()) -> None:
-        self.about, self._ignore = about, ignore
+    def __init__(self, about: str, ignore: Sequence[str] = (), *, has_driver: bool = True) -> None:
+        self.about, self._ignore, self._has_driver = about, ignore, has_driver
         self.trials: list[Trial] = []
         self.figures = Counter[str]()
         self.invalid: list[TrialResult] = []
@@ -181,7 +180,7 @@ class Results:
         if complete and self.proved and not self.invalid and not ignored:
             played = f"{count(len(scripts), 'script')} breaks {self.about}: {count(len(trials), 'run')}"
             lines.append(f"No single fault at any place of {played}.")
-        lines += self.checks.as_text(has_driver=self.about != reference.NAME)
+        lines += self.checks.as_text(has_driver=self._has_driver)
         if weak and self.proved:
             why = f"the first one: seed {weak[0].trial.seed}, {weak[0].missing}"
             lines.append(f"  note    {len(weak):,} of {count(len(trials), 'run')} proved too little; {why}")

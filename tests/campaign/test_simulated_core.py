@@ -138,7 +138,7 @@ def test_what_the_driver_of_a_single_run_writes_to_stderr_is_shown(capsys: pytes
     assert invoke([*words, "--runs", "2"]) == 1
     shown = capsys.readouterr()
     assert "the disk is full of bees" not in shown.err
-    assert "the disk is full of bees" in " ".join(shown.out.split()), "its last words"
+    assert "the disk is full of bees" in " ".join(shown.out.split()), "its crash output"
 
 
 @pytest.mark.slow

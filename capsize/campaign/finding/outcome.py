@@ -9,13 +9,13 @@ from typing import Any, NamedTuple
 
 from capsize.analysis.ignoring import finding_name
 from capsize.campaign.shrink.recorded_schedule import read_timeline
-from capsize.campaign.testbeds.alarms import count_successes
 from capsize.campaign.trial import TrialResult
 from capsize.checker.assumptions.fit import FIGURE, Attempt
 from capsize.checker.cluster.trouble import troubles_of
 from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
 from capsize.history import store
+from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.report.stored_run import StoredRun
@@ -130,7 +130,7 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         outcome,
         seen_s=None if seen_ns is None else _seconds(seen_ns),
         strikes=tuple(sorted(strikes, key=lambda strike: strike.start_s)),
-        answers=count_successes(run.verdict),
+        answers=HealthFigures.of(run.verdict.figures).successes,
         fits=None if attempt is None else tuple(Attempt.from_json(JsonObject.of(attempt)).names),
         fingerprint=run.facts.text("fingerprint") or None,
     )

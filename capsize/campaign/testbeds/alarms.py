@@ -27,12 +27,7 @@ def any_succeeded(verdict: Verdict) -> bool:
     >>> any_succeeded(Verdict("run", {}, figures={"health": {"outcomes": {"txn": {"fail": 9}}}}))
     False
     """
-    return count_successes(verdict) > 0
-
-
-def count_successes(verdict: Verdict) -> int:
-    """Return how many operations succeeded."""
-    return HealthFigures.of(verdict.figures).successes
+    return HealthFigures.of(verdict.figures).successes > 0
 
 
 def why_unknown(verdict: Verdict) -> str:

@@ -180,7 +180,7 @@ def simulate(
         if save_schedule is not None:
             with store_errors(save_schedule, "write the schedule"):
                 save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
-        results = Results(testbed.about, ignore)
+        results = Results(testbed.about, ignore, has_driver=testbed.core != REFERENCE)
         if counters is not None:
             progress.status("checking that the driver measures coverage")
             reset(counters)

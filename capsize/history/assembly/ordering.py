@@ -54,8 +54,8 @@ def rearranged(history: AnyRecording, rows: Ints) -> AnyRecording:
     new_row = np.empty_like(history.columns.row)
     new_row[rows[::-1]] = numbers[::-1]
     own_fields = history.own_fields
-    if (by_old_row := history.own_fields) is not None:
-        own_fields = partial(_of_old_row, by_old_row, rows)
+    if own_fields is not None:
+        own_fields = partial(_of_old_row, own_fields, rows)
     return replace(
         history.take(rows).with_columns(row=numbers),
         extras=history.extras.renumbered(new_row),

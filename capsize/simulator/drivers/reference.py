@@ -44,7 +44,6 @@ from capsize.simulator.drivers.tracing import EventTracer, Shown
 from capsize.simulator.files import SimulatedFiles
 from capsize.simulator.node import FAILPOINTS
 
-NAME = "the reference Raft"
 WORD = "raft"
 """The name of this core, where a command line stands for others."""
 SETTINGS: Mapping[str, Sequence[Any]] = {
@@ -83,7 +82,7 @@ class ReferenceRaft:
         self._nodes: dict[int, _Node] = {}
         self._incarnations: dict[int, int] = {}
         self.about = About(
-            NAME,
+            "the reference Raft",
             REQUESTS,
             SETTINGS,
             ("damaged", "failed", "reordered", "repeated", "values"),
