@@ -30,7 +30,7 @@ from capsize.cluster.loading.find import load
 from capsize.config import parse_options
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import CapsizeError, UsageError
-from capsize.history.store import link_latest, new_folder, read_json, store_errors
+from capsize.history.store import link_latest, make_store, new_folder, read_json, store_errors
 from capsize.raft.mutants import UnknownMutant, find
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.nemesis import load as load_schedule
@@ -180,6 +180,10 @@ def simulate(
         if save_schedule is not None:
             with store_errors(save_schedule, "write the schedule"):
                 save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
+        if store is not None:  # a wrong path must not cost the results of all runs
+            make_store(store)
+            with store_errors(store, "make the folder"):
+                store.mkdir(parents=True, exist_ok=True)
         results = Results(testbed.about, ignore, has_driver=testbed.core != REFERENCE)
         if counters is not None:
             progress.status("checking that the driver measures coverage")
