@@ -39,6 +39,8 @@ from capsize.text.formatting import count, terminal_line
 REFERENCE = "raft"
 """The core that stands for the reference Raft."""
 STATUS_EVERY_S = 10.0
+RUNS = "simulate"
+"""The folder of the store for the runs."""
 REPORT = Path("report.html")
 """The report that the last line proposes."""
 
@@ -183,7 +185,7 @@ def simulate(
         if store is not None:  # a wrong path must not cost the results of all runs
             make_store(store)
             with store_errors(store, "make the folder"):
-                store.mkdir(parents=True, exist_ok=True)
+                (store / RUNS).mkdir(parents=True, exist_ok=True)
         results = Results(testbed.about, ignore, has_driver=testbed.core != REFERENCE)
         if counters is not None:
             progress.status("checking that the driver measures coverage")
@@ -241,7 +243,7 @@ def simulate(
 
 def _store_run(testbed: SimulatedCore, trial: Trial, store: Path) -> Path:
     """Keep a trial as the latest run of the store, and return its folder."""
-    folder = new_folder(store, "simulate", trial.seed, datetime.now(UTC))
+    folder = new_folder(store, RUNS, trial.seed, datetime.now(UTC))
     testbed.keep(trial, folder, testbed.command(trial, folder))
     link_latest(folder)
     return folder
