@@ -33,6 +33,8 @@ from capsize.run import interrupts
 
 WATCH_S = 1.0
 CONNECT_S = 20
+REPLACE_S = 300
+"""How long a run waits if all workers are lost. A batch system or a busy machine needs minutes to start new ones."""
 FILES_WITH_PATHS = ("run.json", "report.html")
 """Files of a run that contain the path of its store."""
 
@@ -87,6 +89,8 @@ class DaskWorkers:
         """By Dask's future. The thread that removes an entry goes on with its task."""
         self._size = 2 * max(1, len(self._usable()))
         self._closed = threading.Event()
+        self._ended_by = ""
+        self._without_workers_since_s: float | None = None
         threading.Thread(target=self._watch, name="dask workers", daemon=True).start()
 
     def close(self) -> None:
@@ -113,6 +117,7 @@ class DaskWorkers:
 
     def end(self, by: str) -> None:
         """Tell the workers to end; returns at once, as a signal handler must."""
+        self._ended_by = by
         notify = partial(self._client.run, end_on_this_worker, self._name, by, on_error="ignore")
         threading.Thread(target=notify, daemon=True).start()
 
@@ -130,10 +135,23 @@ class DaskWorkers:
         self._send(future, task, given)
         return future
 
+    def _wait_for_usable(self) -> list[str]:
+        """Return the usable workers; none if no new one comes in time. All tasks share that time."""
+        while not (usable := self._usable()):
+            patience_s = CONNECT_S if self._refused else REPLACE_S
+            if (since_s := self._without_workers_since_s) is None:
+                since_s = self._without_workers_since_s = time.monotonic()
+                self._log(f"waiting   up to {patience_s} s for a new worker")
+            if self._ended_by or time.monotonic() > since_s + patience_s or self._closed.wait(0.2):
+                return []
+        self._without_workers_since_s = None
+        return usable
+
     def _send(self, future: Future[Any], task: Task[Any, Any], given: Any) -> None:
-        until_s = time.monotonic() + CONNECT_S
-        while not (usable := self._usable()) and time.monotonic() < until_s:  # a lost worker may come back
-            time.sleep(0.2)
+        usable = self._wait_for_usable()
+        if not usable and self._ended_by:
+            future.set_exception(interrupts.EndedEarly(f"interrupted by {self._ended_by}"))
+            return
         if not usable:
             reason = next(reversed(self._refused.values()), "lost")
             future.set_exception(BackendError(f"--workers: no usable worker is left; the last one: {reason}"))

@@ -5,8 +5,10 @@ from __future__ import annotations
 import os
 import signal
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from worker_tasks import Dies
@@ -97,7 +99,7 @@ def test_nothing_is_lost_and_nothing_double(tmp_path: Path, two: DaskWorkers, sa
     wait_for_both(two)
     names = [f"run-{number}" for number in range(8)]
     task = Leaves(root, marks, harm)
-    assert [future.result(60) for future in [two.submit(task, name) for name in names]] == names
+    assert [future.result(240) for future in [two.submit(task, name) for name in names]] == names
     assert sorted(path.name for path in (root / "register").iterdir()) == names
     assert str(root) in (root / "register" / "run-3" / "run.json").read_text()
     if harm == "killed":
@@ -105,7 +107,25 @@ def test_nothing_is_lost_and_nothing_double(tmp_path: Path, two: DaskWorkers, sa
         removed = cleanup([run.label for run in run_manifests() if run.label.startswith(its)]).removed
         assert [line.split()[0] for line in removed] == ["folder", "manifest"]
     if harm == "no engine":
-        assert ["no Docker engine answers" in line for line in said] == [True]
+        assert ["no Docker engine answers" in line for line in said if line.startswith("warning")] == [True]
+
+
+NO_WORKERS = SimpleNamespace(scheduler_info=lambda n_workers: {"workers": {}})
+
+
+def test_all_runs_share_one_wait_for_a_new_worker(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(workers, "REPLACE_S", 0.3)
+    lines = []
+    with closing(DaskWorkers(NO_WORKERS, lines.append)) as crew:
+        for _ in range(3):
+            assert "no usable worker is left" in str(crew.submit(Dies(), None).exception())
+    assert lines == ["waiting   up to 0.3 s for a new worker"]
+
+
+def test_a_signal_ends_the_wait_for_a_new_worker() -> None:
+    client = SimpleNamespace(scheduler_info=NO_WORKERS.scheduler_info, run=lambda *_, on_error: None)
+    with closing(DaskWorkers(client, lambda _: crew.end("SIGINT"))) as crew:
+        assert isinstance(crew.submit(Dies(), None).exception(), EndedEarly)
 
 
 def test_files_of_a_worker_cannot_lead_out_of_the_store(tmp_path: Path) -> None:
