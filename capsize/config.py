@@ -374,6 +374,7 @@ class RunConfig:
         short="-f",
         left_out=USUAL,
     )
+    skip_faults: str = option("", "Default faults to leave out, with commas.", metavar="NAMES")
     seed: int = field(
         metadata={
             "option": Option(
@@ -438,6 +439,11 @@ class RunConfig:
     def has_default_faults(self) -> bool:
         """Whether capsize chooses the faults for the system and the backend, because the user named none."""
         return not self.schedule and len(self.faults) == 1 and self.faults[0] in DEFAULT_RUNS
+
+    @property
+    def skipped_faults(self) -> tuple[str, ...]:
+        """The names in `skip_faults`."""
+        return tuple(self.skip_faults.replace(",", " ").split())
 
     @property
     def is_open_ended(self) -> bool:

@@ -24,6 +24,7 @@ from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, RunConfig, is_given
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words
 from capsize.history import store
+from capsize.nemesis.faults import FAULTS
 from capsize.run.interrupts import EndedEarly, interruptible
 from capsize.run.plan.defaults import choose_for_campaign
 from capsize.run.plan.planner import (
@@ -175,14 +176,15 @@ def execute(
         return
     file = CampaignFile(root, configs[0].seed, argv, len(configs))
     task = OneRun(root, tuple(argv), file.name, listener, open_backend)
-    tried: dict[str, Tried] = {}
+    tried = {config.system: Tried() for config in configs}
     with interruptible() as interruption:
         interruption.gentle = True
 
         def start_configs() -> Iterator[RunConfig]:
-            for number, config in enumerate(configs, 1):
+            for number, planned in enumerate(configs, 1):
                 if interruption.is_set():
                     return
+                config = _without_futile_faults(planned, tried[planned.system])
                 listener.log(f"run {number}/{len(configs)}   {config.command()}")
                 yield config
 
@@ -206,9 +208,17 @@ def execute(
                 report = finished.report and folder / finished.report.name
                 outcome = RunOutcome(config, replace(finished, folder=folder, report=report))
                 with suppress(StoreError):
-                    for sentence in tried.setdefault(config.system, Tried()).add_faults(folder):
-                        listener.log(f"warning   {sentence}")
+                    for sentence in tried[config.system].add_faults(folder):
+                        listener.log(f"{'left out' if config.has_default_faults else 'warning':<9} {sentence}")
             yield replace(outcome, page=file.add(outcome))
+
+
+def _without_futile_faults(config: RunConfig, tried: Tried) -> RunConfig:
+    """Return the run without the default faults that never landed. Its command names them, so it repeats the run."""
+    futile = [name for name in tried.left_out_faults if name in FAULTS]
+    if not futile or not config.has_default_faults:
+        return config
+    return replace(config, skip_faults=",".join(dict.fromkeys((*config.skipped_faults, *futile))))
 
 
 class _OnlyWarnings:

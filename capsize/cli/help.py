@@ -91,7 +91,7 @@ GROUPS: Mapping[str, str] = {
     "What to check": "--model --level --checker --budget --twice --only",
     "Runs": "--seed --for --runs --rounds --minutes --time-limit --stop-at-anomaly",
     "Clients": "--workload --concurrency --rate --operations --timeout",
-    "Faults": "--faults --schedule --trial --scripts --scenario --profile --mix --fault-interval "
+    "Faults": "--faults --skip-faults --schedule --trial --scripts --scenario --profile --mix --fault-interval "
     "--fault-duration --quiet-start --quiet-period --quorum --recovery-timeout",
     "Where it runs": "--nodes --backend --disk --workers --jobs",
     "Hosts over ssh": "--nodes-file --user --port --key --known-hosts --any-host-key --sudo",

@@ -25,7 +25,7 @@ from capsize.simulator.drivers.reference import WORD
 
 STATED = ("system", "options", "workload", "nodes", "concurrency", "rate", "timeout_s", "time_limit_s", "seed")
 """The fields of a config that the file always states, as a later release may have other defaults."""
-UNUSED = ("name", "faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
+UNUSED = ("name", "faults", "skip_faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
 LOAD_FIELDS = ("concurrency", "rate", "timeout_s")
 MIN_EVERY_S = 0.1
 

@@ -48,6 +48,8 @@ def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, 
 
     A second call changes nothing, so the command of the result repeats the run.
     """
+    for skipped in config.skipped_faults:
+        find(skipped, flag="--skip-faults")
     if not config.has_default_faults:
         return config, None
     name = config.faults[0]

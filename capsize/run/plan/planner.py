@@ -298,6 +298,8 @@ def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
         return f"{name}: it always takes the quorum, and --quorum is keep"
     if name in profile_of(plan.system).without:
         return f"{name}: default_faults.without names it"
+    if name in plan.config.skipped_faults:
+        return f"{name}: --skip-faults names it"
     if kind.is_outage and (reason := explain_no_outage(plan.config, plan.system)):
         return f"{name}: {reason}"
     is_unfair = all(reasons) and name not in UPGRADES  # the user asked for them with --then
