@@ -10,7 +10,7 @@ import json
 import logging
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -18,13 +18,15 @@ from typing import Any
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.cluster.crashed import check_crashes
+from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models.model import plain
 from capsize.checker.online import PrefixChecker
 from capsize.errors import in_words
+from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.operation import NEMESIS, freeze
-from capsize.history.verdict import Axis
+from capsize.history.verdict import Axis, Verdict
 
 log = logging.getLogger(__name__)
 
@@ -67,7 +69,7 @@ class FirstAnomaly:
 class EarlyStop:
     """A thread that watches one file. Call `start`, watch `anomaly`, then call `stop` and `warning`.
 
-    It checks only linearizability and crashes: for other checkers, later operations may still explain an answer.
+    It checks linearizability, crashes and polled terms. For other checkers, later operations may explain an answer.
     """
 
     def __init__(self, path: Path, checkers: Sequence[Checker]) -> None:
@@ -80,6 +82,8 @@ class EarlyStop:
         ]
         self._began_s = 0.0
         self._broke = ""
+        self._led_terms: dict[tuple[str | None, str], int] = {}
+        """By group and node, the highest term in which it led."""
         self._ending = threading.Event()
         self._thread = threading.Thread(target=self._poll, name="early-stop", daemon=True)
 
@@ -111,6 +115,7 @@ class EarlyStop:
                     *lines, left = (left + file.read()).split(b"\n")
                     events = [json.loads(line) for line in lines]
                     self._check_crashes(events)
+                    self._check_terms(events)
                     self._check(events)
         except Exception as error:  # a bug here must not stop the run
             log.exception("the search for a first anomaly broke")
@@ -124,12 +129,31 @@ class EarlyStop:
     def _check_crashes(self, events: Sequence[Mapping[str, Any]]) -> None:
         """Ask the checker of crashes when a process has ended: a fault may excuse that."""
         ended = [event for event in events if event.get("process") == NEMESIS and event.get("f") == "crash"]
-        if not ended:
-            return
+        if ended:
+            self._ask(check_crashes, ended[0])
+
+    def _check_terms(self, events: Sequence[Mapping[str, Any]]) -> None:
+        """Ask the checker of polls when a node is below a term that it led: it may have been wiped, or be loading."""
+        fallen: list[Mapping[str, Any]] = []
+        for event in events:
+            if event.get("process") != NEMESIS or event.get("f") != "status" or not event["value"].get("term"):
+                continue
+            status = event["value"]
+            replica = status.get("group"), status["node"]
+            if status["term"] < self._led_terms.get(replica, 0):
+                fallen.append(event)
+            elif status.get("role") == "leader":
+                self._led_terms[replica] = status["term"]
+        if fallen:
+            self._ask(lambda history: PolledState().check(history, BUDGET), fallen[0])
+            self._rest()
+
+    def _ask(self, check: Callable[[History], Verdict], event: Mapping[str, Any]) -> None:
+        """Let a checker judge the whole history so far, because of a suspicious event."""
         history = read_history(self.path)
-        for crash in check_crashes(history).anomalies[:1]:
-            at_s = int(ended[0]["time_ns"]) / 1e9
-            self.anomaly = FirstAnomaly(at_s, at_s, int(ended[0]["index"]), len(history), crash.name, crash.because[0])
+        for found in check(history).anomalies[:1]:
+            at_s = int(event["time_ns"]) / 1e9
+            self.anomaly = FirstAnomaly(at_s, at_s, int(event["index"]), len(history), found.name, found.because[0])
 
     def _check(self, events: Sequence[Mapping[str, Any]]) -> None:
         for checker in self._checkers:

@@ -27,6 +27,8 @@ FIRST_WRITE_S = 10.0
 """How long faults and time limit wait for the first acknowledged write: client programs may be slow to start."""
 LAST_START_S = 3.0
 """In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
+ENDING_S = 3.0
+"""With --stop-at-anomaly, the final reads get this time beyond an election: they tell lost writes from stale reads."""
 RUNS_PER_COLLECTION = 10
 """A run leaves garbage cycles, perhaps with an adapter's open files. Python's own full collection never becomes due,
 because each check resets its counters (`gc_pause.py`)."""
@@ -182,5 +184,8 @@ def _follow_schedule(session: ClusterSession) -> None:
             early_stop.stop()
             if warning := early_stop.warning():
                 session.log(f"warning   {warning}")
+        if "stopped" in session.record.metadata:  # a cluster that the bug has broken could take minutes more
+            ending_s = ENDING_S + session.plan.system.election_s + workload.settles_s
+            session.end_within(ending_s, f"{ending_s:g} s after its first anomaly")
         if session.config.is_open_ended and load_s - nemesis.clock.held_s > limit_s + LATE_S:
             session.record.update(**{LOAD_KEY: float(round(load_s))})

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import shlex
+import threading
 import time
 from collections.abc import Generator
 from concurrent.futures import Future, wait
@@ -99,6 +100,7 @@ class ClusterSession:
         self._ready_s = 0.0
         self._is_quiesced = False
         self._interruption_reported = False
+        self._cut_short_by = ""
         self._removal: Future[list[str]] | None = None
         """The removal of the cluster, once it has begun; its result is a sentence for each thing that is left."""
         self._stack = ExitStack()
@@ -291,6 +293,18 @@ class ClusterSession:
             load.stop()
         self._is_quiesced = True
 
+    def end_within(self, seconds: float, why: str) -> None:
+        """Limit recovery and final reads: after this time they end as after a signal, but only for this run."""
+
+        def cut_short() -> None:
+            self._cut_short_by = why
+            self.interruption.set()
+
+        timer = threading.Timer(seconds, cut_short)
+        timer.daemon = True
+        self._stack.callback(timer.cancel)
+        timer.start()
+
     def finish(self, *, remove: bool = False) -> None:
         """Heal, wait for recovery, read every key on every node, and collect the logs. Then the run can be checked.
 
@@ -343,13 +357,14 @@ class ClusterSession:
             raise advice from error
 
     def _report_interruption(self) -> None:
-        """Record, once, that a signal ended the run early; it may also come during recovery or final reads."""
-        if not self.interruption.by or self._interruption_reported:
+        """Record, once, that the run ends early; a signal may also come during recovery or final reads."""
+        by = self.interruption.by or self._cut_short_by
+        if not by or self._interruption_reported:
             return
         self._interruption_reported = True
         with contextlib.suppress(StoreError):  # the recorder keeps the error; healing must go on
-            self.recorder.phase("interrupted", by=self.interruption.by)
-        self.log(f"{self.interruption.by}: ending early; healing, checking what was recorded, cleaning up")
+            self.recorder.phase("interrupted", by=by)
+        self.log(f"{by}: ending early; healing, checking what was recorded, cleaning up")
 
     def _recover(self, last: LastRequests) -> None:
         recover(

@@ -13,22 +13,29 @@ from fake_cluster import World
 from retry import expect_verdict
 
 from capsize.analysis.analyze import check_stored_run
+from capsize.campaign.finding.outcome import observe
+from capsize.campaign.trial import Trial, TrialResult
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models import CasRegister, Counter
 from capsize.cli import invoke
+from capsize.cluster.agent.polling import wait_until
 from capsize.config import RunConfig
 from capsize.history import load_history
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis
+from capsize.nemesis.schedule import Schedule
+from capsize.run import runner
 from capsize.run.early_stop import EarlyStop
+from capsize.run.session import ClusterSession
 
 from .test_runner import execute
 
 
 @pytest.mark.realtime
-def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_path: Path) -> None:
+def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(runner, "ENDING_S", 240.0)
     world = World()
     world.bugs = {"lossy"}
     finished = execute(tmp_path, world, faults=("partition",), time_limit_s=60.0, stop_at_anomaly=True)
@@ -99,6 +106,48 @@ def test_what_looks_wrong_to_the_early_stop_alone_is_never_valid(
     finished = execute(tmp_path, World(), faults=(), time_limit_s=60.0, stop_at_anomaly=True)
     assert finished.verdict.valid == "unknown"
     assert finished.verdict.axes[Axis.SAFETY].valid is True
+
+
+@pytest.mark.realtime
+@pytest.mark.slow
+def test_after_the_anomaly_a_run_does_not_wait_for_a_broken_cluster(tmp_path, monkeypatch):
+    world = World()
+    world.bugs = {"lossy"}
+    monkeypatch.setattr(runner, "ENDING_S", 0.1)
+    monkeypatch.setattr(ClusterSession, "_recover", lambda session, last: session.interruption.wait(60))
+    finished = execute(tmp_path, world, faults=(), time_limit_s=60.0, stop_at_anomaly=True)
+    assert finished.verdict.axes[Axis.SAFETY].valid is False
+    assert finished.verdict.axes[Axis.LIVENESS].valid is not False
+    assert "s after its first anomaly" in finished.verdict.axes[Axis.COVERAGE].because[0]
+    assert not finished.interrupted, "a campaign goes on"
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("stops", [False, True])
+@pytest.mark.slow
+def test_another_failure_spoils_a_try_only_if_it_ends_the_run(tmp_path, stops):
+    world = World()
+    world.bugs = {"lossy"}
+    finished = execute(tmp_path, world, faults=(), time_limit_s=60.0 if stops else 2.0, stop_at_anomaly=stops)
+    for axis in () if stops else (Axis.LIVENESS, Axis.COVERAGE, Axis.HARNESS):
+        expect_verdict(finished.verdict.axes[axis].valid, True, finished.verdict.axes)
+    result = TrialResult(Trial(7, {}, Schedule((), 7)), False, ("lost-write",), evidence=finished.folder.name)
+    doubt = observe("node-stalled", result, finished.folder.parent).doubt
+    assert doubt is not None if stops else doubt != "it showed lost-write"
+
+
+def test_a_forgotten_term_ends_the_load(tmp_path):
+    path, clock = tmp_path / "history.jsonl", MonotonicClock()
+    recorder = Recorder(path, clock)
+    for term, seen in ((5, 1), (5, 2), (1, 1), (1, 2)):
+        times = {"call_ns": clock.now_ns(), "return_ns": clock.now_ns()}
+        recorder.nemesis("status", {"node": "n1", "role": "leader", "term": term, "seen": seen, **times})
+    recorder.close()
+    early_stop = EarlyStop(path, [])
+    early_stop.start()
+    wait_until(lambda: early_stop.anomaly is not None or bool(early_stop.warning()), 60.0)
+    early_stop.stop()
+    assert early_stop.anomaly.what == "term-forgotten"
 
 
 def test_a_line_is_read_once_it_is_whole_and_a_broken_search_says_so(tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
 from capsize.history import store
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly
+from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.stored_run import StoredRun
 
 
@@ -26,6 +26,8 @@ def are_related(name: str, other: str) -> bool:
 
     >>> are_related("stale-read", "lost-write"), are_related("node-stalled", "did-not-recover")
     (True, True)
+    >>> are_related("term-forgotten", "two-leaders-in-a-term")
+    True
     >>> are_related("stale-read", "node-stalled"), are_related("crashed-nil-map", "crashed-bad-index")
     (False, False)
     """
@@ -38,6 +40,8 @@ def _family(name: str) -> str | Stage:
     if name.startswith(("crashed", "violation", "never-succeeded")):  # the rest of the name tells bugs apart
         return name
     stage = stage_of(name)
+    if stage is Stage.ELECTIONS:  # two leaders are what a forgotten term or vote leads to
+        return Stage.PROMISES
     return Stage.DATA if stage is None else stage
 
 
@@ -113,12 +117,16 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         return replace(outcome, strikes=tuple(planned))
 
     run, timeline = StoredRun.read(folder), read_timeline(folder / store.HISTORY)
+    if unrelated and _went_its_whole_way(run.verdict):
+        outcome = replace(outcome, doubt=None)
     if not related and (troubles := troubles_of(run.verdict)):
         outcome = replace(outcome, doubt=troubles[0].reason)
     shown = [each for each in run.verdict.anomalies if anomaly_name(finding_name(each)) in related]
     seen_ns, healed_ns = _first_seen_ns(shown, run.facts.whole("origin_ns")), timeline.began_ns("recover")
     if seen_ns is not None and healed_ns is not None and seen_ns >= healed_ns:
         seen_ns = None
+    if seen_ns is None and related and (stopped_s := run.facts.child("stopped").number("at_s")) is not None:
+        seen_ns = round(stopped_s * 1e9)
     strikes = [
         Strike(fault.name, int(number) - 1, _seconds(fault.start_ns), _seconds(fault.lines[-1].time_ns))
         for number, fault in timeline.faults.items()
@@ -134,6 +142,11 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         fits=None if attempt is None else tuple(Attempt.from_json(JsonObject.of(attempt)).names),
         fingerprint=run.facts.text("fingerprint") or None,
     )
+
+
+def _went_its_whole_way(verdict: Verdict) -> bool:
+    """Return whether the run had all its faults and load, and served throughout."""
+    return all(finding.valid is True for axis, finding in verdict.axes.items() if axis is not Axis.SAFETY)
 
 
 def _first_seen_ns(anomalies: Iterable[Anomaly], origin_ns: int | None) -> int | None:
