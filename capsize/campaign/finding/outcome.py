@@ -122,7 +122,9 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
     if not related and (troubles := troubles_of(run.verdict)):
         outcome = replace(outcome, doubt=troubles[0].reason)
     shown = [each for each in run.verdict.anomalies if anomaly_name(finding_name(each)) in related]
-    seen_ns, healed_ns = _first_seen_ns(shown, run.facts.whole("origin_ns")), timeline.began_ns("recover")
+    seen_ns = _first_seen_ns(shown, run.facts.whole("origin_ns"))
+    # Checks after the heal may see damage of any age. But a node that crashes at its restart blames the last faults.
+    healed_ns = timeline.began_ns("final" if anomaly.startswith("crashed") else "recover")
     if seen_ns is not None and healed_ns is not None and seen_ns >= healed_ns:
         seen_ns = None
     if seen_ns is None and related and (stopped_s := run.facts.child("stopped").number("at_s")) is not None:
