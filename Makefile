@@ -49,9 +49,9 @@ real-round:
 	$(PYTEST) --numprocesses $(REAL_JOBS) --timeout $(LIMIT_S) -m "$(MARKS) and ($(REAL))" $(ARGS) || [ $$? = 5 ]
 
 # At a low priority, these tests use the time in which real clusters wait. They print when they end.
-# At the lowest one, their drivers would starve and miss their timeouts.
+# At the lowest one, their drivers would starve and miss their timeouts. Even so, a test may take several times as long.
 computing-round:
-	@output=$$(nice -n 10 $(PYTEST) --timeout $(LIMIT_S) -m "$(MARKS) and not ($(REAL))" $(ARGS) 2>&1); code=$$?; \
+	@output=$$(nice -n 10 $(PYTEST) --timeout $$((3 * $(LIMIT_S))) -m "$(MARKS) and not ($(REAL))" $(ARGS) 2>&1); code=$$?; \
 	printf '\n== the tests without real nodes\n%s\n' "$$output"; [ $$code = 0 ] || [ $$code = 5 ]
 
 compat: $(VENV)/.dev         ## what users wrote and stored with earlier releases still works (tests/compat)
