@@ -114,7 +114,7 @@ def _as_text(session: Shrinking) -> str:
         rows.append(("note", f"no try proved anything; the last one: {session.tries[-1].outcome.doubt}"))
     evidence = files.shown(session.evidence)
     rows += [("report", str(evidence / files.REPORT)), ("issue", str(evidence / files.ISSUE))]
-    rows.append(("next", shlex.join(["capsize", "replay", out])) if finding.tally.came_back else ("finding", out))
+    rows.append(("next", shlex.join(["capsize", "replay", out])) if finding.tally.came_back else ("saved", out))
     headline = f"{'SHRUNK' if finding.tally.came_back else 'UNKNOWN':<8} {rate_sentence(finding)}"
     return "\n".join(map(terminal_line, [headline, *(f"  {label:<6}  {text}" for label, text in rows)]))
 
