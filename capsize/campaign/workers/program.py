@@ -37,7 +37,7 @@ def _follow_main_process(handle: int) -> None:
     name = "SIGTERM"
     with contextlib.suppress(EOFError):
         name = signals.recv_bytes().decode()
-    os.kill(os.getpid(), signal.Signals[name])
+    os.kill(os.getpid(), signal.Signals.__members__.get(name, signal.SIGTERM))  # a time limit is no signal
     with contextlib.suppress(EOFError):
         while True:
             signals.recv_bytes()

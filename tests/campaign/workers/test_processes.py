@@ -49,6 +49,14 @@ def test_the_task_of_a_lost_worker_runs_once_more_and_a_signal_ends_the_others(t
         assert isinstance(third.exception(60), EndedEarly)
 
 
+def test_a_task_also_ends_for_a_reason_that_is_no_signal(tmp_path: Path) -> None:
+    with open_workers("2") as workers:
+        waiting = workers.submit(WaitsForSignal(), tmp_path / "begun")
+        assert wait_until((tmp_path / "begun").exists, 60.0)
+        workers.end("the time limit")
+        assert waiting.result(60) == "SIGTERM"
+
+
 def test_a_worker_ends_its_task_if_the_command_is_killed(tmp_path: Path) -> None:
     file = tmp_path / "signal"
     program = (
