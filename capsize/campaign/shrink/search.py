@@ -145,6 +145,8 @@ class Search:
 
     def _wanted(self, turn: int, searched: Sequence[Try]) -> Iterator[tuple[Candidate, int]]:
         """Yield candidates with the number of tries that each should have had, the most urgent first."""
+        if not self.first.outcome.strikes:  # the anomaly came before any fault
+            yield moves.shortened(replace(self.original.only(()), every_s=None)), 1
         yield self.original, 1
         leader, standings = self._leader(), self._standings()
         proven = [standing for standing in standings if len(standing.failures) > 1]

@@ -119,3 +119,13 @@ def test_a_build_that_differs_every_time_can_still_be_shrunk():
 )
 def test_a_cause_must_fit_every_one_of_several_failures(fits, causes):
     assert common_causes([Outcome(("stale-read",), fits=tuple(each)) for each in fits]) == tuple(causes)
+
+
+def test_an_anomaly_before_the_first_fault_gets_short_tries_without_faults():
+    def bug(candidate):
+        return Outcome(("stale-read",), seconds=4 + candidate.time_limit_s, seen_s=0.1)
+
+    search = new_search(bug, original())
+    assert run_search(search, bug).tally.came_back == 10
+    assert (search.best.kinds, search.best.time_limit_s) == ((), 6.0)
+    assert sum(each.candidate.time_limit_s > 6.0 for each in search.log.tries) == 1
