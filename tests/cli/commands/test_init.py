@@ -273,7 +273,7 @@ def test_a_client_for_a_known_system_is_written_once_a_language_is_named(
     assert invoke(["init", "--lang", "python"]) == 0
     assert "wrote  capsize-tests/system.toml" in capsys.readouterr().out, "its user has not changed it"
     client = make("capsize-tests/system.toml", {}).description["client"]
-    assert client == {"system": "etcd", "command": ["python3", "client.py", "{reach.2379}"]}
+    assert client == {"system": "etcd", "command": ["python3", "client.py", "{reach.2379}"], "reconnects": True}
     assert "`value` is [old, new]" in (folder / "capsize-tests" / "client.py").read_text()
 
 
