@@ -34,6 +34,7 @@ from capsize.cluster.loading.find import load, make
 from capsize.config import DEFAULT, RunConfig, flag_of
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
+from capsize.run.interrupts import interruptible
 from capsize.run.plan.planner import prepare_system
 from capsize.run.plan.upgrade import blaming_then, make_upgraded
 from capsize.text.formatting import count
@@ -150,10 +151,12 @@ def hunt(
                 raise
             ended = str(error)
         took_s = time.monotonic() - began
+        # Workers take a while to close. A signal meanwhile must not cost the result.
+        click.get_current_context().with_resource(interruptible()).gentle = True
     repeat = shlex.join(["capsize", *sys.argv[1:]])
     over = session.state.seconds >= seconds or (runs is not None and session.runs >= runs)
     text = as_text(session, ended, took_s, repeat, over=over)
-    print(json.dumps(as_data(session, ended, repeat)) if as_json else text)
+    print(json.dumps(as_data(session, ended, repeat)) if as_json else text, flush=True)
     return session.exit_code
 
 

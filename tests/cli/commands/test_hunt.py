@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import shlex
+import signal
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -12,6 +13,7 @@ from typing import NoReturn
 
 import pytest
 
+from capsize.campaign.workers.processes import Processes
 from capsize.cli import invoke
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
 from capsize.config import RunConfig
@@ -110,3 +112,21 @@ def test_a_hunt_in_a_described_system_and_its_runs_share_a_folder_under_that_sys
     monkeypatch.setattr("capsize.cli.commands.hunt._real", testbed)
     assert invoke(["hunt", "--system", str(described), "--store", str(tmp_path / "store")]) == 254
     assert names == ["hunt-my-raft"]
+
+
+@pytest.mark.slow
+def test_a_signal_while_the_workers_close_does_not_cost_the_result(tmp_path, capsys, monkeypatch):
+    close = Processes.close
+
+    def close_with_signal(workers):
+        close(workers)
+        signal.raise_signal(signal.SIGINT)
+
+    monkeypatch.setattr(Processes, "close", close_with_signal)
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ignores it
+    try:
+        assert invoke([*SIMULATED, "--runs", "1", "--workers", "2", "--json", "--store", str(tmp_path)]) == 0
+        assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
+    finally:
+        signal.signal(signal.SIGINT, before)
+    assert json.loads(capsys.readouterr().out)["runs"] == 1
