@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -48,11 +49,13 @@ func openLogStore(d disk, b bug) (*logStore, error) {
 			}
 			break // an interrupted append, which nobody acknowledged
 		}
-		var entry raft.Log
-		if err := json.Unmarshal(payload, &entry); err != nil {
-			return nil, fmt.Errorf("log, after entry %d: %w", s.last, err)
+		for line := range bytes.SplitSeq(payload, []byte("\n")) {
+			var entry raft.Log
+			if err := json.Unmarshal(line, &entry); err != nil {
+				return nil, fmt.Errorf("log, after entry %d: %w", s.last, err)
+			}
+			s.remember(entry.Index, line)
 		}
-		s.remember(entry.Index, payload)
 		data = rest
 	}
 	return s, s.rewrite(s.entries)
@@ -84,12 +87,12 @@ func (s *logStore) rewrite(entries map[uint64][]byte) error {
 	return nil
 }
 
-// append adds records to the file. The caller holds writing.
-func (s *logStore) append(records []byte) error {
+// append adds a record to the file. The caller holds writing.
+func (s *logStore) append(record []byte) error {
 	if err := failpoint("before_append"); err != nil {
 		return err
 	}
-	if _, err := s.file.Write(records); err != nil {
+	if _, err := s.file.Write(record); err != nil {
 		return err
 	}
 	if err := failpoint("after_append"); err != nil {
@@ -137,16 +140,21 @@ func (s *logStore) GetLog(index uint64, out *raft.Log) error {
 
 func (s *logStore) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
+// StoreLogs writes one record with a line for each entry. Sectors reach the disk
+// in any order, and an intact record behind a torn one would look like corruption.
 func (s *logStore) StoreLogs(entries []*raft.Log) error {
-	var records []byte
+	if len(entries) == 0 {
+		return nil
+	}
 	payloads := make([][]byte, len(entries))
 	for i, entry := range entries {
 		payload, err := json.Marshal(entry)
 		if err != nil {
 			return err
 		}
-		payloads[i], records = payload, appendRecord(records, payload)
+		payloads[i] = payload
 	}
+	record := appendRecord(nil, bytes.Join(payloads, []byte("\n")))
 
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -155,7 +163,7 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 			return err
 		}
 	}
-	if s.failed = s.append(records); s.failed != nil {
+	if s.failed = s.append(record); s.failed != nil {
 		return s.failed
 	}
 	s.mu.Lock()
