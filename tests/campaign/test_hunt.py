@@ -359,6 +359,24 @@ def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Pa
     assert f"{len(made.confirmed)} finding" in made.status()
 
 
+@pytest.mark.parametrize(
+    ("first", "later", "counts"),
+    [
+        (("did-not-recover",), (), False),
+        (("replica-left-behind",), (), True),
+        ((), ("lost-write",), True),
+    ],
+)
+def test_a_stall_does_not_hide_a_certain_anomaly_of_its_runs(tmp_path: Path, first, later, counts) -> None:
+    testbed = Table()
+    testbed.root = tmp_path / "hunt"
+    made = hunt(tmp_path / "hunt", testbed)
+    result = testbed.execute(testbed.generate(1))
+    for number, others in enumerate((first, later)):
+        made.triage.add(replace(result, valid=False, alarms=("reads-stalled", *others)), number)
+    assert [finding.is_confirmed for finding in made.findings] == [counts]
+
+
 def test_a_hunt_ends_at_once_when_its_system_cannot_be_asked(tmp_path: Path) -> None:
     class Mistaken(Table):
         tried = 0

@@ -95,8 +95,9 @@ class HuntFinding:
 
     @property
     def is_confirmed(self) -> bool:
-        """Whether it counts against the system. An anomaly that a busy machine can cause must come back first."""
-        return not self.gone and (self.exact or self.name not in TIMING_ANOMALIES or self.confirmed.came_back > 0)
+        """Whether it counts against the system. If a busy machine can explain its runs, it must come back first."""
+        is_certain = self.exact or not TIMING_ANOMALIES.issuperset((*self.first.names, *self.other_anomalies))
+        return not self.gone and (is_certain or self.confirmed.came_back > 0)
 
     @property
     def status(self) -> str:
