@@ -24,11 +24,16 @@ AUTO = "auto"
 
 @contextmanager
 def open_workers(
-    spec: str, log: Callable[[str], object] = lambda line: None, *, clusters: Sequence[RunConfig] = ()
+    spec: str,
+    log: Callable[[str], object] = lambda line: None,
+    *,
+    clusters: Sequence[RunConfig] = (),
+    overbook: bool = False,
 ) -> Generator[Workers, None, None]:
     """Yield the workers of --workers: `auto`, a number of local processes, or the address of a Dask scheduler.
 
     If the tasks start real nodes, `clusters` has the config of a run for each system. Other tasks only compute.
+    With `overbook`, `auto` keeps no processors in reserve: the number of runs matters more than any single verdict.
     """
     with ExitStack() as stack:
         workers: Workers
@@ -39,7 +44,7 @@ def open_workers(
         elif spec == AUTO and clusters:
             from capsize.campaign.workers.clusters import ClusterWorkers
 
-            workers = stack.enter_context(closing(ClusterWorkers(clusters, Machine(), log)))
+            workers = stack.enter_context(closing(ClusterWorkers(clusters, Machine(), log, overbook=overbook)))
         elif (number := _count_processes(spec)) > 1:
             # A real run that waited in the queue would begin after the time limit of its hunt.
             workers = stack.enter_context(closing(Processes(number, queued=0 if clusters else number)))

@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
+from statistics import fmean
 from typing import Any
 
 from capsize.campaign.workers.interface import RESULT, InProcess, Task
@@ -31,6 +32,10 @@ SAMPLE_S = 2.0
 MIN_SAMPLES, MAX_SAMPLES = 2, 30
 USABLE_SHARE = 0.8
 """The rest of processors and memory is for bursts, such as the start of a cluster. A starved run tests less."""
+OVERBOOKED_SHARE = 1.2
+"""The share of the processors that overbooked clusters may ask for: each needs less when it has to share them."""
+SATURATED_SHARE = 0.92
+"""Above this load of the processors, nothing is overbooked."""
 MAX_CLUSTERS = 24
 """Docker has addresses for about 30 networks."""
 
@@ -44,7 +49,7 @@ class Sample:
     used_bytes: int
 
 
-def affordable(samples: Sequence[Sample], cores: float, free_bytes: int) -> int:
+def affordable(samples: Sequence[Sample], cores: float, free_bytes: int, *, overbook: bool = False) -> int:
     """Return how many clusters fit on a machine that has `free_bytes` without any; at most one for each core.
 
     >>> affordable([Sample(1, 1.5, 0)], 8, 10**10), affordable([Sample(4, 8.0, 0)], 8, 10**10)
@@ -52,7 +57,9 @@ def affordable(samples: Sequence[Sample], cores: float, free_bytes: int) -> int:
     """
     cores_each = sum(sample.busy_cores for sample in samples) / sum(sample.clusters for sample in samples)
     bytes_each = WORKER_BYTES + max(0, *(sample.used_bytes / sample.clusters for sample in samples))
-    by_cores = USABLE_SHARE * cores / max(cores_each, USABLE_SHARE)
+    is_saturated = fmean(sample.busy_cores for sample in samples) > SATURATED_SHARE * cores
+    share = OVERBOOKED_SHARE if overbook and not is_saturated else USABLE_SHARE
+    by_cores = share * cores / max(cores_each, share)
     return max(1, int(round(min(by_cores, USABLE_SHARE * free_bytes / bytes_each, MAX_CLUSTERS), 6)))
 
 
@@ -70,8 +77,10 @@ class _LoadAdapters:
 class ClusterWorkers:
     """Workers for tasks that each start a cluster with one of `configs`. Several systems must take turns."""
 
-    def __init__(self, configs: Sequence[RunConfig], machine: Machine, log: Callable[[str], object]) -> None:
-        self._machine, self._log = machine, log
+    def __init__(
+        self, configs: Sequence[RunConfig], machine: Machine, log: Callable[[str], object], *, overbook: bool = False
+    ) -> None:
+        self._machine, self._log, self._overbook = machine, log, overbook
         by_system = {config.system: config for config in configs}
         self._systems = frozenset(by_system)
         self._free_bytes = machine.free_bytes()
@@ -95,7 +104,7 @@ class ClusterWorkers:
         """How many clusters may run now."""
         if self._stopped.is_set() or not self._is_isolated:
             return 1
-        return affordable(list(self._samples), self._machine.cores, self._free_bytes)
+        return affordable(list(self._samples), self._machine.cores, self._free_bytes, overbook=self._overbook)
 
     def submit(self, task: Task[Any, RESULT], given: Any) -> Future[RESULT]:
         """Start a task in another process; until there is room for two, run it now."""

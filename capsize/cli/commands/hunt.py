@@ -106,7 +106,10 @@ def hunt(
     asked = {name: value for name, value in given.items() if name != "name"} | ({"core": core} if core else {})
     name = config.name or f"hunt-{_short_name(config.system, core, simulated=simulated)}"
     clusters = [] if simulated else [config]
-    with Progress(quiet=quiet) as progress, open_workers(workers, progress.log, clusters=clusters) as pool:
+    with (
+        Progress(quiet=quiet) as progress,
+        open_workers(workers, progress.log, clusters=clusters, overbook=True) as pool,
+    ):
         if simulated:
             from capsize.campaign.batches import Groups, group_size
 

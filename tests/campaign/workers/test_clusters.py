@@ -38,6 +38,21 @@ def test_processors_and_memory_limit_the_clusters(sample: Sample, fitting: int) 
     assert affordable([sample], 16, 32 * GB) == fitting
 
 
+@pytest.mark.parametrize(
+    ("sample", "fitting"),
+    [
+        (Sample(1, 1.1, 0), 2),
+        (Sample(1, 1.3, 0), 1),
+        (Sample(1, 0.1, 0), 2),
+        (Sample(2, 1.7, 0), 2),
+        (Sample(2, 1.9, 0), 1),
+        (Sample(1, 0.1, 14 * GB), 1),
+    ],
+)
+def test_processors_are_overbooked_until_they_are_saturated(sample: Sample, fitting: int) -> None:
+    assert affordable([sample], 2, 32 * GB, overbook=True) == fitting
+
+
 @contextmanager
 def after_runs(monkeypatch: pytest.MonkeyPatch, uses: list[set[str]], lines: list[str]) -> Iterator[ClusterWorkers]:
     """Yield workers that have made a run for each set of foreign resources."""
