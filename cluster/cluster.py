@@ -40,7 +40,7 @@ FOUNDING_S = 30.0
 """How long a single founder may take to accept a write."""
 LONGER_START = "if it needs longer, set start_timeout_s"
 PORTS_S = 5.0
-"""How long nodes may take to open their client ports after the cluster has accepted a write."""
+"""How long nodes may take to open their client ports after the first write. A slower start gives them as long again."""
 JOIN_S = 15.0
 """How long they may take to report the leader's term. Until then the first node may be a cluster of its own."""
 PROCESSES_EVERY = 4
@@ -257,8 +257,9 @@ class Cluster:
                 attempt += 1
                 error = self._try_write(node, write or self._write_ready, deadline)
                 if error is None:
+                    ports_s = max(PORTS_S, time.monotonic() - began)
                     self._wait_for_joins(self.nodes, time.monotonic() + JOIN_S)
-                    self._wait_for_clients(self.nodes, min(deadline, time.monotonic() + PORTS_S))
+                    self._wait_for_clients(self.nodes, min(deadline, time.monotonic() + ports_s))
                     self._wait_for_groups(deadline)
                     return time.monotonic() - began
                 # The last tries have little time and just time out: an earlier error says more.

@@ -160,6 +160,26 @@ def test_a_custom_write_decides_whether_a_cluster_is_ready(backend: LocalBackend
     assert written
 
 
+@pytest.mark.parametrize(
+    ("start_s", "opens_s", "ready_s"), [(1, 4, 4), (1, 30, 6), (40, 70, 70), (40, 999, 80), (100, 999, 120)]
+)
+def test_a_late_port_is_awaited_for_as_long_as_the_start_took(backend, monkeypatch, start_s, opens_s, ready_s):
+    pauses = []
+    clock = SimpleNamespace(monotonic=lambda: len(pauses), sleep=pauses.append)
+    monkeypatch.setattr("capsize.cluster.cluster.time", clock)
+    cluster = Cluster(Appender(), backend, backend.nodes[:2])
+    cluster.start()
+    first = cluster.nodes[0]
+
+    def try_write(node, write, deadline):
+        return None if node is first or clock.monotonic() >= opens_s else ConnectionRefusedError()
+
+    monkeypatch.setattr(cluster, "leader", lambda: (first if clock.monotonic() >= start_s else None, 1))
+    monkeypatch.setattr(cluster, "_wait_for_joins", lambda nodes, deadline: None)
+    monkeypatch.setattr(cluster, "_try_write", try_write)
+    assert cluster.wait_ready(120.0) == ready_s
+
+
 def test_processes_that_end_at_once_are_told_with_their_last_words(backend: LocalBackend) -> None:
     cluster = Cluster(Crashing(), backend, backend.nodes[:2])
     cluster.start()

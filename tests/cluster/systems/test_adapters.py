@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
+from functools import partial
 from http.client import HTTPException
 from typing import Any
 
@@ -518,8 +519,11 @@ There = peer:call(Pid, erpc, call, ['{other}@127.0.0.1', erlang, node, []]), pee
 """What RabbitMQ does since 3.13 before it joins a cluster: it has a hidden node ask the others."""
 
 
+@pytest.mark.timeout(600)
 def test_a_quorum_queue_is_read_on_every_node_and_keeps_what_is_handed_out_and_not_acknowledged() -> None:
     with running(RabbitMQ(), ready_s=180) as cluster:
+        for node in cluster.nodes:  # `wait_ready` only warns of a port that is still closed
+            eventually(f"the port of {node.name}", partial(AmqpConnection, node.reach("client"), 60.0)).close()
         one, other = (opened(cluster.system.own_client("queue", node, 1), 60.0) for node in cluster.nodes[:2])
         for value in (7, 8, 9):
             ask(one, "enqueue", 0, value)
