@@ -136,10 +136,11 @@ class CrashInWrite(Kill):
     drawn = (Kill("leader"),)
     hooks = Failpoint.hooks
     phase = 0.46
+    places = ("before_append", "after_append", "after_fsync", "before_send", "before_reply")
 
     @classmethod
     def when(cls, rng: random.Random, nth: int) -> Trigger:
-        failpoint = rng.choice(("before_append", "after_append", "after_fsync", "before_send", "before_reply"))
+        failpoint = rng.choice(cls.places)
         return Failpoint(
             place=failpoint, node=rng.choice(("leader", "leader", "follower")), nth=rng.choice((1, 1, 2, 5))
         )

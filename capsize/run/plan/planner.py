@@ -32,12 +32,13 @@ from capsize.nemesis.brisk import bring_forward, paced, put_last
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, choose, find
 from capsize.nemesis.faults.partition import Partition
+from capsize.nemesis.faults.process import CrashInWrite
 from capsize.nemesis.faults.upgrade import Upgrade
 from capsize.nemesis.outage import add_outages
 from capsize.nemesis.rollout import add_rollout, other_kinds
 from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse, step_of
 from capsize.nemesis.target import asks_for_status, check_target
-from capsize.nemesis.trigger import BecomesLeader
+from capsize.nemesis.trigger import BecomesLeader, Failpoint
 from capsize.run.plan import requirements
 from capsize.run.plan.defaults import (
     BRISK_ELECTIONS,
@@ -342,8 +343,9 @@ def _adapt_schedule(plan: RunPlan, schedule: Schedule) -> RunPlan:
 def aim_schedule(schedule: Schedule, faults: Sequence[type[Fault]], system: System) -> Schedule:
     """Return the schedule for a system that may not tell who leads: then faults that need not hit the leader hit any.
 
-    Faults that make sense on the leader only keep their target.
+    Faults that make sense on the leader only keep their target. Random failpoints become ones that the system has.
     """
+    schedule = replace(schedule, steps=tuple(_at_known_failpoint(step, system) for step in schedule.steps))
     if "status" in system.capabilities():
         return _extend_past_elections(schedule, system.election_s)
     free = {fault.word for fault in faults if not fault.needs_status()}
@@ -356,6 +358,17 @@ def aim_schedule(schedule: Schedule, faults: Sequence[type[Fault]], system: Syst
             for step in schedule.steps
         ),
     )
+
+
+def _at_known_failpoint(step: Step, system: System) -> Step:
+    """Move a `crash-in-write` from a failpoint that the system lacks to one that it has, if there is one."""
+    is_random = step.kind.partition("@")[0] == CrashInWrite.word
+    if not is_random or not isinstance(step.when, Failpoint) or "failpoints" not in system.capabilities():
+        return step
+    known = [place for place in system.failpoints() if place in CrashInWrite.places]
+    if not known or step.when.place in known:
+        return step
+    return replace(step, when=replace(step.when, place=known[step.nth % len(known)]))
 
 
 def _extend_past_elections(schedule: Schedule, election_s: float) -> Schedule:
