@@ -198,7 +198,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--backend")
     parser.add_argument("--only", metavar="BUGS", help="planted: names with commas, `none` for no bug, or `all`")
-    parser.add_argument("--system", default=PLANTED / "hashikv" / "system.toml", help="levels: a name or a full path")
+    parser.add_argument("--system", default="raft", help="levels: a name or a full path")
     parser.add_argument("--keep", default="200MB", help="levels: the hunt's --keep")
     parser.add_argument("--restart-engine", metavar="COMMAND", help="levels: such as 'systemctl restart docker'")
     asked = parser.parse_args()
