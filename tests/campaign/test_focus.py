@@ -20,6 +20,7 @@ from capsize.config import RunConfig
 from capsize.history import store
 from capsize.nemesis.families import family_of
 from capsize.nemesis.schedule import Schedule
+from capsize.run.interrupts import EndedEarly
 from capsize.run.plan.planner import explain_unfair, plan_for_backend, plan_run
 
 
@@ -101,3 +102,20 @@ def test_a_workload_is_left_out_only_if_it_never_worked(tmp_path: Path) -> None:
     for workload in ("set", "queue", "set", "queue"):
         tried.add(stored_run(tmp_path, [], {"add": {"fail": 50}}), workload)
     assert list(tried.left_out_workloads) == ["queue"]
+
+
+def test_each_trial_passes_the_plan_of_its_run_and_stops_early_if_its_workload_can(tmp_path, monkeypatch):
+    plans = []
+
+    def plan_only(config, *args, **kwargs):
+        plans.append(plan_run(config))
+        raise EndedEarly("planned")
+
+    monkeypatch.setattr("capsize.campaign.testbeds.real_nodes.run", plan_only)
+    nodes, _ = real_nodes(RunConfig(seed=1, backend="local"), {}, tmp_path)
+    for position in range(2 * len(nodes.choices["workload"])):
+        with pytest.raises(EndedEarly):
+            nodes.execute(Focus(nodes).refine(nodes.generate(position), position, 1, Tried()))
+    stops = {plan.config.workload: plan.config.stop_at_anomaly for plan in plans}
+    assert set(stops) == set(nodes.choices["workload"])
+    assert (stops["register"], stops["bank"], stops["txn-append"]) == (True, False, False)

@@ -152,9 +152,10 @@ class RealNodes(Testbed):
         with store.store_errors(schedule.parent, "make the folder"):
             schedule.parent.mkdir(parents=True, exist_ok=True)
         store.write_text(schedule, trial.schedule.to_text())
-        config = replace(self.config(trial, schedule), stop_at_anomaly=True)
+        config = self.config(trial, schedule)
         began = time.monotonic()
         try:
+            config = replace(config, stop_at_anomaly=plan_run(config).workload.model is not None)
             finished = run(config, self.root, argv=(config.command(),), campaign=self.base.folder_name)
         except (NotReady, Refused, UsageError) as error:
             if not self.tries_variants:
