@@ -107,11 +107,13 @@ class Log:
         assert self.base.index < index <= self.last_index, f"no entry {index} in {self.base.index}..{self.last_index}"
         return self._entries[index - self.base.index - 1]
 
-    def between(self, first: int, last: int, *, bytes_max: int = 1 << 20) -> Sequence[Entry]:
+    def between(self, first: int, last: int, *, bytes_max: int | None = None) -> Sequence[Entry]:
         """Return the entries from `first` to `last`, or fewer, so that they fit into `bytes_max`; at least one."""
         assert first > self.base.index, f"entry {first} was compacted (base {self.base.index})"
         start = first - self.base.index - 1
         chosen = self._entries[start : max(start, last - self.base.index)]
+        if bytes_max is None:
+            return chosen
         size = 0
         for count, entry in enumerate(chosen):
             size += entry.size

@@ -95,6 +95,14 @@ def test_a_configuration_that_is_cut_off_the_log_no_longer_counts(bench):
     assert b.cores["n2"].configuration.voters == ("n1", "n2", "n3")
 
 
+def test_a_configuration_behind_megabytes_of_entries_counts_after_a_restart(bench):
+    two_voters = Configuration(("n1", "n2"))
+    large = [bench.entry(index, 1, "x" * 1_000_000) for index in (1, 2)]
+    log = (*large, Entry(3, 1, CONFIGURATION, two_voters.to_json()))
+    b = bench("n1", "n2", "n3", recovered={"n2": Recovered(term=1, entries=log)})
+    assert b.cores["n2"].configuration == two_voters
+
+
 def test_a_removed_leader_goes_once_its_removal_is_committed(four):
     """Thesis §4.2.2; until then it leads without counting itself."""
     rid = four.order("n1", "remove", "n1")
