@@ -274,8 +274,8 @@ def _fault_text(fault: RecordedFault, suspects: Collection[str], is_timed: bool)
 def _leader_rows(proof: Sequence[Row], traces: Traces, start_ns: int, end_ns: int) -> Iterator[Row]:
     """Yield the changes of leader in this period: as the traces have them, or else when polls first saw them."""
     if traces.files:
-        events = traces.between(start_ns, end_ns, ["become_leader"])
-        leaders = [Leader(event.at_ns, event.node, event.state.term) for event in events if event.ev == "become_leader"]
+        events = [event for event in traces.between(start_ns, end_ns, ["become_leader"]) if event.ev == "become_leader"]
+        leaders = [Leader(event.at_ns, event.node, traces.term_of(event)) for event in events]
     else:
         polled = [leader for leader in Timeline.of(traces.history).leaders if leader.node]
         leaders = [new for old, new in pairwise(polled) if (old.node, old.term) != (new.node, new.term)]

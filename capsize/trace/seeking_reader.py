@@ -65,6 +65,13 @@ class Traces:
         events = self.between(0, self.history.last_ns, words)
         return events if max(Counter(event.node for event in events).values(), default=0) < MAX_LINES else []
 
+    def term_of(self, event: TraceEvent) -> int | None:
+        """Return the node's term after an event; None if unknown. A trace may name the term only when it changes."""
+        if "term" in (event.shown or ()):
+            return event.state.term
+        replay = self.replays.get(event.node)
+        return replay.at((event.at_ns, event.inc, event.lc)).term if replay else None
+
     def other_end(self, mark: Mark) -> Mark | None:
         """Return the first arrival of a message that is sent, or the sending of one that arrives; None if unknown."""
         if not mark.message or mark.peer not in self.files:
