@@ -94,6 +94,19 @@ def test_runs_that_fail_together_count_as_one_failure(tmp_path: Path, monkeypatc
     assert (made.runs, made.state.failed) == (9, 8)
 
 
+@pytest.mark.parametrize(("starting", "schedules", "kept"), [(0, 0, "bcde"), (1, 0, "cde"), (1, 100, "de")])
+def test_room_is_left_for_runs_under_way_and_for_schedules(tmp_path, starting, schedules, kept):
+    folder = HuntFolder(tmp_path)
+    for name in "abcde":
+        folder.remove_old_runs(1000, keep=())  # the earlier ones are finished
+        (tmp_path / name).mkdir()
+        (tmp_path / name / store.RUN).write_text("{}".ljust(100))
+    (tmp_path / "schedules").mkdir()
+    (tmp_path / "schedules" / "a.json").write_text(" " * schedules)
+    folder.remove_old_runs(400, keep=(), busy_since_s=0.0, starting=starting)
+    assert "".join(sorted(path.name for path in tmp_path.glob("?"))) == kept
+
+
 def test_runs_under_way_are_not_removed(tmp_path: Path) -> None:
     for name in "abc":
         (tmp_path / name).mkdir()

@@ -22,6 +22,7 @@ from typing import Any
 
 from capsize.campaign.hunt.finding import FILE, HuntFinding
 from capsize.campaign.hunt.state import VERSION, HuntState
+from capsize.campaign.testbeds.testbed import SCHEDULES
 from capsize.campaign.trial import TrialResult
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import StoreError
@@ -105,17 +106,21 @@ class HuntFolder:
         """Remove the folder of a run."""
         shutil.rmtree(self.path / name, ignore_errors=True)
 
-    def remove_old_runs(self, max_bytes: int, *, keep: Collection[str], busy_since_s: float = math.inf) -> None:
-        """Remove the oldest runs while all runs use more than `max_bytes`, or the disk is nearly full.
+    def remove_old_runs(
+        self, max_bytes: int, *, keep: Collection[str], busy_since_s: float = math.inf, starting: int = 0
+    ) -> None:
+        """Remove the oldest runs while runs and their schedules use more than `max_bytes`, or the disk is nearly full.
 
         The runs named in `keep` stay. So does the newest run, because `latest` links to it. Runs that were
-        written after the wall time `busy_since_s` do not count yet: they may still grow, or become a finding.
+        written after the wall time `busy_since_s` stay, too: they may still grow, or become a finding. Each of them,
+        and each of `starting` further runs, gets as much room as the largest run.
         """
-        runs = sorted(path.parent for path in self.path.glob(f"*/{store.RUN}") if not path.parent.is_symlink())
-        runs = [run for run in runs if run in self._run_bytes or _written_s(run) < busy_since_s]
+        begun = sorted(path.parent for path in self.path.glob(f"*/{store.RUN}") if not path.parent.is_symlink())
+        runs = [run for run in begun if run in self._run_bytes or _written_s(run) < busy_since_s]
         self._run_bytes = {run: self._run_bytes.get(run) or _size(run) for run in runs}
-        used = sum(self._run_bytes.values())
-        allowed = min(max_bytes, used + shutil.disk_usage(self.path).free - FREE_BYTES)
+        used = sum(self._run_bytes.values()) + _size(self.path / SCHEDULES)
+        reserved = (len(begun) - len(runs) + starting) * max(self._run_bytes.values(), default=0)
+        allowed = min(max_bytes - reserved, used + shutil.disk_usage(self.path).free - FREE_BYTES)
         for run in runs[:-1]:
             if used <= allowed:
                 return
@@ -189,4 +194,8 @@ def _written_s(run: Path) -> float:
 
 
 def _size(folder: Path) -> int:
-    return sum(path.lstat().st_size for path in folder.rglob("*") if not path.is_dir())
+    size = 0
+    for path in folder.rglob("*"):
+        with contextlib.suppress(FileNotFoundError):  # a worker has renamed its temporary file
+            size += 0 if path.is_dir() else path.lstat().st_size
+    return size

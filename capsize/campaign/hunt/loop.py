@@ -183,7 +183,10 @@ class Hunt:
             if self._has_new_run:
                 self._has_new_run = False
                 busy_since_s = min(self._started_s.values(), default=math.inf) - FILE_TIME_STEP_S
-                self.folder.remove_old_runs(limits.disk_bytes, keep=self.triage.evidence, busy_since_s=busy_since_s)
+                starting = max(0, workers.size - len(self._running))
+                self.folder.remove_old_runs(
+                    limits.disk_bytes, keep=self.triage.evidence, busy_since_s=busy_since_s, starting=starting
+                )
             self._show_status()
             if time.monotonic() - self._saved_at_s > SAVE_EVERY_S:
                 try:

@@ -11,7 +11,7 @@ from typing import Any
 from capsize.analysis.ignoring import names_of
 from capsize.campaign.testbeds.alarms import anomaly_names, any_succeeded, why_unknown
 from capsize.campaign.testbeds.coverage_points import situations
-from capsize.campaign.testbeds.testbed import Testbed
+from capsize.campaign.testbeds.testbed import SCHEDULES, Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.loading.find import make
@@ -148,7 +148,7 @@ class RealNodes(Testbed):
 
     def execute(self, trial: Trial) -> TrialResult:
         """Run a trial and check it. Raises CapsizeError if it cannot run, EndedEarly after a signal."""
-        schedule = self.root / self.base.folder_name / "schedules" / f"{trial.name}.json"
+        schedule = self.root / self.base.folder_name / SCHEDULES / f"{trial.name}.json"
         with store.store_errors(schedule.parent, "make the folder"):
             schedule.parent.mkdir(parents=True, exist_ok=True)
         store.write_text(schedule, trial.schedule.to_text())

@@ -10,6 +10,9 @@ from capsize.campaign.testbeds.fingerprint import Fingerprint
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import Task
 
+SCHEDULES = "schedules"
+"""The folder of a hunt that has the schedules of its trials on real nodes."""
+
 
 class Testbed(ABC):
     """Generates and runs trials. It is sent to workers, so it must be picklable.
