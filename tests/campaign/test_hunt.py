@@ -430,6 +430,28 @@ def test_old_runs_that_found_nothing_go_first_and_evidence_never(tmp_path: Path)
     assert {made.findings[0].first.evidence, made.findings[0].best.evidence} <= kept
 
 
+def test_the_first_run_with_a_further_anomaly_is_kept(tmp_path):
+    later = []
+
+    class Further(Table):
+        def execute(self, trial):
+            result = super().execute(trial)
+            if result.alarms and made.findings and trial.seed != made.findings[0].first.trial.seed:
+                later.append(result.evidence)
+                return replace(result, alarms=(*result.alarms, "dirty-read"))
+            return result
+
+    testbed = Further()
+    testbed.root = tmp_path
+    made = hunt(tmp_path, testbed)
+    made.run(Limits(3600, runs=40, disk_bytes=1))
+    hunt(tmp_path, testbed).run(Limits(3600, runs=45, disk_bytes=1))
+    kept = made.findings[0].other_evidence["dirty-read"]
+    assert kept in later[:-1]
+    assert (tmp_path / kept).exists()
+    assert kept in (made.findings[0].folder / "issue.md").read_text()
+
+
 def test_a_full_disk_keeps_the_latest_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("capsize.campaign.hunt.folder.FREE_BYTES", 1 << 60)
     testbed = Table()

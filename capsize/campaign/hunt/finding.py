@@ -65,6 +65,8 @@ class HuntFinding:
     """The fingerprint of a simulated testbed."""
     gone: str | None = None
     """Why its trial no longer shows it, if it does not."""
+    other_evidence: dict[str, str] = field(default_factory=dict[str, str], kw_only=True)
+    """The first stored run of each of `other_anomalies`. It is kept, because it may show another bug."""
     _search: Search | None = field(default=None, init=False, compare=False)
     _planned: PlannedTry | None = field(default=None, init=False, compare=False)
 
@@ -136,7 +138,7 @@ class HuntFinding:
     @property
     def evidence(self) -> set[str]:
         """The names of the runs that it needs: the latest failure of each candidate may become the best."""
-        names = {self.run(self.first).name, self.run(self.best).name}
+        names = {self.run(self.first).name, self.run(self.best).name, *self.other_evidence.values()}
         if self.open and not self.exact:
             failures = [each for each in self.search.log.tries if each.outcome.came_back]
             names.update({each.candidate.digest: each.outcome.run for each in failures}.values())
@@ -196,6 +198,7 @@ class HuntFinding:
             "status": self.status,
             "runs": self.runs,
             "beside": dict(self.other_anomalies),
+            "beside_runs": self.other_evidence,
             "open": self.open,
             "found_with": dict(self.found_with),
             "gone": self.gone or "",
@@ -214,6 +217,7 @@ class HuntFinding:
             first=TrialResult.from_json(data["first"]),
             runs=data["runs"],
             other_anomalies=Counter(data["beside"]),
+            other_evidence=dict(data.get("beside_runs", {})),
             smallest=data["smallest"] and TrialResult.from_json(data["smallest"]),
             confirmed=Tally(*data["confirmed"]),
             tally=Tally(*data["tally"]),

@@ -22,6 +22,8 @@ def issue_text(finding: HuntFinding) -> str:
     if finding.other_anomalies:
         others = ", ".join(f"{anomaly_name(name)} ({runs})" for name, runs in finding.other_anomalies.most_common(8))
         notes.append(f"The same runs also showed: {inline(others)}. Whether they have the same cause is unknown.")
+    if finding.other_evidence:
+        notes.append(f"They first showed in {inline(', '.join(sorted(set(finding.other_evidence.values()))))}.")
     portable = finding.as_finding()
     if portable is None:
         return f"# {inline(finding.name)}: {finding.status}\n\n{' '.join(notes)}\n"

@@ -92,7 +92,10 @@ class Triage:
         if finding is None:
             finding = self._new_finding(result, run_number)
         finding.runs += 1
-        finding.other_anomalies.update(name for name in result.names if name != finding.name)
+        others = [name for name in result.names if name != finding.name]
+        finding.other_anomalies.update(others)
+        if result.evidence and not result.exact:
+            finding.other_evidence = dict.fromkeys(others, result.evidence) | finding.other_evidence
         self._unsaved[finding.folder] = finding
         return finding
 
