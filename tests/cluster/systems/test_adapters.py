@@ -6,6 +6,7 @@ One cluster of three for each system. Skipped where the server's package can nei
 from __future__ import annotations
 
 import itertools
+import re
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -68,10 +69,25 @@ def running(system: System, ready_s: float = 60, needs: Sequence[str] = ()) -> G
             node.prepare(frozenset(needs))
         cluster.start()
         cluster.wait_ready(ready_s)
-        yield cluster
+        try:
+            yield cluster
+        except Exception:
+            for node in cluster.nodes:  # the logs are deleted with the cluster
+                print(f"{node.name}: {node.process()}\n{cluster.last_lines(node)}")
+            raise
         cluster.stop()
     finally:
         backend.destroy()
+
+
+def restart_after_known_crashes(cluster: Cluster) -> None:
+    """Start the servers that a known bug of the system has ended. Any other crash fails the test."""
+    known = [bug.output for bug in cluster.system.known_bugs if bug.output]
+    for node in cluster.nodes:
+        if not node.process().alive:
+            output = cluster.last_lines(node)
+            assert any(re.search(pattern, output) for pattern in known), f"{node.name} has ended: {output}"
+            node.start(cluster.command(node))
 
 
 @pytest.fixture(scope="module")
@@ -368,6 +384,7 @@ def test_antietcd_compares_revisions_and_keeps_equal_replicas() -> None:
         system = cluster.system
 
         def requests(number: int) -> None:
+            restart_after_known_crashes(cluster)  # on a busy machine the leader changes, which can crash a server
             one, other = (opened(system.client(node, 1)) for node in cluster.nodes[:2])
             x, words = f"x{number}", f"words{number}"
             assert ask(one, "cas", x, (None, 1)) is True
@@ -376,12 +393,17 @@ def test_antietcd_compares_revisions_and_keeps_equal_replicas() -> None:
             ask(other, "append", words, "2;")
             assert (ask(one, "read", x), ask(one, "read", words)) == (2, "1;2;")
 
+        def has_equal_replicas() -> bool:
+            restart_after_known_crashes(cluster)
+            return len({system.replica(node, None) for node in cluster.nodes}) == 1
+
         def has_its_term() -> bool:
+            restart_after_known_crashes(cluster)
             leader, term = cluster.leader()
             return leader is not None and system.status(leader).term == term
 
         answered(requests)
-        eventually("equal replicas", lambda: len({system.replica(node, None) for node in cluster.nodes}) == 1)
+        eventually("equal replicas", has_equal_replicas)
         eventually("a leader with its term", has_its_term)
 
 
