@@ -71,9 +71,9 @@ def running(system: System, ready_s: float = 60, needs: Sequence[str] = ()) -> G
         cluster.wait_ready(ready_s)
         try:
             yield cluster
-        except Exception:
+        except Exception as error:
             for node in cluster.nodes:  # the logs are deleted with the cluster
-                print(f"{node.name}: {node.process()}\n{cluster.last_lines(node)}")
+                error.add_note(f"{node.name}: {node.process()}\n{cluster.last_lines(node)}")
             raise
         cluster.stop()
     finally:
