@@ -181,7 +181,7 @@ class Sweep:
                     f"folder {path}", manifest.label, "some of its files could not be removed" if path.exists() else ""
                 )
         remove_groups(manifest.label)
-        if self.engine.problem and manifest.all("container"):
+        if self.engine.problem and (manifest.all("network") or manifest.all("container")):
             self._note("what Docker has", manifest.label, self.engine.problem)
         if manifest.label in self.kept:
             return  # the next clean-up needs the manifest

@@ -156,6 +156,9 @@ def hunt(
         took_s = time.monotonic() - began
         # Workers take a while to close. A signal meanwhile must not cost the result.
         click.get_current_context().with_resource(interruptible()).gentle = True
+        if focus is not None:
+            for line in _retry_failed_cleanups():
+                progress.log(f"leftover  {line}")
     repeat = shlex.join(["capsize", *sys.argv[1:]])
     over = session.state.seconds >= seconds or (runs is not None and session.runs >= runs)
     text = as_text(session, ended, took_s, repeat, over=over)
@@ -242,6 +245,14 @@ def _clean_up_crashed_runs(folder: Path) -> None:
     labels |= {manifest.label for manifest in run_manifests() if manifest.owner.dead()}
     if labels:
         cleanup(labels)
+
+
+def _retry_failed_cleanups() -> list[str]:
+    """Remove what runs could not remove at their end, as when the engine was down; return what is still there."""
+    from capsize.cluster.backends.cleanup import cleanup
+
+    labels = [manifest.label for manifest in run_manifests() if manifest.ended]
+    return cleanup(labels).stuck if labels else []
 
 
 def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = False) -> str:

@@ -22,7 +22,7 @@ from capsize.cli import invoke
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.sweep import runs as is_running
-from capsize.cluster.backends.cleanup import Cleaned, Sweep, cleanup
+from capsize.cluster.backends.cleanup import Cleaned, Sweep, cleanup, finish
 from capsize.cluster.backends.docker import DockerBackend
 from capsize.cluster.backends.docker_engine import connect, node_image
 from capsize.cluster.backends.local import LocalBackend
@@ -411,3 +411,23 @@ def test_a_broken_manifest_is_passed_over(runs: Path) -> None:
     (runs / "capsize").mkdir()
     (runs / "capsize" / "broken.json").write_text("{")
     assert cleanup(["broken"]) == Cleaned()
+
+
+@pytest.mark.slow
+@pytest.mark.docker
+def test_a_hunt_removes_the_network_of_a_run_that_lost_its_engine_before_the_first_container(runs, monkeypatch):
+    label = f"test-lost-engine-{os.getpid()}"
+    manifest = RunManifest.open(label)
+    manifest.record("network", name=f"capsize-{label}")
+    subprocess.run(["docker", "network", "create", "--label", f"capsize.run={label}", f"capsize-{label}"], check=True)
+    try:
+        with monkeypatch.context() as outage:
+            outage.setenv("DOCKER_HOST", f"unix://{runs}/gone")
+            (stuck,) = finish(manifest)
+        assert "what Docker has" in stuck
+        assert left_in_engine(label)
+        hunt = ["hunt", "--backend", "local", "--runs", "1", "--time-limit", "3", "--store", str(runs / "store")]
+        subprocess.run([sys.executable, "-m", "capsize", *hunt], timeout=240, check=False)
+        assert left_in_engine(label) + left(label) == []
+    finally:
+        cleanup([label], force=True)
