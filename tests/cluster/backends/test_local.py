@@ -67,8 +67,9 @@ def test_a_node_whose_agent_died_is_told_by_name_and_the_others_are_healed() -> 
         one, two = backend.create(2)
         os.kill(int(backend.nodes[0].run(["sh", "-c", "echo $PPID"]).out), 9)
         two.drop_from([one])
-        problems = backend.heal()
-        assert [problem.startswith("n1: the agent") for problem in problems] == [True]
+        (problem,) = backend.heal()
+        # Either the reader or the writer of the pipe notices the end first.
+        assert problem.startswith(("n1: the agent is gone", "n1: cannot reach the agent"))
     finally:
         backend.destroy()
 
