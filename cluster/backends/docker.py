@@ -137,6 +137,7 @@ class DockerBackend(Backend):
             self.disk = self._asked
             self.settle_disk(refused)
             log.warning("docker: %s", self.why_no_disks() or f"{'; '.join(refused.values())}; using {self.disk}")
+            self._disconnect()
             self._quit()
             self._remove_containers()
 
@@ -289,6 +290,7 @@ class DockerBackend(Backend):
 
     # -- taking down -----------------------------------------------------------------------------------------
     def destroy(self) -> Sequence[str]:
+        self._disconnect()
         relay, self._relay = self._relay, None
         if relay is not None:
             for node in self.nodes:
@@ -296,6 +298,19 @@ class DockerBackend(Backend):
             relay.close()
         with contextlib.closing(self._client):
             return self._finish(thawed=self._quit())
+
+    def _disconnect(self) -> None:
+        """Take the containers off the network, one after the other.
+
+        Docker 20.10 can miscount containers that end at the same moment, and then keeps their network until a restart.
+        """
+        if not self._agents:
+            return
+        api: Any = self._client.api
+        with contextlib.suppress(OSError):  # the engine does not answer: the clean-up reports it
+            for container in api.containers(filters={"label": f"{RUN_LABEL}={self.label}"}):
+                with contextlib.suppress(docker.errors.APIError):  # it has ended meanwhile
+                    api.disconnect_container_from_network(container["Id"], self._network)
 
     def _quit(self) -> bool:
         """Let every agent thaw its disk and end: Docker cannot remove a container with a frozen disk.

@@ -431,3 +431,20 @@ def test_a_hunt_removes_the_network_of_a_run_that_lost_its_engine_before_the_fir
         assert left_in_engine(label) + left(label) == []
     finally:
         cleanup([label], force=True)
+
+
+@pytest.mark.slow
+@pytest.mark.docker
+@pytest.mark.parametrize(("relay", "containers"), [("auto", 3), ("always", 4)])
+def test_containers_leave_their_network_before_any_ends(runs, monkeypatch, relay, containers):
+    monkeypatch.setenv("CAPSIZE_RELAY", relay)
+    label = f"test-disconnect-{os.getpid()}"
+    backend = DockerBackend(label, disk="plain")
+    backend.create(3)
+    since = time.time()
+    assert not backend.destroy()
+    with contextlib.closing(connect()) as client:
+        events = client.events(since, time.time(), {"event": ["disconnect", "kill", "die"]}, decode=True)
+        actions = [event["Action"] for event in events if label in event["Actor"]["Attributes"]["name"]]
+    assert actions[:containers] == ["disconnect"] * containers
+    assert left_in_engine(label) == []
