@@ -27,6 +27,7 @@ from typing import Any
 import psutil
 from own_server import NO_BUG, NOT_FOUND, PLANTED, SERVERS, Figures, default_runs
 
+from capsize.cluster.backends.docker_engine import RUN_LABEL, connect, engine_answers
 from capsize.cluster.backends.run_manifest import run_manifests
 
 SAMPLE_S = 10.0
@@ -138,12 +139,24 @@ def sample_levels(pid: int, folder: Path) -> dict[str, float]:
     }
 
 
+def labels_in_use() -> set[str]:
+    """Return the labels of all runs with a manifest, a process, a container or a network."""
+    labels = {run.label for run in run_manifests()}
+    labels |= {(process.info["environ"] or {}).get("CAPSIZE_RUN", "") for process in psutil.process_iter(["environ"])}
+    if engine_answers()[0]:
+        api: Any = connect().api
+        ours = {"label": RUN_LABEL}
+        things = api.containers(all=True, filters=ours) + api.networks(filters=ours)
+        labels |= {thing["Labels"][RUN_LABEL] for thing in things}
+    return labels - {""}
+
+
 def levels(asked: argparse.Namespace, store: Path) -> int:
     """Hunt in a sound system, and print its levels; return 1 for a finding, a lost run or a leftover."""
     seconds, folder = 60 * (asked.minutes or 120), store / "levels"
     options = f"--system={asked.system}", f"--backend={asked.backend or 'docker'}", f"--keep={asked.keep}"
     events = {row.get("event") for row in read_rows(asked.figures)}
-    others = {run.label for run in run_manifests()}
+    others = labels_in_use()
 
     def note(event: str, **facts: Any) -> None:
         events.add(event)
@@ -166,7 +179,7 @@ def levels(asked: argparse.Namespace, store: Path) -> int:
                 note("engine restarted", exit_code=code)
         else:
             answer, state = end_hunt(hunt), read_state(folder)
-            left = [run.label for run in run_manifests() if run.label not in others and run.owner.dead()]
+            left = sorted(labels_in_use() - others)
             facts = {"verdicts": state["verdicts"], "failed": state["failed"], "left_behind": left}
             note("ended", exit_code=answer["exit_code"], why=answer["ended"], **facts)
     return print_levels(read_rows(asked.figures))
