@@ -136,7 +136,8 @@ def made_containers(composed: Path | None) -> MadeContainers | None:
     of_folder: dict[str, str | list[str] | bool] | None = (
         {"label": f"com.docker.compose.project.working_dir={composed}"} if composed else None
     )
-    made = [each.attrs for each in client.containers.list(all=composed is not None, filters=of_folder)]
+    listed = client.containers.list(all=composed is not None, filters=of_folder, ignore_removed=True)
+    made = [each.attrs for each in listed]
     by_image: dict[str, list[Container]] = {}
     for facts in made:
         if OWNER_LABEL not in (facts["Config"]["Labels"] or {}) and not _single_use(facts):

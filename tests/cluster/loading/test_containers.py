@@ -86,8 +86,7 @@ def test_what_compose_made_is_found_copied_and_hurt(
     finally:
         backend.destroy()
         docker.from_env().images.remove(system.image)
-    states = {container.name: container.status for container in docker.from_env().containers.list(all=True)}
-    assert {states[name] for name in composed} == {"created"}
+    assert {docker.from_env().containers.get(name).status for name in composed} == {"created"}
 
 
 @pytest.mark.long
