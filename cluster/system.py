@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
 from capsize.cluster.client import Client
+from capsize.cluster.hook_table import HOOK_TABLE
 from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Command, Node
@@ -427,30 +428,8 @@ class System(ABC):
         return frozenset(name for name in own if is_hook(self, name))
 
 
-OPTIONAL = (
-    "status",
-    "traces",
-    "transfer_leadership",
-    "members",
-    "add_member",
-    "remove_member",
-    "snapshot",
-    "shape_messages",
-    "failpoints",
-    "arm",
-    "replica",
-    "dump_log",
-    "library",
-    "release",
-    "set_up_cluster",
-    "learners",
-    "force_alone",
-    "backup",
-    "restore",
-    "group_of",
-)
+OPTIONAL = tuple(name for name, row in HOOK_TABLE.items() if row.capability)
 """The optional hooks, in the order they are listed."""
-ADDED_LATER = frozenset({"release", "learners", "force_alone", "backup", "restore", "group_of"})
 
 
 def is_hook(adapter: System | type[System], name: str) -> bool:
@@ -458,7 +437,7 @@ def is_hook(adapter: System | type[System], name: str) -> bool:
 
     Adapters that are older than a hook may have an attribute, or a method with other arguments, of its name.
     """
-    if name not in ADDED_LATER:
+    if HOOK_TABLE[name].name_reserved:
         return True
     cls = adapter if isinstance(adapter, type) else type(adapter)
     if not all(inspect.isfunction(inspect.getattr_static(owner, name)) for owner in (adapter, cls)):

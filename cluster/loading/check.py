@@ -8,8 +8,9 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from capsize.cluster.hook_table import HOOK_TABLE
 from capsize.cluster.roles import declared_roles
-from capsize.cluster.system import ADDED_LATER, OPTIONAL, RareState, System, is_hook
+from capsize.cluster.system import OPTIONAL, RareState, System, is_hook
 
 HOOKS: Mapping[str, inspect.Signature] = {
     name: inspect.signature(member)
@@ -46,8 +47,7 @@ def validate(cls: object) -> list[str]:
     for name, member in vars(cls).items():
         if name in HOOKS or not inspect.isfunction(member):
             continue
-        # Adapters that are older than these hooks may have methods such as `releases` and `checked`.
-        older = HOOKS.keys() - {"unchecked", "set_up_cluster", *ADDED_LATER}
+        older = [hook for hook, row in HOOK_TABLE.items() if row.name_reserved and row.catches_typos]
         near = difflib.get_close_matches(name, older, n=1, cutoff=0.8)
         if near and near[0] not in vars(cls):
             problems.append(f"{name} is not a hook; did you mean {near[0]}?")

@@ -1,4 +1,4 @@
-"""The attributes and optional hooks of `System` as data. They are read from the class, and defined nowhere else.
+"""The attributes and optional hooks of `System` as data. They are read from the class and from the hook table.
 
 An annotated attribute is a key of TOML files, and is stored in run.json. An optional hook is a request of the
 JSON-lines protocol; one whose result cannot change during a run is also a key of TOML files.
@@ -10,9 +10,9 @@ import inspect
 import logging
 from collections.abc import Mapping
 from dataclasses import dataclass
-from types import NoneType
 from typing import Any, get_type_hints
 
+from capsize.cluster.hook_table import HOOK_TABLE
 from capsize.cluster.loading.check import HOOKS
 from capsize.cluster.loading.typed_values import WrongValueError, convert, plain
 from capsize.cluster.node import Node
@@ -24,14 +24,6 @@ ATTRIBUTES: Mapping[str, Any] = {name: kind for name, kind in get_type_hints(Sys
 """Attribute -> its type."""
 NOT_STORED = frozenset({"options", "drawn", "states", "left_out", "container", "default_faults"})
 """Attributes that only serve to plan a run."""
-
-BUILDS_THE_CLUSTER = frozenset({"prepare", "install", "command", "client", "own_client"})
-"""Hooks for which a TOML file has keys of its own: `build`, `files`, `[node]` and `[client]`."""
-BEFORE_THE_START = frozenset({"traces", "refuses", "failpoints", "library"})
-"""Hooks that capsize calls before a node runs, so that no client can answer them."""
-CHANGING = frozenset({"status", "members", "learners", "backup", "replica", "dump_log", "shape_messages"})
-"""Hooks whose results change during a run, so that a file cannot state them."""
-REQUEST_NAMES = {"transfer_leadership": "transfer"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,22 +38,12 @@ class Hook:
     @property
     def request(self) -> str:
         """The `f` of its request."""
-        return REQUEST_NAMES.get(self.name, self.name)
+        return HOOK_TABLE[self.name].request_name or self.name
 
     @property
     def result(self) -> Any:
         """The type of its result."""
         return self.types["return"]
-
-    @property
-    def can_be_requested(self) -> bool:
-        """Whether a client can answer it."""
-        return self.name not in BEFORE_THE_START
-
-    @property
-    def can_be_constant(self) -> bool:
-        """Whether a TOML file can state its result."""
-        return self.result is not NoneType and self.name not in CHANGING
 
     def address(self, system: System, arguments: tuple[Any, ...]) -> tuple[Node, Any]:
         """Return the node that gets the request of a call, and the request's `value`.
@@ -83,10 +65,10 @@ class Hook:
 OPTIONAL_HOOKS: Mapping[str, Hook] = {
     name: Hook(name, signature, get_type_hints(getattr(System, name)))
     for name, signature in HOOKS.items()
-    if name not in BUILDS_THE_CLUSTER
+    if HOOK_TABLE[name].request or HOOK_TABLE[name].constant
 }
-REQUESTS: Mapping[str, Hook] = {name: hook for name, hook in OPTIONAL_HOOKS.items() if hook.can_be_requested}
-CONSTANTS: Mapping[str, Hook] = {name: hook for name, hook in OPTIONAL_HOOKS.items() if hook.can_be_constant}
+REQUESTS: Mapping[str, Hook] = {name: hook for name, hook in OPTIONAL_HOOKS.items() if HOOK_TABLE[name].request}
+CONSTANTS: Mapping[str, Hook] = {name: hook for name, hook in OPTIONAL_HOOKS.items() if HOOK_TABLE[name].constant}
 
 
 def stored_attributes(system: System) -> dict[str, Any]:

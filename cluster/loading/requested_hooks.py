@@ -13,8 +13,9 @@ from pathlib import Path
 from types import NoneType
 from typing import Any, Protocol
 
+from capsize.cluster.hook_table import HOOK_TABLE
 from capsize.cluster.loading.declarations import REQUESTS, Hook
-from capsize.cluster.loading.guard import WITHIN_S, limit_s
+from capsize.cluster.loading.guard import limit_s
 from capsize.cluster.loading.typed_values import WrongValueError, convert
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.json_lines import ProgramClient
@@ -25,9 +26,6 @@ STATUS_S = 1.0
 MAX_TIMEOUTS = 3
 IDLE_S = 10.0
 """Without a status for this long, the run is over: a hunt must not keep the clients of all its runs."""
-USUAL_S = 10.0
-OF_STOPPED_NODES = frozenset({"dump_log", "force_alone", "restore"})
-"""Hooks whose client may fail to connect."""
 SHARE = 0.8
 """The part of a hook's time limit that the answer may take; the rest is for starting the client."""
 
@@ -72,12 +70,12 @@ class HookRequests:
 
     def _send(self, hook: Hook, node: Node, value: Any) -> Any:
         client = self._connect(node)
-        client.timeout_s = SHARE * (limit_s(self._system, hook.name) if hook.name in WITHIN_S else USUAL_S)
+        client.timeout_s = SHARE * limit_s(self._system, hook.name)
         with contextlib.closing(client):
             try:
                 client.open()
             except DefiniteError:
-                if hook.name not in OF_STOPPED_NODES:
+                if not HOOK_TABLE[hook.name].node_stopped:
                     raise
             result = client.request(hook.request, value)
         return self._parse_result(hook, node, result)

@@ -18,20 +18,18 @@ from typing import Any
 from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.backends.local import LocalNode
 from capsize.cluster.client import Client
+from capsize.cluster.hook_table import HOOK_TABLE
 from capsize.cluster.link_quality import LinkQuality
-from capsize.cluster.loading import declarations
 from capsize.cluster.loading.requested_hooks import HookRequests, requested
 from capsize.cluster.network import attach
 from capsize.cluster.node import Command, Node
-from capsize.cluster.system import OPTIONAL, NodeStatus, System
+from capsize.cluster.system import NodeStatus, System
 from capsize.cluster.systems.maelstrom_client import REQUESTS, LogClient, MaelstromClient
 from capsize.errors import UsageError, no_such
 
 TRACE = "messages.jsonl"
 ROLES = {"L": "leader", "C": "candidate", "F": "follower"}
-NOT_FOR_PROGRAMS = ("status", "group_of", "shape_messages", "arm", "dump_log", "force_alone", "backup", "restore")
-"""The router provides the first two; the others need a list of failpoints, a program that is stopped, or its files."""
-HOOKS = tuple(name for name in OPTIONAL if name in declarations.REQUESTS and name not in NOT_FOR_PROGRAMS)
+HOOKS = tuple(name for name, row in HOOK_TABLE.items() if row.maelstrom)
 """The hooks that a program can answer."""
 
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from capsize.adapter import AdapterError, NodeStatus, from_toml
+from capsize.cluster.hook_table import HOOK_TABLE
 from capsize.cluster.loading.check import HOOKS
 from capsize.cluster.loading.declarations import ATTRIBUTES, CONSTANTS, REQUESTS
-from capsize.cluster.loading.guard import WITHIN_S
 from capsize.cluster.loading.toml_file import CLIENT_KEYS, HOOK_KEYS, NODE_KEYS, ROLE_KEYS, TOP_KEYS
 from capsize.doctor.examination import NAMES
 
@@ -45,7 +45,7 @@ def test_the_time_limits_are_those_of_the_code() -> None:
     rows = re.findall(r"^\| (\d+) s \| (.*) \|$", section(HOOKS_PAGE, "Time limits"), re.MULTILINE)
     limits_s = {name: float(limit) for limit, names in rows for name in re.findall(r"`(\w+)`", names)}
     del limits_s["status"]  # its callers set the limit
-    assert limits_s == WITHIN_S
+    assert limits_s == {name: row.timeout_s for name, row in HOOK_TABLE.items() if row.timeout_s is not None}
 
 
 def test_every_field_of_a_status_is_described() -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from capsize.cli import invoke
 from capsize.cluster.backends.run_manifest import ProcessIdentity, run_manifests
-from capsize.cluster.loading import guard
+from capsize.cluster.hook_table import HOOK_TABLE, HookRow
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 LONG = pytest.mark.long
@@ -134,7 +134,7 @@ def test_it_is_named_in_one_line_with_its_hook_and_node(
     folder: Path, name: str, said: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if name == "HangsInCommand":
-        monkeypatch.setattr(guard, "WITHIN_S", {**guard.WITHIN_S, "command": 0.5})
+        monkeypatch.setitem(HOOK_TABLE, "command", HookRow(timeout_s=0.5))
     code, line = ended(["--system", f"wrong_adapters:{name}"], capsys)
     assert code == 255
     assert said in line

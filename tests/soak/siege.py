@@ -41,8 +41,9 @@ SECOND_SIGNALS = ((signal.SIGINT,), (signal.SIGTERM,), (signal.SIGHUP,), (signal
                   (signal.SIGINT, signal.SIGINT), (signal.SIGTERM, signal.SIGKILL), (signal.SIGINT,) * 3)  # fmt: skip
 LAUNCHER = """
 import sys
-from capsize.cluster.loading import guard
-guard.WITHIN_S = dict.fromkeys(guard.WITHIN_S, 2.0)
+from dataclasses import replace
+from capsize.cluster.hook_table import HOOK_TABLE
+HOOK_TABLE.update({name: replace(row, timeout_s=2.0) for name, row in HOOK_TABLE.items() if row.timeout_s})
 import capsize.run.session
 capsize.run.session.READY_S = 6.0
 from capsize.cli import main

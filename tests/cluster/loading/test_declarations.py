@@ -17,7 +17,6 @@ from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.loading.check import HOOKS, validate
 from capsize.cluster.loading.declarations import (
     ATTRIBUTES,
-    BUILDS_THE_CLUSTER,
     CONSTANTS,
     REQUESTS,
     stored_attributes,
@@ -62,7 +61,8 @@ def described(folder: Path, top: str = "", client: str = "", **answers: Any) -> 
 
 
 def test_a_toml_file_has_a_way_to_say_each_hook() -> None:
-    assert HOOKS.keys() == REQUESTS.keys() | CONSTANTS.keys() | BUILDS_THE_CLUSTER
+    with_own_keys = {"prepare", "install", "command", "client", "own_client"}
+    assert HOOKS.keys() == REQUESTS.keys() | CONSTANTS.keys() | with_own_keys
 
 
 @pytest.mark.parametrize("word", installed_systems())

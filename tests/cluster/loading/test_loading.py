@@ -12,7 +12,7 @@ from typing import Any, cast
 import pytest
 
 from capsize.cluster.client import BoundedClient, Client
-from capsize.cluster.loading import guard as guard_file
+from capsize.cluster.hook_table import HOOK_TABLE, HookRow
 from capsize.cluster.loading.check import HOOKS, validate
 from capsize.cluster.loading.find import load, make
 from capsize.cluster.loading.guard import guard
@@ -131,9 +131,11 @@ def test_what_an_optional_hook_returns_is_checked(hook: str, arguments: int, ret
 
 
 def test_every_hook_that_may_hang_is_bounded_and_each_that_returns_is_checked() -> None:
-    assert HOOKS.keys() - guard_file.WITHIN_S.keys() == {"status"}  # its callers have their own limit
+    assert HOOKS.keys() == HOOK_TABLE.keys()
+    assert {name for name, row in HOOK_TABLE.items() if row.timeout_s is None} == {"status"}
     nothing = {"prepare", "install", "transfer_leadership", "add_member", "remove_member", "snapshot", "arm"}
-    assert HOOKS.keys() - guard_file.RETURNS.keys() == nothing | {"set_up_cluster", "force_alone", "restore"}
+    unchecked = {name for name, row in HOOK_TABLE.items() if row.returns is None}
+    assert unchecked == nothing | {"set_up_cluster", "force_alone", "restore"}
 
 
 @pytest.mark.parametrize(
@@ -171,7 +173,7 @@ def test_a_hook_that_hangs_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> No
         def install(self, node: Node) -> None:
             threading.Event().wait(60)
 
-    monkeypatch.setattr(guard_file, "WITHIN_S", {"install": 0.1})
+    monkeypatch.setitem(HOOK_TABLE, "install", HookRow(timeout_s=0.1))
     with pytest.raises(AdapterError, match=r"Hanging\.install\('n1'\) did not return within 0\.1 s"):
         guard(Hanging()).install(NODE)
     Hanging.start_timeout_s = 0.2
