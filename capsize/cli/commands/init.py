@@ -24,10 +24,9 @@ from capsize.cli.scaffold.discover_containers import (
 from capsize.cli.scaffold.discover_processes import running
 from capsize.cli.scaffold.discover_programs import find_programs
 from capsize.cli.scaffold.driver import CORES, init_core
+from capsize.cli.scaffold.requirement import requirement, what_to_fill_in
 from capsize.errors import UsageError
 
-FILL_IN = "https://WHERE-CAPSIZE-IS/capsize"
-"""Placeholder in the workflow if this capsize was installed from a folder."""
 TEMPLATES = Path(__file__).parent.parent / "scaffold" / "templates"
 CLIENTS = {
     "python": ("client.py", ("python3", "client.py"), ""),
@@ -120,7 +119,7 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
         "SERVER": server,
         "SERVER_NAME": Path(server).name,
         "FOLDER": str(folder),
-        "SOURCE": _source(),
+        "SOURCE": requirement(),
         "START": _listed([*STARTED_BY.get(Path(server).suffix, "").split(), installed]),
         "CLIENT": _listed(run),
         "FLAGS": _listed(found.flags if found else FLAGS),
@@ -167,8 +166,8 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
         target.parent.mkdir(parents=True, exist_ok=True)
         target.write_text(text)
         print(f"wrote  {target}")
-    if FILL_IN in words["SOURCE"]:
-        print(f"note   in .github/workflows/capsize.yml, replace {FILL_IN} with the URL of your capsize repository")
+    for edit in what_to_fill_in(words["SOURCE"]):
+        print(f"note   in .github/workflows/capsize.yml, {edit}")
     system = folder / "system.toml"
     own = described != "known.toml"
     if own:
@@ -209,20 +208,3 @@ def _pytest() -> str:
 
 def _listed(words: Iterable[str]) -> str:
     return ", ".join(map(json.dumps, words))
-
-
-def _source() -> str:
-    """Return what pip can install this capsize from: its repository, or `FILL_IN` if unknown."""
-    from importlib.metadata import distribution
-    from urllib.parse import unquote
-
-    from capsize.run.checkout import ask_git
-
-    source = distribution("capsize").read_text("direct_url.json")
-    url = str(json.loads(source or "{}").get("url", ""))
-    if url.startswith("file://"):
-        url = ask_git(Path(unquote(url.removeprefix("file://"))), "config", "remote.origin.url") or ""
-    url = re.sub(r"^git@([^:]+):", r"https://\1/", url)
-    if url.startswith(("https://", "ssh://")):
-        return f"capsize @ git+{url}"
-    return f"capsize @ git+{FILL_IN}"  # not by name alone: on PyPI, that could be a stranger's package

@@ -20,9 +20,10 @@ import pytest
 from retry import Inconclusive, expect_exit
 
 from capsize.cli import invoke
-from capsize.cli.commands.init import CLIENTS, FILL_IN
+from capsize.cli.commands.init import CLIENTS
 from capsize.cli.scaffold import discover_processes
 from capsize.cli.scaffold.discover_containers import NO_CONTAINERS, MadeContainers
+from capsize.cli.scaffold.requirement import FILL_IN
 from capsize.cluster.loading.find import make
 from capsize.cluster.protocols.json_lines import NotKnown, ProgramClient
 from capsize.errors import DefiniteError
@@ -311,7 +312,7 @@ def test_a_workflow_never_installs_capsize_by_name(
     monkeypatch.setattr("importlib.metadata.distribution", lambda name: SimpleNamespace(read_text=lambda file: origin))
     assert invoke(["init"]) == 0
     assert f"replace {FILL_IN} with" in capsys.readouterr().out
-    assert f'pip install "capsize @ git+{FILL_IN}"' in Path(".github/workflows/capsize.yml").read_text()
+    assert f'pip install "capsize @ git+{FILL_IN}@COMMIT"' in Path(".github/workflows/capsize.yml").read_text()
 
 
 def test_a_cargo_package_is_built_and_a_binary_found(folder: Path) -> None:

@@ -173,7 +173,7 @@ def test_a_hook_that_hangs_is_left_behind(monkeypatch: pytest.MonkeyPatch) -> No
         def install(self, node: Node) -> None:
             threading.Event().wait(60)
 
-    monkeypatch.setitem(HOOK_TABLE, "install", HookRow(timeout_s=0.1))
+    monkeypatch.setitem(HOOK_TABLE, "install", HookRow(timeout_s=0.1, extended_by="start_timeout_s"))
     with pytest.raises(AdapterError, match=r"Hanging\.install\('n1'\) did not return within 0\.1 s"):
         guard(Hanging()).install(NODE)
     Hanging.start_timeout_s = 0.2
