@@ -72,6 +72,8 @@ class Command:
     cwd: str | None = None
     log: str = "node.log"
     """Name of the log file inside the node's log directory."""
+    stacks: tuple[str, ...] = ()
+    """A command that prints the server's stacks after a stall; "{pid}" stands for its process."""
 
     def with_init(self, init: Sequence[str], data_dir: str) -> Command:
         """Return a command that first runs `init` if `data_dir` is empty, and syncs the files that it made."""
