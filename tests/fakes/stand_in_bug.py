@@ -2,9 +2,9 @@
 
 import random
 
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.outcome import Outcome, Strike
 from capsize.campaign.finding.scenario import RealScenario
-from capsize.campaign.shrink.candidate import Candidate
 from capsize.campaign.shrink.conclusion import conclude
 from capsize.campaign.shrink.search import Search
 from capsize.campaign.shrink.tries import Purpose, Try, TryLog

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
-from capsize.campaign.shrink.recorded_schedule import _pin_time
+from capsize.campaign.finding.recorded_schedule import _pin_time
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.config import RunConfig
 from capsize.errors import UsageError

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from capsize.analysis.ignoring import finding_name
-from capsize.campaign.shrink.recorded_schedule import read_timeline
+from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.trial import TrialResult
 from capsize.checker.assumptions.fit import FIGURE, Attempt
 from capsize.checker.cluster.trouble import troubles_of

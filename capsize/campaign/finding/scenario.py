@@ -11,7 +11,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.shrink.candidate import Candidate
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.testbeds.library import simulated_library
 from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed

@@ -14,8 +14,8 @@ from capsize.analysis.ignoring import finding_name
 from capsize.analysis.simulation.evidence import is_simulated
 from capsize.campaign.finding.file import FILE, MARK, Finding
 from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.recorded_schedule import only_struck
 from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
-from capsize.campaign.shrink.recorded_schedule import only_struck
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.trial import TRIAL, read_trial
 from capsize.cluster.fetch.versions import is_release

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.file import FILE as FILE
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome, observe
@@ -23,7 +24,6 @@ from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.scenario import RealScenario
 from capsize.campaign.finding.sources import finding_of_run
 from capsize.campaign.shrink import tries
-from capsize.campaign.shrink.candidate import Candidate
 from capsize.campaign.shrink.conclusion import conclude
 from capsize.campaign.shrink.search import Search
 from capsize.campaign.shrink.tries import PlannedTry, Purpose, Try, TryLog, tally_of

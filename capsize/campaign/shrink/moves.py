@@ -6,7 +6,7 @@ import math
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from capsize.campaign.shrink.candidate import Candidate
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
 from capsize.campaign.shrink.tries import Try
 from capsize.history.cluster.upgrades import UPGRADES

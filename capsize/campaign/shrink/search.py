@@ -16,10 +16,10 @@ from dataclasses import dataclass, replace
 from itertools import chain, islice
 from statistics import mean
 
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.shrink import moves
-from capsize.campaign.shrink.candidate import Candidate
 from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
 from capsize.campaign.shrink.tries import PlannedTry, Purpose, Try, TryLog, tally_of
 

@@ -9,9 +9,9 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Any
 
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.shrink.candidate import Candidate
 from capsize.errors import UsageError
 from capsize.history import store
 

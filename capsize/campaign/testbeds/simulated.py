@@ -26,13 +26,13 @@ from capsize.analysis.conclusion import explain
 from capsize.analysis.ignoring import finding_name, names_of
 from capsize.analysis.simulation import applied_checks
 from capsize.analysis.simulation.core_rules import VIOLATION
-from capsize.campaign.shrink.candidate import Candidate
-from capsize.campaign.shrink.simulated import Failing, SimulatedShrinker
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.testbeds.diagnosed import Diagnosed
 from capsize.campaign.testbeds.fingerprint import Fingerprint, fingerprint_of
 from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.scripts import promising
+from capsize.campaign.testbeds.simulated_shrinker import Failing, SimulatedShrinker
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import TRIAL, LegacyTrial, LibraryTrial, Reason, ScriptTrial, Trial, TrialResult
 from capsize.checker.explain import NOT_LINEARIZABLE

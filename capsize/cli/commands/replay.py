@@ -16,12 +16,12 @@ import click
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.recorded_schedule import pin_targets, require_only_struck
 from capsize.campaign.finding.replay import Replay, replay_finding, with_changes
 from capsize.campaign.finding.replay_output import replay_as_data, replay_as_result, replay_as_text
 from capsize.campaign.finding.scenario import RealScenario
 from capsize.campaign.finding.sources import finding_files, finding_of_run, leading_anomaly, read_finding, schedule_of
 from capsize.campaign.finding.time_limit import TIME_LIMIT
-from capsize.campaign.shrink.recorded_schedule import pin_targets, require_only_struck
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.checker.explain import NOT_LINEARIZABLE
 from capsize.cli import ci_output, options

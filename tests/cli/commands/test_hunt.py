@@ -57,7 +57,7 @@ def test_a_planted_bug_is_found_made_small_written_up_and_repeated(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("capsize.campaign.shrink.simulated.MAX_TRIES", 10)
+    monkeypatch.setattr("capsize.campaign.testbeds.simulated_shrinker.MAX_TRIES", 10)
     words = ["hunt", "--backend", "simulator", "--opt", "mutant=quorum.minority", "--runs", "2", "--json"]
     for seed in range(5, 15):  # most runs show this bug
         code = invoke([*words, "--seed", str(seed), "--store", f"store-{seed}"])

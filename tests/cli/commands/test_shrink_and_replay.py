@@ -28,7 +28,7 @@ def capsize(line, cwd):
 @pytest.mark.slow
 def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("capsize.campaign.shrink.simulated.MAX_TRIES", 10)
+    monkeypatch.setattr("capsize.campaign.testbeds.simulated_shrinker.MAX_TRIES", 10)
     trial = TOP / "tests" / "golden" / "trials" / "vote.no_fsync.json"
     assert invoke(["simulate", "--trial", str(trial), "--store", "store"]) == 1
     assert invoke(["shrink", "store/latest", "--out", "tests/bug.json"]) == 0

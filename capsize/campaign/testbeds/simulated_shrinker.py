@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from capsize.campaign.shrink.candidate import Candidate
+from capsize.campaign.candidate import Candidate
 from capsize.checker.explain.minimize.ddmin import fewest
 from capsize.history.cluster.fault_table import faults_where
 from capsize.nemesis.faults.preemption import Preempt

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from capsize.campaign.shrink.recorded_schedule import only_struck, pin_targets, require_only_struck
+from capsize.campaign.finding.recorded_schedule import only_struck, pin_targets, require_only_struck
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Schedule, Step, parse
 

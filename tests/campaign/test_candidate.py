@@ -2,8 +2,8 @@
 
 import json
 
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.shrink import moves
-from capsize.campaign.shrink.candidate import Candidate
 from capsize.nemesis.schedule import parse
 
 CHAIN = parse(
