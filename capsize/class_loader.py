@@ -1,16 +1,21 @@
-"""Load the class that `module:Class` names on the command line."""
+"""Load the class that `module:Class` or `file.py:Class` names on the command line."""
 
 from __future__ import annotations
 
 import difflib
+import hashlib
 import importlib
 import os
 import re
 import sys
+import threading
 from collections.abc import Callable, Iterable
 from pathlib import Path
+from types import ModuleType
 
-from capsize.errors import AdapterError, UsageError, in_words, no_such
+from capsize.errors import AdapterError, UsageError, in_words, line_of, no_such
+
+_importing = threading.RLock()
 
 
 def unknown_name(kind: str, name: str, known: Iterable[str], *, flag: str, listing: str) -> UsageError:
@@ -32,27 +37,28 @@ def load_class(path: str, *, flag: str, what: str, here: bool = True) -> Callabl
 
 
 def load_object(path: str, *, flag: str, what: str, here: bool = True) -> object:
-    """Return the class or function at `module:name`. If `here`, the working directory is searched, too.
+    """Return the class or function at `module:name` or `file.py:name`. If `here`, a module may be in this folder.
 
     Raises UsageError if there is no such module or name, AdapterError if the module cannot be imported.
     """
-    module_name, _, name = path.partition(":")
+    module_name, _, name = path.rpartition(":")
     if not module_name or not name:
         raise UsageError(f"{flag}: {path!r} names no class; expected module:Class, e.g. my_module:MyClass")
+    file = file_of(path)
+    if file is not None and not os.path.isfile(file):  # noqa: PTH113 (`Path.is_file` raises for a long name)
+        raise UsageError(f"{flag}: {path}: there is no file {file}")
     folder = str(Path.cwd())
-    if here and folder not in sys.path:
+    if here and file is None and folder not in sys.path:
         sys.path.insert(0, folder)
     try:
-        module = importlib.import_module(module_name)
+        module = importlib.import_module(module_name) if file is None else _import_file(file.resolve())
     except ModuleNotFoundError as error:
-        if error.name == module_name or module_name.startswith(f"{error.name}."):
-            hint = "is it installed, or in this folder?"
-            if module_name.endswith(".py"):
-                hint = f"did you mean {module_name.removesuffix('.py').replace('/', '.')}:{name}?"
-            raise UsageError(f"{flag}: unknown module {module_name!r}; {hint}") from error
+        if file is None and (error.name == module_name or module_name.startswith(f"{error.name}.")):
+            raise UsageError(f"{flag}: unknown module {module_name!r}; is it installed, or in this folder?") from error
         raise AdapterError(f"the {what} {path} needs the module {error.name!r}, which is not installed") from error
     except Exception as error:  # importing runs the user's code, which may raise anything
-        raise AdapterError(f"the {what} {path} cannot be imported: {in_words(error)}") from error
+        line = "" if file is None else line_of(error, str(file.resolve()))
+        raise AdapterError(f"the {what} {path} cannot be imported: {in_words(error)}{line}") from error
     if not callable(getattr(module, name, None)):
         callables = [known for known, value in vars(module).items() if callable(value)]
         near = difflib.get_close_matches(name, callables, n=1)
@@ -60,3 +66,49 @@ def load_object(path: str, *, flag: str, what: str, here: bool = True) -> object
         raise UsageError(f"{flag}: {module_name} has no class {name!r}{hint}")
     loaded: object = getattr(module, name)
     return loaded
+
+
+def file_of(name: str) -> Path | None:
+    """Return the file of `file.py:Class`; None for any other name."""
+    file = name.rpartition(":")[0]
+    return Path(file).expanduser() if file.lower().endswith(".py") else None
+
+
+def relocate(name: str, folder: Path, start: Path | None = None) -> str:
+    """Return `file.py:Class`, whose path starts at `folder`, with a path from here or from `start`. Other names stay.
+
+    >>> relocate("jobs.py:Jobs", Path("tests")), relocate("tests/jobs.py:Jobs", Path("/a"), Path("/a/tests"))
+    ('tests/jobs.py:Jobs', 'jobs.py:Jobs')
+    """
+    if (file := file_of(name)) is None:
+        return name
+    path = folder / file if start is None else os.path.relpath((folder / file).resolve(), start.resolve())
+    return f"{path}:{name.rpartition(':')[2]}"
+
+
+def same_class(name: str, other: str) -> bool:
+    """Return whether two names stand for one class. A file may have moved, or be named from another folder.
+
+    >>> same_class("tests/jobs.py:Jobs", "jobs.py:Jobs"), same_class("jobs.py:Jobs", "jobs.py:check")
+    (True, False)
+    """
+    has_file = file_of(name) is not None or file_of(other) is not None
+    return name == other or (has_file and name.rpartition(":")[1:] == other.rpartition(":")[1:])
+
+
+def _import_file(file: Path) -> ModuleType:
+    """Return the module in `file`. It gets a name of its own, so a `queue.py` hides no other module."""
+    source = file.read_bytes()
+    name = f"_capsize_{hashlib.sha256(bytes(file) + source).hexdigest()[:12]}"
+    with _importing:
+        if name not in sys.modules:
+            if str(file.parent) not in sys.path:  # it may import the files beside it
+                sys.path.append(str(file.parent))
+            module = sys.modules[name] = ModuleType(name)
+            module.__file__ = str(file)
+            try:
+                exec(compile(source, str(file), "exec", dont_inherit=True), vars(module))
+            except BaseException:
+                del sys.modules[name]
+                raise
+        return sys.modules[name]

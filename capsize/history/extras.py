@@ -12,7 +12,7 @@ import numpy as np
 import numpy.typing as npt
 import orjson
 
-from capsize.history.operation import Unordered
+from capsize.history.operation import Unordered, thaw
 
 
 class Extras:
@@ -73,9 +73,9 @@ def dump_json(value: Mapping[str, Any]) -> bytes:
     try:
         return orjson.dumps(value, default=_for_json)
     except TypeError:  # more than 64 bits, a lone surrogate, a key that is no string: use Python's slower writer
-        return json.dumps(value, default=_for_json).encode()
+        return json.dumps(thaw(value), default=_for_json).encode()
 
 
 def _for_json(item: Any) -> Any:
-    """Return a frozen map or set as a list, which is read as an equal value; orjson knows only plain tuples."""
-    return list(item) if isinstance(item, Unordered) else str(item)
+    """Return a frozen map or set as JSON that is read as an equal value; orjson knows only plain tuples."""
+    return thaw(item) if isinstance(item, Unordered) else str(item)

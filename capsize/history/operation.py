@@ -132,8 +132,29 @@ def freeze(value: object) -> Value:
     """
     if value is None or isinstance(value, bool | int | float | str):
         return value
+    if isinstance(value, Unordered):
+        return Unordered(map(freeze, value))
     if isinstance(value, list | tuple):
         return tuple(freeze(item) for item in value)
     if isinstance(value, Mapping):
         return Unordered.of_map((freeze(key), freeze(item)) for key, item in value.items())
     raise TypeError(f"{type(value).__name__} is no operation value: expected null, boolean, number, string or array")
+
+
+def is_object(value: object) -> bool:
+    """Return whether a frozen value is a JSON object, and no array, set, or map with other keys than texts."""
+    if not isinstance(value, Unordered):
+        return False
+    names = {entry[0] for entry in value if isinstance(entry, tuple) and len(entry) == 2 and isinstance(entry[0], str)}
+    return len(names) == len(value)
+
+
+def thaw(value: Any) -> Any:
+    """Return a copy of a value with ordinary lists and dicts: the reverse of `freeze`.
+
+    >>> thaw(freeze({"b": {}, "a": [1]}))
+    {'a': [1], 'b': {}}
+    """
+    if isinstance(value, dict) or is_object(value):
+        return {name: thaw(item) for name, item in dict(value).items()}
+    return [thaw(item) for item in value] if isinstance(value, tuple | list) else value

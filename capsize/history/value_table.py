@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from capsize.history.operation import Unordered, Value
+from capsize.history.operation import Unordered, Value, freeze, is_object
 
 NONE = 0
 """The code of None in every table."""
@@ -147,6 +147,8 @@ class ValueTable:
         code = known.get(codes)
         if code is None:
             code = self._add(codes, tuple(map(self._values.__getitem__, codes)))
+            if type(items) is Unordered and items and is_object(items):  # equal to its pairs, but printed as an object
+                self._values[code] = freeze(dict(items))
             if len(codes) == 2:
                 self._pairs[code] = codes
         return code

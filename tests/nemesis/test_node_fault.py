@@ -66,7 +66,7 @@ def test_a_schedule_names_it_by_where_it_is_so_that_a_replay_finds_it() -> None:
     ("word", "told"),
     [
         ("noises:Nois", "--faults: noises has no class 'Nois'; did you mean 'Noise'?"),
-        ("noises.py:Noise", "--faults: unknown module 'noises.py'; did you mean noises:Noise?"),
+        ("nosies.py:Noise", "--faults: nosies.py:Noise: there is no file nosies.py"),
         ("noise:Noise", "--faults: unknown module 'noise'; is it installed, or in this folder?"),
         ("transfer:late", "did you mean 'transfer-leader:late'?"),
         ("transfer-leader:Late", "did you mean 'transfer-leader:late'?"),

@@ -74,7 +74,7 @@ def _folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     ("word", "facts"),
     [
         ("regster", ("--workload:", "unknown workload", "'regster'", "'register'")),
-        ("bank.py:Bank", ("--workload:", "unknown module", "'bank.py'", "bank:Bank")),
+        ("bnak.py:Bank", ("--workload:", "there is no file bnak.py")),
         ("bank:Bnk", ("--workload:", "bank", "no class", "'Bnk'", "'Bank'")),
         ("bank:total", ("--workload:", "bank:total", "not a Workload", "expected class")),
         ("bank:Silent", ("--workload:", "bank:Silent", "requests(self, thread)", "missing")),

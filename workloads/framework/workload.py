@@ -1,4 +1,4 @@
-"""The base of all workloads. The requests of a run depend only on its seed.
+"""The base of all workloads. The requests of a run depend only on its seed, unless they use earlier answers.
 
 All threads share a few live keys. After about `ops_per_key` operations a key is replaced by a new one. Only the final
 reads use it again, so that the cost of a check does not grow with the length of the run. Written values are unique, so
@@ -9,18 +9,19 @@ from __future__ import annotations
 
 import random
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from capsize.checker.checker import Checker, as_checker, takes_rollbacks
 from capsize.cluster.client import Client, GuardedClient
 from capsize.errors import Refused
-from capsize.history.operation import Invocation, Value
+from capsize.history.operation import Invocation, Outcome, Value
 from capsize.seed import stream
 from capsize.workloads.framework.on_map import OnMap
 
 if TYPE_CHECKING:
     from capsize.checker.models import Model
+    from capsize.checker.survival.rules import QueryRule
     from capsize.cluster.node import Node
     from capsize.cluster.system import System
 
@@ -31,6 +32,8 @@ READ_BESIDE_READER = 0.25
 """The share of reads if another client of the node only reads."""
 BEHIND = 3
 """A client that only reads may be this many times as fast as others."""
+MAX_SKIPPED = 1000
+"""A thread ends after this many requests in a row of skipped kinds."""
 
 
 class Workload(ABC):
@@ -62,6 +65,15 @@ class Workload(ABC):
     """Operations that it sends only if the running cluster has shown that it has them; only "delete" is tried."""
     confirmed: frozenset[str] = frozenset()
     """Those of them that the cluster has; set before the first request."""
+    answers_refusals: ClassVar[bool] = False
+    """Whether a healthy server answers every request at once with `ok`: a refusal such as "sold out" is a result.
+
+    Then any request that keeps failing proves a stall. Otherwise capsize allows for a lock that is held.
+    """
+    query_rules: Mapping[str, QueryRule] = {}
+    """How to compare the answers to `state_queries`, by the name of the query."""
+    skipped_operations: frozenset[str] = frozenset()
+    """Kinds of operations that the load leaves out; set before the first request."""
 
     def __init__(self, seed: int, threads: int) -> None:
         self.seed = seed
@@ -74,7 +86,34 @@ class Workload(ABC):
 
     @abstractmethod
     def requests(self, thread: int) -> Iterator[Invocation]:
-        """Yield the requests of one thread, without end. They depend on the seed, never on answers."""
+        """Yield the requests of one thread, without end. capsize may take a request and never send it."""
+
+    def on_answer(self, thread: int, op: Invocation, outcome: Outcome, result: Any) -> None:  # noqa: B027 (optional)
+        """Receive the outcome of a request before `thread` takes its next one. All threads call this concurrently.
+
+        `result` has ordinary lists and dicts. It is None unless the outcome is `ok`.
+        """
+
+    def load_requests(self, thread: int) -> Iterator[Invocation]:
+        """Return the requests of one thread without the skipped kinds. They end if only such kinds follow."""
+        requests = self.requests(thread)
+        return _without(requests, self.skipped_operations) if self.skipped_operations else requests
+
+    def probe_change(self, key: str, number: int) -> Invocation | None:
+        """Return a change of the spare object `key`, which a healthy server always accepts; `number` is unique.
+
+        It is not recorded, so it must not affect any answer to the load. Return None if there is no such change.
+        Probes then take their changes from `requests`, and the history records them.
+        """
+        return Invocation("write", key, number)
+
+    def probe_query(self, key: Value) -> Invocation | None:
+        """Return a request that reads the object `key` and changes nothing; None if there is none."""
+        return Invocation(self.reads[0], key) if self.reads else None
+
+    def state_queries(self, keys: Iterable[Value]) -> list[Invocation]:
+        """Return queries about these objects whose answers must survive a restart, and be equal on all nodes."""
+        return []
 
     def on_map(self, op: Invocation, held: Any, process: int) -> tuple[Any, Any]:
         """Return the new value of the key after `op`, and the answer to `op`. `held` is the old value, None at first.
@@ -187,3 +226,13 @@ class Workload(ABC):
         for count, (rng, key, _) in enumerate(self.draws(thread)):
             group = key // LIVE_KEYS
             yield rng.randrange(group // BEHIND * LIVE_KEYS, (group + 1) * LIVE_KEYS) if count % 2 else key
+
+
+def _without(requests: Iterator[Invocation], kinds: frozenset[str]) -> Iterator[Invocation]:
+    skipped = 0
+    for op in requests:
+        skipped = skipped + 1 if op.f in kinds else 0
+        if not skipped:
+            yield op
+        elif skipped >= MAX_SKIPPED:
+            return

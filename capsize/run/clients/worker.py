@@ -51,6 +51,10 @@ class Worker:
         """The reply to the last operation, if it is ok."""
         self.error: str | None = None
         """Why the last operation is not ok."""
+        self.raised: BaseException | None = None
+        """What the client raised in the last operation."""
+        self.was_sent = False
+        """Whether the client was connected, and got the last operation."""
         self.refusals = 0
         """Final reads in a row that the node refused; a follower may refuse them."""
         self.reads = reads
@@ -98,10 +102,11 @@ class Worker:
             epoch, process = self._epoch, self.process
             self._recorder.invoke(process, op, self.node, final=final)
             self._current, self._busy_since_ns = op, self._clock.now_ns()
-            self.outcome = None
+            self.outcome = self.raised = None
         outcome: Outcome
         reply, result, error, asked = None, None, None, False
         meta: Mapping[str, Any] | None = None
+        raised: BaseException | None = None
         client = self._client
         try:
             if client is None:
@@ -113,7 +118,7 @@ class Worker:
             outcome, result, meta = "ok", freeze(reply.result), reply.meta
         except DefiniteError as definite:
             note_error(definite)
-            outcome, error = "fail", str(definite)
+            outcome, error, raised = "fail", str(definite), definite
             is_refused = final and asked and not _never_arrived(definite)
             facts = {"refused": is_refused, "not_leader": isinstance(definite, NotLeader)}
             meta = {name: True for name, holds in facts.items() if holds}
@@ -121,7 +126,7 @@ class Worker:
             note_error(unknown)
             certain = not asked or op.f in self.reads
             outcome = "fail" if certain else "info"
-            error = error_text(unknown)
+            error, raised = error_text(unknown), unknown
             error = error if asked else f"no client: {error}"
             if final and is_client_bug(unknown):
                 meta = {"broke": True}
@@ -129,6 +134,7 @@ class Worker:
             if self._epoch == epoch:
                 self._current = None
                 self.outcome, self.reply, self.error = outcome, (reply if outcome == "ok" else None), error
+                self.raised, self.was_sent = raised, asked
                 self._client = client if outcome == "ok" else None
                 self._recorder.complete(process, op, self.node, outcome, result=result, error=error, meta=meta)
                 if outcome == "info":
