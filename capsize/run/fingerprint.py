@@ -1,58 +1,73 @@
-"""A digest of the program that a run tests. If it stays the same, clean runs are luck and not a repair."""
+"""A digest of the user's program and its configuration. If it stays the same, clean runs are luck and not a fix.
+
+Paths and times do not count, nor do capsize's own files or the machine's interpreters. So another checkout of the same
+code has the same digest, also on another machine.
+"""
 
 from __future__ import annotations
 
 import contextlib
-import glob
 import hashlib
 import inspect
 import json
-import os
-import shutil
+import shlex
+import sys
 import zipfile
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
-from itertools import pairwise
 from pathlib import Path
 
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
-from capsize.cluster.system import System
+from capsize.cluster.systems.maelstrom import Maelstrom
+from capsize.run.program_files import files_below, files_of_command, with_modules
 
-BY_PRODUCTS = frozenset({"__pycache__", ".git"})
-CLASS_PATH = ("-cp", "-classpath", "--class-path")
+CLUSTER_PACKAGE = Path(inspect.getfile(Cluster)).resolve().parent
 
 
-def fingerprint_of_cluster(cluster: Cluster) -> str:
-    """Return a digest of what a started cluster runs: uploaded files, files in its commands, image and adapter.
+def fingerprint_of_cluster(cluster: Cluster, workload: object = None) -> str:
+    """Return a digest of what a started cluster runs.
 
-    Paths and times do not count, so another checkout of the same code has the same digest.
+    The user's adapter, client and workload count, too: the fix may be a flag of the server, or be in its client.
     """
-    files = {path for node in cluster.nodes for path in (*node.uploaded, *_files_of_command(node))}
+    paths = {path for node in cluster.nodes for path in node.uploaded}
+    if not isinstance(cluster.system, Maelstrom):
+        paths.update(path for node in cluster.nodes for path in _files_of_node(node))
+    paths.update(_files_of_class(type(workload)))
     texts: list[str] = []
     for system in filter(None, (cluster.system, cluster.then)):
-        files.update(_files_of_adapter(system))
+        paths.update(_files_of_class(type(system)))
         texts.append(system.image or "")
+        if isinstance(system, Maelstrom):
+            paths |= files_of_command(system.argv, Path())
         if isinstance(system, DescribedSystem):
             texts.append(json.dumps(system.description, sort_keys=True, default=str))
-    return digest_of(files, texts)
+            paths |= files_of_command(list(map(str, system.description["client"].get("command", []))), system.folder)
+    return digest_of((path for path in paths if not _is_launcher(path)), texts)
+
+
+def fingerprint_of_command(command: str) -> str:
+    """Return a digest of the program that a command line starts in the working directory, such as a driver."""
+    return digest_of(files_of_command(shlex.split(command), Path()))
 
 
 def digest_of(paths: Iterable[Path], texts: Sequence[str] = ()) -> str:
-    """Return a digest of the contents of files and folders, and of further texts. Unreadable files are left out."""
-    digests: set[str] = set()
-    for path in paths:
-        for file in _files_in(path):
-            with contextlib.suppress(OSError):
-                state = file.stat()
-                digests.add(_digest_of_file(file.absolute(), state.st_ctime_ns, state.st_size))
-    return hashlib.sha256(json.dumps([sorted(digests), texts]).encode()).hexdigest()[:12]
+    """Return a digest of the contents of files and folders, and of further texts."""
+    return combine_digests(digests_of_files(file for path in paths for file in files_below(path)), texts)
 
 
-def _files_in(path: Path) -> list[Path]:
-    below = path.rglob("*") if path.is_dir() else [path]
-    return [file for file in below if file.is_file() and BY_PRODUCTS.isdisjoint(file.relative_to(path).parts)]
+def combine_digests(digests: Iterable[str], texts: Sequence[str]) -> str:
+    """Return one short digest. The order of `digests` does not matter."""
+    return hashlib.sha256(json.dumps([sorted(set(digests)), texts]).encode()).hexdigest()[:12]
+
+
+def digests_of_files(files: Iterable[Path]) -> Iterator[str]:
+    """Yield the digest of each readable file."""
+    for file in files:
+        with contextlib.suppress(OSError):
+            state = file.stat()
+            yield _digest_of_file(file.absolute(), state.st_ctime_ns, state.st_size)
 
 
 @lru_cache(maxsize=4096)
@@ -66,33 +81,23 @@ def _digest_of_file(path: Path, changed_ns: int, size: int) -> str:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def _files_of_command(node: Node) -> Iterator[Path]:
+def _files_of_node(node: Node) -> Iterator[Path]:
     """Yield the files of this machine that the node's command names. Those in its own folder change with each run."""
-    if node.started_with is None:
-        return
-    argv = [word for word in node.started_with.argv if word != node.python]
-    for path in named_files(argv, Path(node.started_with.cwd or node.root)):
-        if not path.is_relative_to(node.root):
-            yield path
+    if node.started_with is not None:
+        argv = ["python" if word == node.python else word for word in node.started_with.argv]
+        files = files_of_command(argv, Path(node.started_with.cwd or node.root))
+        yield from (file for file in files if not file.is_relative_to(node.root))
 
 
-def named_files(argv: Sequence[str], folder: Path) -> Iterator[Path]:
-    """Yield the files that a command line names, if it starts in `folder`; for Java, its whole class path."""
-    for before, word in pairwise(["", *argv]):
-        if before in CLASS_PATH:
-            for part in word.split(os.pathsep):
-                yield from (folder / name for name in glob.glob(part, root_dir=folder))  # noqa: PTH207 (absolute, too)
-        elif os.path.isfile(folder / word):  # noqa: PTH113 (`Path.is_file` raises for a long name)
-            yield folder / word
-        elif not before and not word.startswith("python") and (program := shutil.which(word)):
-            yield Path(program)
-
-
-def _files_of_adapter(system: System) -> Iterator[Path]:
-    """Yield the user's adapter and client program: the repair may be a flag of the server, or in its client."""
-    for cls in type(system).__mro__:
-        if issubclass(cls, System) and not cls.__module__.startswith("capsize.") and "description" not in vars(cls):
+def _files_of_class(own: type) -> Iterator[Path]:
+    """Yield the user's files that define a class or its bases, with their modules."""
+    for cls in own.__mro__:
+        if cls.__module__.partition(".")[0] not in {"capsize", *sys.stdlib_module_names}:
             with contextlib.suppress(TypeError, OSError):
-                yield Path(inspect.getfile(cls))
-    if isinstance(system, DescribedSystem):
-        yield from named_files([str(word) for word in system.description["client"].get("command", [])], system.folder)
+                yield from with_modules(Path(inspect.getfile(cls)))
+
+
+def _is_launcher(path: Path) -> bool:
+    """Return whether capsize uploads this file of its own only to start the server."""
+    path = path.resolve()
+    return path.is_relative_to(CLUSTER_PACKAGE) and not path.is_relative_to(CLUSTER_PACKAGE / "systems")

@@ -1,9 +1,19 @@
 """The fingerprint follows the content of a program, and nothing else."""
 
+import shlex
 import shutil
+import sys
 import zipfile
+from pathlib import Path
+from types import SimpleNamespace
 
-from capsize.run.fingerprint import digest_of, named_files
+import pytest
+
+from capsize.cluster.loading.find import make
+from capsize.cluster.network import attach
+from capsize.cluster.node import Command
+from capsize.run.fingerprint import digest_of, fingerprint_of_cluster
+from capsize.run.program_files import files_of_command
 
 
 def test_a_copy_has_the_same_digest_until_its_content_changes(tmp_path):
@@ -26,10 +36,56 @@ def test_a_jar_that_is_built_again_is_the_same_program(tmp_path):
     assert build(2020, "bug") == build(2021, "bug") != build(2022, "repair")
 
 
-def test_a_command_names_its_files_and_its_class_path_but_no_other_folder(tmp_path):
-    for folder in ("lib", "classes", "data"):
-        (tmp_path / folder).mkdir()
-    for file in ("lib/raft.jar", "start"):
-        (tmp_path / file).touch()
-    named = named_files(["./start", "-cp", "lib/*:classes", "data", "x" * 5000], tmp_path)
-    assert [str(path.relative_to(tmp_path)) for path in named] == ["start", "lib/raft.jar", "classes"]
+@pytest.fixture
+def write(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def write(files):
+        for name, text in files.items():
+            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / name).write_text(text)
+
+    return write
+
+
+@pytest.mark.parametrize(
+    ("command", "program"),
+    [
+        ("python3 main.py", {"main.py": "import raft", "raft/__init__.py": "from . import log", "raft/log.py": ""}),
+        (f"{sys.executable} -m raft", {"raft/__main__.py": "import_module('disk')", "disk.py": ""}),
+        ("node main.js", {"main.js": "require('./lib/raft-log')", "lib/raft-log.js": ""}),
+        ("./start data", {"start": "#!/bin/sh\nexec ruby main.rb", "main.rb": ""}),
+        ("./node " + "x" * 5000, {"node": "a server, not the interpreter"}),
+        ("java Driver", {"Driver.class": "", "raft/Log.class": ""}),
+        ("java -cp 'lib/*:.' Driver", {"lib/raft.jar": "", "Driver.class": "", "raft.properties": ""}),
+    ],
+    ids=lambda value: str(value)[-20:] if isinstance(value, str) else "",
+)
+def test_a_command_has_the_files_of_its_program_and_no_others(write, command, program):
+    write(program | dict.fromkeys(["README.md", "test_bugs.py", "junit.xml", "data/wal", "findings/bug.json"], "raft"))
+    assert set(map(str, files_of_command(shlex.split(command), Path()))) == set(program)
+
+
+def test_the_shell_that_runs_init_does_not_hide_the_server():
+    command = Command(("sleep", "1")).with_init(["format"], "data").as_service()
+    assert files_of_command(command.argv, Path()) == {Path(shutil.which("sleep"))}
+
+
+def test_findings_and_stores_in_an_uploaded_folder_do_not_count(write):
+    write({"server.py": ""})
+    before = digest_of([Path()])
+    write({"tests/bug.json": '{"capsize": "finding"}', "runs/register/20260101T000000Z-s1/run.json": "{}"})
+    assert digest_of([Path()]) == before
+    write({"settings.json": "{}"})
+    assert digest_of([Path()]) != before
+
+
+def test_a_maelstrom_program_counts_with_its_modules_and_without_the_files_of_capsize(write):
+    write({"main.py": "import storage", "storage.py": "bug"})
+    node = SimpleNamespace(uploaded=set())
+    cluster = SimpleNamespace(system=make("maelstrom", {"bin": "python3 main.py"}), then=None, nodes=[node])
+    before = fingerprint_of_cluster(cluster)
+    node.uploaded.add(Path(attach.__file__))
+    assert fingerprint_of_cluster(cluster) == before
+    write({"storage.py": "fixed"})
+    assert fingerprint_of_cluster(cluster) != before
