@@ -24,6 +24,7 @@ from capsize.cli.scaffold.discover_containers import (
 from capsize.cli.scaffold.discover_processes import running
 from capsize.cli.scaffold.discover_programs import find_programs
 from capsize.cli.scaffold.driver import CORES, init_core
+from capsize.cli.scaffold.operations import SPEC_FILE, SPEC_LINE, fit_operations
 from capsize.cli.scaffold.requirement import requirement, what_to_fill_in
 from capsize.errors import UsageError
 
@@ -61,6 +62,9 @@ NO_SERVER = "my-server"
     show_default="that of this folder",
     help="Language of the client, or of the core.",
 )
+@click.option(
+    "--spec", is_flag=True, help="For a server with its own operations: also write a class that describes them."
+)
 @click.option("--core", is_flag=True, help="Write a core for `capsize simulate --core` instead.")
 @click.option("--goroutines", is_flag=True, help="With --core: for a Go library that has goroutines and timers.")
 @click.option(
@@ -69,12 +73,15 @@ NO_SERVER = "my-server"
     metavar="LOG",
     help="Write a function for `capsize check LOG --read` instead, with the fields of this log in it.",
 )
-def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, reader: Path | None) -> int:
+def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutines: bool, reader: Path | None) -> int:
     """Write the files that you need to test the system in this folder.
 
     FOLDER (capsize-tests) gets a description of the system, a client that speaks HTTP, and a pytest test;
     .github/workflows gets a workflow. Then fill in the two places marked (1) and (2). Files that you changed are never
     replaced.
+
+    With --spec, the server needs no keys to read and write. FOLDER also gets a class, in which you describe its
+    operations (docs/how-to/test-a-state-machine.md).
 
     With --core, FOLDER (capsize-core) gets a program that `capsize simulate --core` can run at once. Put your Raft
     library into it (docs/how-to/simulate-a-library.md).
@@ -82,6 +89,8 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
     With --reader, FOLDER (this one) gets a Python file whose function converts the records of your own log
     (docs/how-to/check-a-log.md).
     """
+    if spec and (core or goroutines or reader):
+        raise UsageError("--spec: cannot be combined with --core, --goroutines or --reader")
     if reader is not None:
         from capsize.cli.scaffold.reader import init_reader
 
@@ -140,7 +149,7 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
                 f"{compose} has no containers yet; run `{create_command(compose)}`, then this command again"
             )
         if made is not None and made.names and (made.alike or unknown):
-            cluster, described = made, "known.toml" if made.known and not lang else "containers.toml"
+            cluster, described = made, "known.toml" if made.known and not (lang or spec) else "containers.toml"
             words |= made.words(compose)
         elif compose:
             print(f"note   after `{create_command(compose)}`, capsize init can use the containers of {compose}")
@@ -151,6 +160,8 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
         folder / ".gitignore": "gitignore.txt",
         Path(".github/workflows/capsize.yml"): "workflow.yml",
     }
+    if spec:
+        wanted[folder / SPEC_FILE] = SPEC_FILE
     if cluster.names:
         print(f"found  {cluster.description}")
     for note in cluster.note.splitlines():
@@ -158,9 +169,10 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
     if described == "known.toml":
         del wanted[folder / file]
         print(f"note   capsize's own clients ask {cluster.known}; to test yours, too, add --lang python, go, rust …")
+    unchanged = {_filled(name, words, spec=side) for name in DESCRIPTIONS for side in (False, True)}
     for target, template in wanted.items():
-        text = _filled(template, words)
-        if target.exists() and target.read_text() not in {_filled(name, words) for name in DESCRIPTIONS} - {text}:
+        text = _filled(template, words, spec=spec)
+        if target.exists() and target.read_text() not in unchanged - {text}:
             print(f"kept   {target}, which already exists")
             continue
         target.parent.mkdir(parents=True, exist_ok=True)
@@ -177,6 +189,10 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
             line = f'command = [{words["CLIENT"]}, "{{reach.{words["PORT"]}}}"]'
             todo = [f"(1) in {system}, {line} under [client]; or delete the file and repeat this command"]
         todo.append(f"(2) in {folder / file}: how to ask your server")
+        if spec:
+            todo.append(f"(3) in {folder / SPEC_FILE}: your server's operations")
+            if not re.search(r"^workload\b", system.read_text(), re.MULTILINE):
+                todo.append(f"at the top of {system}: {SPEC_LINE}")
         print(f"\nnow    fill in {f'{chr(10)}       and '.join(todo)}")
     print(f"{'' if own else chr(10)}then   capsize doctor {system}\n       capsize run --system {system}")
     if not _has_pytest():
@@ -185,9 +201,9 @@ def init(folder: Path | None, lang: str | None, core: bool, goroutines: bool, re
     return 0
 
 
-def _filled(template: str, words: Mapping[str, str]) -> str:
+def _filled(template: str, words: Mapping[str, str], *, spec: bool) -> str:
     """Return the text of a template with these words in its places."""
-    text = (TEMPLATES / template).read_text()
+    text = fit_operations((TEMPLATES / template).read_text(), spec=spec)
     for name, value in words.items():
         text = text.replace(f"@{name}@", value)
     return text
