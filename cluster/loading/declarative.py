@@ -14,6 +14,7 @@ import sys
 import tempfile
 import weakref
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from functools import cache, cached_property
 from itertools import chain
 from pathlib import Path
@@ -136,9 +137,14 @@ class DescribedSystem(System):
         env = {str(name): fill(str(value), values) for name, value in table["env"].items()}
         cwd = fill(table["cwd"], values) if "cwd" in table else None
         command = self.started(node, Command(tuple(argv), env, cwd, str(table.get("log", "node.log"))))
+        command = replace(command, stacks=self._stacks(node))
         if table.get("init"):
             command = command.with_init([fill(argument, values) for argument in table["init"]], node.data_dir)
         return command.as_service() if table.get("service") else command
+
+    def _stacks(self, node: Node) -> tuple[str, ...]:
+        """Return the command `node.stacks`; the agent fills in {pid}."""
+        return tuple(fill(word, self._values(node) | {"pid": "{pid}"}) for word in self._table(node).get("stacks", []))
 
     def _table(self, node: Node) -> dict[str, Any]:
         return node_table(self.description, node.role)

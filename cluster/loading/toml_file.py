@@ -68,6 +68,7 @@ NODE_KEYS: Mapping[str, Any] = {
     "cwd": str,
     "log": str,
     "service": bool,
+    "stacks": list[Any],
 }
 ROLE_KEYS: Mapping[str, Any] = {
     **NODE_KEYS,
@@ -319,6 +320,7 @@ def _node_problems(table: Mapping[str, Any], role: str | None, anywhere: set[str
     texts |= {"configs": node["configs"].values(), "env": node["env"].values(), "cwd": [node.get("cwd", "")]}
     for key, words in texts.items():
         problems += _unknown_placeholders(f"{prefix}{key}", words, in_command)
+    problems += _unknown_placeholders(f"{prefix}stacks", node.get("stacks", []), on_node | {"pid"})
     of_peer = on_node | {f"peer.{word}" for word in ("name", "number", *ports)}
     return problems + _unknown_placeholders(f"{prefix}each_peer", node.get("each_peer", []), of_peer)
 
