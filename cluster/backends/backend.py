@@ -15,6 +15,7 @@ from capsize.errors import BackendError
 
 if TYPE_CHECKING:  # not imported at run time, to start faster
     from capsize.cluster.backends.run_manifest import RunManifest
+    from capsize.cluster.system import System
 
 CAPABILITIES: tuple[str, ...] = (
     "processes", "network", "clients", "shape", "disks", "power", "fuse", "clock", "monotonic", "pressure"
@@ -37,12 +38,6 @@ class Backend(ABC):
         self.disk = disk
         self.missing: dict[str, str] = {}
         """Capability -> why it is missing here, and what the user can do about it."""
-        self.container: Mapping[str, Any] = {}
-        """`System.container`; set before `create`."""
-        self.image = ""
-        """`System.image`; set before `create`."""
-        self.node_names: Sequence[str] = ()
-        """`System.node_names`; set before `create`."""
         self._manifest: RunManifest | None = None
         self._ports: dict[str, int] = {}
         self._lock = threading.Lock()
@@ -126,6 +121,17 @@ class Backend(ABC):
 
         manifest, self._manifest = self._manifest, None
         return finish(manifest, thawed=thawed) if manifest is not None else ()
+
+    def prepare_images(self, system: System) -> None:
+        """Build or pull the images that a prepared system names, if this backend uses images."""
+        return
+
+    def fit(self, system: System, then: System | None = None) -> None:
+        """Take the settings that a prepared system has for its hosts. Call it before `create`.
+
+        `then` is the adapter of an upgrade. Raises Refused if one host cannot serve both.
+        """
+        return
 
     def require_room(self, count: int) -> None:
         """Raise UsageError if the backend cannot create this many nodes; it contacts no host."""

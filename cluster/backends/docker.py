@@ -20,7 +20,7 @@ import json
 import logging
 import os
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property, partial
 from typing import Any
@@ -53,7 +53,9 @@ from capsize.cluster.fetch.platforms import Platform
 from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import Node, names_of
 from capsize.cluster.protocols.routes import add_route, remove_route
-from capsize.errors import BackendError, UsageError
+from capsize.cluster.runs_images import RunsImages
+from capsize.cluster.system import System
+from capsize.errors import BackendError, Refused, UsageError
 
 log = logging.getLogger(__name__)
 
@@ -77,6 +79,10 @@ class DockerBackend(Backend):
     def __init__(self, label: str, *, disk: str = "auto", base: str = BASE) -> None:
         super().__init__(label, disk)
         self.base = base
+        self.container: Mapping[str, Any] = {}
+        self.image = ""
+        self.node_names: Sequence[str] = ()
+        self._aliases: Sequence[Sequence[str]] = ()
         self._asked = disk
         self.settle_disk({})
         self._client = connect()
@@ -115,6 +121,19 @@ class DockerBackend(Backend):
         return {**super().describe(), "engine": engine, "subnet": self._subnet, "relayed": self.relayed}
 
     # -- bringing up -----------------------------------------------------------------------------------------
+    def prepare_images(self, system: System) -> None:
+        if isinstance(system, RunsImages):
+            with docker_errors(f"docker: cannot get the images of {system.name}"):
+                system.prepare_images()
+
+    def fit(self, system: System, then: System | None = None) -> None:
+        self.container, self.image, self.node_names = system.container, system.image, system.node_names
+        if isinstance(system, RunsImages):
+            with docker_errors(f"docker: cannot copy the images of {system.name}"):
+                self.image, self._aliases = system.node_image(then), system.host_names()
+        elif then is not None and then.image != system.image:
+            raise Refused("--then: a node cannot change its Docker image; let `install` upload what changes")
+
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
         self._manifest = RunManifest.open(self.label)
         try:
@@ -250,7 +269,8 @@ class DockerBackend(Backend):
             more["security_opt"] = ["apparmor=unconfined"]
         more = {"log_config": NO_LOG, **self.container, **more, "cap_add": capabilities}
         host = api.create_host_config(init=True, extra_hosts=addresses, **more)
-        endpoint = api.create_endpoint_config(ipv4_address=addresses[name])
+        aliases = dict(zip(addresses, self._aliases, strict=False)).get(name)
+        endpoint = api.create_endpoint_config(ipv4_address=addresses[name], aliases=aliases)
         config = {"label": self.label, "node": name, "root": ROOT}
         argv = command("agent.server", json.dumps(config), python="python3", path=f"{ROOT}/agent")
         made = api.create_container(

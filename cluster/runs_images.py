@@ -1,0 +1,54 @@
+"""What the backend, the cluster and the fingerprint ask of a system whose servers run in the user's images."""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+
+from capsize.cluster.node import Node
+from capsize.cluster.system import System
+
+Start = Callable[[Node], object]
+
+
+class RunsImages(System):
+    """A description with `image`, `dockerfile`, `compose` or `containers`. Its methods are not hooks of adapters."""
+
+    @abstractmethod
+    def prepare_images(self) -> None:
+        """Build or pull the user's images. Called after `prepare`, on the Docker backend only."""
+
+    @abstractmethod
+    def node_image(self, then: System | None) -> str:
+        """Return the image of the nodes. It has the files of this system's images, and those of `then`."""
+
+    @abstractmethod
+    def host_names(self) -> Sequence[Sequence[str]]:
+        """Return the further DNS names of each node, in the order of the nodes; () if there are none."""
+
+    @abstractmethod
+    def starting(self, start: Start) -> AbstractContextManager[Start]:
+        """Provide a function for the first start of each node: it waits for the node's dependencies, then starts it.
+
+        Jobs and health checks run meanwhile. The end of the block waits for the jobs.
+        """
+
+    @abstractmethod
+    def repeat_jobs(self) -> None:
+        """Run the jobs and health checks that form the cluster again, after all nodes have started without data."""
+
+    @abstractmethod
+    def differences(self) -> Mapping[str, Sequence[str]]:
+        """Return what the copies lack compared with their originals, each with the names of the affected nodes."""
+
+    @abstractmethod
+    def image_digests(self) -> Sequence[str]:
+        """Return digests of the user's images, container settings and mounted files, without anything of capsize."""
+
+
+def describe_differences(system: System) -> str:
+    """Return the end of a message about a failed start: how the copies differ. "" if they do not."""
+    differences = system.differences() if isinstance(system, RunsImages) else {}
+    listed = "; ".join(f"{what} ({', '.join(nodes)})" for what, nodes in differences.items())
+    return f"; unlike under Docker: {listed}" if listed else ""
