@@ -366,7 +366,7 @@ class RunConfig:
 
     system: str = option("raft", "The system to test: a name from `capsize list systems`, module:Class or file.toml.")
     workload: str = option(
-        "register", "What clients do: a name from `capsize list workloads`, or module:Class.", short="-w"
+        "register", "What clients do: a name from `capsize list workloads`, module:Class or file.py:Class.", short="-w"
     )
     faults: tuple[str, ...] = option(
         (DEFAULT,),
@@ -375,6 +375,7 @@ class RunConfig:
         left_out=USUAL,
     )
     skip_faults: str = option("", "Default faults to leave out, with commas.", metavar="NAMES")
+    skip_operations: str = option("", "Kinds of operations that the load leaves out, with commas.", metavar="NAMES")
     seed: int = field(
         metadata={
             "option": Option(

@@ -137,6 +137,11 @@ class System(ABC):
 
     Its nodes must still agree on the voters in the end, and have as many as at the start.
     """
+    client_routes: bool = False
+    """Whether the client library chooses the node for each request itself, as the libraries of sharded stores do.
+
+    The node of an operation is then only the one that its client was given, and capsize blames no node for an answer.
+    """
     main_group: str = ""
     """Of several Raft groups, the one that `members`, `snapshot` and the other hooks mean; "" for the first by name."""
     lacks: frozenset[str] = frozenset()

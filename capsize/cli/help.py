@@ -90,7 +90,7 @@ GROUPS: Mapping[str, str] = {
     "How to read": "--format --field --word --read",
     "What to check": "--model --level --checker --budget --twice --only",
     "Runs": "--seed --for --runs --rounds --minutes --time-limit --stop-at-anomaly",
-    "Clients": "--workload --concurrency --rate --operations --timeout",
+    "Clients": "--workload --skip-operations --concurrency --rate --operations --timeout",
     "Faults": "--faults --skip-faults --schedule --trial --scripts --scenario --profile --mix --fault-interval "
     "--fault-duration --quiet-start --quiet-period --quorum --recovery-timeout",
     "Where it runs": "--nodes --backend --disk --workers --jobs",
@@ -100,7 +100,7 @@ GROUPS: Mapping[str, str] = {
 }
 """Heading -> its options, in the order of the help."""
 COMMON: Mapping[str, str] = {
-    "run": "--system --opt --seed --time-limit --stop-at-anomaly --workload --timeout --faults --nodes --backend "
+    "run": "--system --opt --seed --time-limit --stop-at-anomaly --workload --skip-operations --timeout --faults --nodes --backend "
     "--ignore --junit",
 }
 """Command -> the options that its --help shows, if not all. Its --help-all shows the rest, too."""

@@ -66,9 +66,9 @@ def _check(paths: list[str], flags: set[str]) -> int:
     """Check files without click: importing it takes a third of the time that a small history needs."""
     from pathlib import Path
 
-    from capsize.cli.checking.paths import check_histories
+    from capsize.cli.check_output import check_and_print
 
-    code = check_histories([Path(path) for path in paths], as_json="as_json" in flags, quiet="quiet" in flags)
+    code = check_and_print([Path(path) for path in paths], as_json="as_json" in flags, quiet="quiet" in flags)
     if sys.stdout is not None:
         sys.stdout.flush()
     return code

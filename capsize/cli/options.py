@@ -3,25 +3,30 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import MISSING, Field, fields, is_dataclass
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import MISSING, Field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any
 
 import click
 from click.core import ParameterSource
 
+from capsize.api.arguments import name_list
+from capsize.api.run_config import config_from as config_from
+from capsize.api.run_config import hosts_in as hosts_in
+from capsize.api.run_config import node_count as node_count
+from capsize.api.run_config import option_fields
+from capsize.api.run_config import parse_faults as parse_faults
+from capsize.api.run_config import run_config as run_config
+from capsize.api.run_config import seed_or_random as seed_or_random
+from capsize.api.run_config import system_and_options as system_and_options
 from capsize.errors import UsageError
 
 if TYPE_CHECKING:  # `check` needs no config
-    from capsize.config import Option, RunConfig, Ssh
+    from capsize.config import Option
 
-T = TypeVar("T")
 Command = Callable[..., Any]
 Decorator = Callable[[Command], Command]
-
-MAX_SEED = 999_999
-"""Random seeds are short, so that people can read them out."""
 
 
 class Number(click.ParamType):  # type: ignore[type-arg]  # generic since click 8.5 only
@@ -88,17 +93,11 @@ junit = click.option("--junit", type=PATH, help="Write JUnit XML to this file.")
 summary = click.option(
     "--summary", type=PATH, help="Write a Markdown summary to this file. $GITHUB_STEP_SUMMARY gets one anyway."
 )
-
-
-def _split_names(_context: click.Context, _option: click.Parameter, texts: tuple[str, ...]) -> tuple[str, ...]:
-    return tuple(name for text in texts for name in text.replace(",", " ").split())
-
-
 ignore = click.option(
     "--ignore",
     multiple=True,
     metavar="FINDING",
-    callback=_split_names,
+    callback=lambda _context, _option, texts: name_list(texts),
     help="Name of an anomaly, a finding or a known bug that is no failure; repeatable.",
 )
 as_json = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
@@ -143,7 +142,7 @@ def of(
     """
 
     def decorate(command: Command) -> Command:
-        for item in reversed(list(_fields(config))):  # Python applies decorators from the last to the first
+        for item in reversed(list(option_fields(config))):  # Python applies decorators from the last to the first
             if item.name not in without and (not only or item.name in only):
                 command = _option(item, defaults.get(item.name, item.default), generated=item.name in generated)(
                     command
@@ -151,14 +150,6 @@ def of(
         return command
 
     return decorate
-
-
-def _fields(config: Any) -> Iterator[Field[Any]]:
-    for item in fields(config):
-        if is_dataclass(item.default):
-            yield from _fields(item.default)
-        elif "option" in item.metadata:
-            yield item
 
 
 def _option(item: Field[Any], default: Any, *, generated: bool = False) -> Decorator:
@@ -183,95 +174,3 @@ def only_given(settings: Mapping[str, Any]) -> dict[str, Any]:
     """Return those of the running command's `settings` that the user gave, also if they equal their defaults."""
     source = click.get_current_context().get_parameter_source
     return {name: value for name, value in settings.items() if source(name) is not ParameterSource.DEFAULT}
-
-
-def config_from(config: type[T], given: Mapping[str, Any], derived: Mapping[str, Any] | None = None) -> T:
-    """Return a `config` from the values of its fields; missing and None values keep their defaults.
-
-    `derived` values replace those of `given`, and do not make a field count as given.
-    """
-    from capsize.config import GIVEN
-
-    known = {**given, **(derived or {})}
-    values: dict[str, Any] = {}
-    for item in fields(cast(Any, config)):
-        if is_dataclass(item.default):
-            values[item.name] = config_from(type(item.default), given)
-        elif item.name == GIVEN:
-            values[GIVEN] = tuple(each.name for each in fields(cast(Any, config)) if given.get(each.name) is not None)
-        elif known.get(item.name) is not None:
-            values[item.name] = known[item.name]
-    return config(**values)
-
-
-def run_config(**given: Any) -> RunConfig:
-    """Return the config for those options of `of(RunConfig)` that the user gave (`only_given`).
-
-    Raises UsageError, which names the wrong flag.
-    """
-    from capsize.config import RunConfig, Ssh, parse_options
-
-    system = given.get("system", RunConfig.__dataclass_fields__["system"].default)
-    tested = system_and_options(system, given.get("program"), given.get("options", ()))
-    faults: str | None = given.get("faults")
-    nodes: int | None = given.get("nodes")
-    if nodes is None:
-        nodes = hosts_in(config_from(Ssh, given)) or node_count(tested["system"])
-    derived = {
-        "system": tested["system"],
-        "seed": seed_or_random(given.get("seed")),
-        "faults": None if faults is None else parse_faults(faults),
-        "options": parse_options(tested["options"]),
-        "then": parse_options(given.get("then", ()), flag="--then"),
-        "nodes": nodes,
-    }
-    return config_from(RunConfig, given, derived)
-
-
-def system_and_options(system: str, program: str | None, pairs: Sequence[str]) -> dict[str, Any]:
-    """Return the system and its `--opt` pairs for --system and --bin together."""
-    from capsize.config import MAELSTROM, RunConfig
-
-    if program is None:
-        return {"system": system, "options": pairs}
-    if system not in ("", MAELSTROM, RunConfig.__dataclass_fields__["system"].default):
-        raise UsageError(f"--bin: the program is the system; leave out --system {system}")
-    return {"system": MAELSTROM, "options": [*pairs, f"bin={program}"]}
-
-
-def node_count(system: str) -> int | None:
-    """Return the fixed number of nodes of a system; None if it has none, and for several systems."""
-    from capsize.cluster.loading.find import load
-
-    return None if "," in system else load(system).node_count or None
-
-
-def parse_faults(text: str) -> tuple[str, ...]:
-    """Return the names in a comma-separated list of faults; () for "none". `plan_run` refuses unknown names."""
-    from capsize.config import DEFAULT_RUNS
-    from capsize.nemesis.faults import fault_names
-
-    words = [word.strip() for word in text.split(",")]
-    if words[0] in DEFAULT_RUNS and len(words) == 1:
-        return tuple(words)
-    if sets := [word for word in words if word in DEFAULT_RUNS]:
-        raise UsageError(f"--faults: {sets[0]!r} cannot be combined with other faults; got {text}")
-    return fault_names(words)
-
-
-def seed_or_random(seed: int | None) -> int:
-    """Return the given seed, or a random one."""
-    if seed is not None:
-        return seed
-    import secrets
-
-    return secrets.randbelow(MAX_SEED + 1)
-
-
-def hosts_in(ssh: Ssh) -> int | None:
-    """Return the number of hosts in the nodes file; None without a file."""
-    if not ssh.nodes_file:
-        return None
-    from capsize.cluster.backends.nodes_file import read_nodes_file
-
-    return len(read_nodes_file(Path(ssh.nodes_file).expanduser()))

@@ -12,8 +12,9 @@ import os
 import sys
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Self
 
+from capsize.api.listener import Listener
 from capsize.cli.streams import adapters_print_to_stderr
 from capsize.text.formatting import terminal_line
 
@@ -75,8 +76,10 @@ class _Builds(logging.Handler):
         self._progress.log(f"{getattr(record, 'word', 'files'):<9} {record.getMessage()}")
 
 
-class Progress:
+class Progress(Listener):
     """Shows the progress of runs. Use it as a context manager; meanwhile, adapters cannot print to stdout."""
+
+    is_command = True
 
     def __init__(self, *, quiet: bool = False, status_every_s: float = STATUS_EVERY_S) -> None:
         self._quiet, self._status_every_s = quiet, status_every_s
@@ -89,7 +92,7 @@ class Progress:
         self._status_s = time.monotonic()
         self._answer: Callable[[str], None] = print
 
-    def __enter__(self) -> Progress:
+    def __enter__(self) -> Self:
         self._answer = self._until_end.enter_context(adapters_print_to_stderr())
         builds, handler = logging.getLogger("capsize.cluster.fetch.announce"), _Builds(self)
         builds.addHandler(handler)

@@ -162,7 +162,9 @@ class Verdict:
     diagnosis: tuple[Diagnosis, ...] | None = None
 
     def __bool__(self) -> bool:
-        raise TypeError("a Verdict has no truth value: compare verdict.valid with True, False or 'unknown'")
+        raise TypeError(
+            "a Verdict has no truth value: use verdict.is_valid, or compare verdict.valid with True, False or 'unknown'"
+        )
 
     @property
     def valid(self) -> Validity:
@@ -174,6 +176,11 @@ class Verdict:
         if self.axes and all(finding.valid is True for finding in self.axes.values()):
             return True
         return "unknown"
+
+    @property
+    def is_valid(self) -> bool:
+        """Whether the verdict is valid. Use this in a condition: `if verdict.valid:` would also pass for "unknown"."""
+        return self.valid is True
 
     @property
     def exit_code(self) -> int:

@@ -85,19 +85,28 @@ class Interruption(threading.Event):
 
 
 @contextmanager
-def interruptible() -> Generator[Interruption, None, None]:
-    """Handle the ending signals in this block. In other threads than the main one, use `innermost`."""
+def watching() -> Generator[Interruption, None, None]:
+    """Yield an interruption that is set if a signal ends an `interruptible` block inside this one."""
     here = threading.get_ident()
     outer = innermost.get(here)
     interruption = innermost[here] = Interruption(outer)
-    caught = ENDING_SIGNALS if threading.current_thread() is threading.main_thread() else ()
-    before = {number: signal.signal(number, interruption.on_signal) for number in caught}
     try:
         yield interruption
     finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
         if outer is None:
             del innermost[here]
         else:
             innermost[here] = outer
+
+
+@contextmanager
+def interruptible() -> Generator[Interruption, None, None]:
+    """Handle the ending signals in this block. In other threads than the main one, use `innermost`."""
+    caught = ENDING_SIGNALS if threading.current_thread() is threading.main_thread() else ()
+    with watching() as interruption:
+        before = {number: signal.signal(number, interruption.on_signal) for number in caught}
+        try:
+            yield interruption
+        finally:
+            for number, handler in before.items():
+                signal.signal(number, handler)

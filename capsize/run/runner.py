@@ -51,6 +51,8 @@ class Finished:
     """The faults of the config, or the default faults that were chosen."""
     families: Mapping[str, str | None] | None = None
     """For a default run of a campaign: each family of faults, with the reason if it is impossible."""
+    given: RunConfig | None = None
+    """The user's options, without those that were generated for this run."""
 
 
 OnFinished = Callable[[Finished], object]
@@ -106,6 +108,7 @@ def run(
                 interruption.by,
                 session.plan.fault_names,
                 record.metadata.get("families"),
+                config,
             )
             if on_finished is not None:
                 on_finished(finished)

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from capsize.api.checking.path_result import analyze_path
 from capsize.cli import invoke
-from capsize.cli.checking.path_result import analyze_path
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from mentions import mentions
 
+from capsize.api.checking.path_result import PathResult, analyze_path
 from capsize.cli import invoke
-from capsize.cli.checking.path_result import PathResult, analyze_path
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation

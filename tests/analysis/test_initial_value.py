@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from capsize.api.checking.path_result import analyze_path
 from capsize.cli import invoke
-from capsize.cli.checking.path_result import analyze_path
 
 from .edn_text import edn
 

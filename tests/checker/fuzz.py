@@ -16,6 +16,7 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from capsize.analysis.analyze import check_stored_run
+from capsize.api.checking.path_result import analyze_path
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.cluster.dumped_logs import check_dumped_logs
@@ -32,7 +33,6 @@ from capsize.checker.transactions import check_transactions
 from capsize.checker.transactions.decide import Isolation
 from capsize.checker.transactions.levels import STRICT, Level
 from capsize.checker.transactions.table import transactions_of
-from capsize.cli.checking.path_result import analyze_path
 from capsize.history.cluster.rollbacks import rollbacks_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History

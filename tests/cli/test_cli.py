@@ -19,7 +19,7 @@ from capsize.cli import invoke, options
 from capsize.cli.campaign_text import ending, run_line
 from capsize.cli.commands import COMMANDS, command_line
 from capsize.cli.commands.campaign import not_tested
-from capsize.cli.commands.run import as_text, run_and_print
+from capsize.cli.commands.run import as_text
 from capsize.cli.commands.run import run as run_command
 from capsize.cli.progress import Progress, line
 from capsize.cluster.fetch.announce import announced
@@ -278,8 +278,7 @@ def test_the_last_line_of_a_run_follows_the_removal_of_its_cluster(
         return finished
 
     monkeypatch.setattr("capsize.run.runner.run", execute)
-    with Progress() as progress:
-        assert run_and_print(finished.config, tmp_path, progress, as_json=False) == 0
+    assert invoke(["run", "--store", str(tmp_path)]) == 0
     assert capfd.readouterr().out.startswith("  next    capsize hunt --for 10m --system raft")
 
 

@@ -15,10 +15,11 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from capsize.analysis.coverage_gaps import Note, find_common_gaps
+from capsize.api import ci_output
 from capsize.campaign.family_table import count_families
 from capsize.campaign.matrix import RunOutcome, execute, matrix, replace_unusable_workloads, where
 from capsize.campaign.workers import open_workers
-from capsize.cli import ci_output, options
+from capsize.cli import options
 from capsize.cli.campaign_text import ending, run_line, table
 from capsize.cli.commands.run import as_data
 from capsize.cli.progress import Progress
@@ -113,7 +114,13 @@ def campaign(
     code = most_severe_code([outcome.exit_code for outcome in outcomes], len(configs))
     notes: list[Note | str] = [*_unchecked(outcomes), *not_tested(outcomes, len(configs))]
     ci_output.deliver(
-        results, title="capsize campaign", repeat=repeat, junit=junit, summary=summary, note="; ".join(map(str, notes))
+        results,
+        progress,
+        title="capsize campaign",
+        repeat=repeat,
+        junit=junit,
+        summary=summary,
+        note="; ".join(map(str, notes)),
     )
     if as_json:
         print(json.dumps(_data(outcomes, code, repeat) | {"notes": list(map(str, notes))}))

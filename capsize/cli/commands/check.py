@@ -1,17 +1,16 @@
-"""`capsize check`: its options; `checking/paths.py` does the work."""
+"""`capsize check`: its options; `api/checking/paths.py` does the work."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 import click
 
 from capsize.cli import options
-from capsize.cli.checking.paths import check_histories, parse_budget
+from capsize.cli.check_output import check_and_print
 from capsize.history.formats import FORMATS
-
-__all__ = ["check", "parse_budget"]
 
 
 @click.command("check")
@@ -45,7 +44,6 @@ __all__ = ["check", "parse_budget"]
 )
 @click.option(
     "--field",
-    "fields",
     multiple=True,
     metavar="PART=NAME",
     default=(),
@@ -54,7 +52,6 @@ __all__ = ["check", "parse_budget"]
 )
 @click.option(
     "--word",
-    "words",
     multiple=True,
     metavar="THEIRS=OURS",
     default=(),
@@ -93,25 +90,7 @@ __all__ = ["check", "parse_budget"]
 @options.summary
 @options.as_json
 @options.quiet
-def check(
-    paths: Sequence[Path],
-    model: str,
-    level: str,
-    checker: str,
-    format: str,
-    fields: Sequence[str],
-    words: Sequence[str],
-    read: str,
-    join: bool,
-    time_limit: str,
-    budget: str,
-    report: Path | None,
-    write: bool,
-    junit: Path | None,
-    summary: Path | None,
-    as_json: bool,
-    quiet: bool,
-) -> int:
+def check(paths: Sequence[Path], **given: Any) -> int:
     """Check histories and stored runs.
 
     Is there an order of the operations that explains every result? FILE may also be a folder of histories, a run,
@@ -120,22 +99,4 @@ def check(
     Without --model, capsize infers the model from the operations. An unreadable file gives one error line, and the
     other files are still checked. The exit code is that of the most severe verdict; invalid is the most severe.
     """
-    return check_histories(
-        paths,
-        model=model,
-        level=level,
-        checker=checker,
-        format=format,
-        fields=fields,
-        words=words,
-        budget=budget,
-        read=read,
-        join=join,
-        time_limit=time_limit,
-        report=report,
-        write=write,
-        junit=junit,
-        summary=summary,
-        as_json=as_json,
-        quiet=quiet,
-    )
+    return check_and_print(paths, **given)

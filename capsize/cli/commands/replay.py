@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import shlex
 import sys
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
@@ -13,6 +12,8 @@ from pathlib import Path
 
 import click
 
+from capsize.api import ci_output
+from capsize.api.running import run_once
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.rate import Tally
@@ -24,8 +25,8 @@ from capsize.campaign.finding.sources import finding_files, finding_of_run, lead
 from capsize.campaign.finding.time_limit import TIME_LIMIT
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.checker.explain import NOT_LINEARIZABLE
-from capsize.cli import ci_output, options
-from capsize.cli.commands.run import run_and_print
+from capsize.cli import options
+from capsize.cli.commands.run import RunOutput
 from capsize.cli.commands.shrink import shrink_and_print
 from capsize.cli.progress import Progress
 from capsize.config import RunConfig, parse_options
@@ -33,7 +34,6 @@ from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store as files
 from capsize.report.ci_result import Result
-from capsize.run.runner import Finished
 
 COULD_NOT_RUN = 255
 
@@ -103,7 +103,7 @@ def replay(
         if isinstance(finding.scenario, RealScenario):
             if finding.directory != Path.cwd():
                 folder, store, junit = folder.resolve(), store.resolve(), junit and junit.resolve()
-            with finding.in_directory(), Progress(quiet=quiet) as progress:
+            with finding.in_directory(), RunOutput(quiet=quiet, as_json=as_json, command="replay") as progress:
                 config = _config_of_one_try(folder, finding.scenario, resolved=resolved)
                 return _replay_run(folder, anomaly, config, store, junit, progress, as_json=as_json)
     else:
@@ -156,7 +156,9 @@ def _replay_findings(
     exit_code = 1 if 1 in codes else max(codes)
     results = [replay_as_result(done, store, path) for path, done in replays.items()]
     results += [Result("findings", str(path), error=f"could not run: {error}") for path, error in errors.items()]
-    ci_output.deliver(results, title="capsize replay", repeat=shlex.join(["capsize", *sys.argv[1:]]), junit=junit)
+    ci_output.deliver(
+        results, progress, title="capsize replay", repeat=shlex.join(["capsize", *sys.argv[1:]]), junit=junit
+    )
     if as_json:
         rows = [replay_as_data(done, store, path) for path, done in replays.items()]
         rows += [{"finding": str(path), "error": error} for path, error in errors.items()]
@@ -182,19 +184,14 @@ def _replay_run(
     config: RunConfig,
     store: Path,
     junit: Path | None,
-    progress: Progress,
+    progress: RunOutput,
     *,
     as_json: bool,
 ) -> int:
     """Repeat a stored run once, and say whether its `anomaly` came back."""
-    began_s, names = time.monotonic(), list[str]()
-
-    def deliver(finished: Finished) -> None:
-        names.extend(map(anomaly_name, anomaly_names(finished.verdict)))
-        result = ci_output.of_run(finished.config, finished, time.monotonic() - began_s)
-        ci_output.deliver([result], title="capsize replay", repeat="", junit=junit)
-
-    exit_code = run_and_print(config, store, progress, as_json=as_json, command="replay", also=deliver)
+    run = run_once(config, store, progress, title="capsize replay", junit=junit)
+    progress.print_last_line()
+    exit_code, names = run.exit_code, map(anomaly_name, anomaly_names(run.verdict))
     if anomaly is None or as_json:
         return exit_code
     if any(are_related(anomaly, name) for name in names):

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-import sys
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -14,11 +12,13 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from capsize.analysis.ignoring import Ignored
-from capsize.cli import ci_output, options
+from capsize.api import running
+from capsize.api.run_config import keyword_of
+from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.config import RunConfig, SchedulePattern, replay_limit_s, words_of
 from capsize.history.store import SCHEDULE
-from capsize.report.text import not_tested, note_lines, render, unchecked
+from capsize.report.text import note_lines, render
 from capsize.text.wrapping import wrapped
 
 if TYPE_CHECKING:
@@ -49,60 +49,39 @@ def run(
 ) -> int:
     """Test a cluster once, and check its history.
 
-    Starts the cluster, has clients read and write, and injects faults meanwhile; checks that each fault really took
-    effect. Then heals everything, reads every key on every node, and checks the history of all clients.
+    capsize starts the cluster and injects faults while clients send requests. It verifies that each fault took effect.
+    Then it heals all faults, reads every key on every node, and checks the history of all clients.
     """
-    from capsize.run.plan.upgrade import require_upgrade_fault
-
-    config = options.run_config(**options.only_given(settings))
-    require_upgrade_fault(config)
-    began = time.monotonic()
-
-    def deliver(finished: Finished) -> None:
-        result = ci_output.of_run(finished.config, finished, time.monotonic() - began, ignore=ignore)
-        note = "; ".join(filter(None, [*unchecked(finished.verdict), not_tested(finished.verdict)]))
-        ci_output.deliver(
-            [result], title=f"capsize run {config.workload}", repeat="", junit=junit, summary=summary, note=note
-        )
-
-    with Progress(quiet=quiet) as progress:
-        return run_and_print(config, store, progress, as_json=as_json, also=deliver, ignore=ignore)
+    flags = {option.name: option.opts[0] for option in run.params}
+    given = {keyword_of(flags[name]): value for name, value in options.only_given(settings).items()}
+    with RunOutput(quiet=quiet, as_json=as_json, ignore=ignore) as output:
+        result = running.run(ignore=ignore, store=store, junit=junit, summary=summary, listener=output, **given)
+        output.print_last_line()
+    return result.exit_code
 
 
-def run_and_print(
-    config: RunConfig,
-    store: Path,
-    progress: Progress,
-    *,
-    as_json: bool,
-    command: str = "run",
-    also: Callable[[Finished], object] = lambda finished: None,
-    ignore: Sequence[str] = (),
-) -> int:
-    """Run once, print the answer, and return the exit code.
+class RunOutput(Progress):
+    """Prints the progress of a run, and its verdict as soon as that is known.
 
-    The verdict does not wait for the removal of the cluster. Only the last line does: it stays the next command.
+    Only the last line waits until the cluster is removed, so that the next command stays at the end of the output.
     """
-    from capsize.campaign.matrix import LIBRARY_MODULE
-    from capsize.run.runner import run as execute
 
-    last = ""
+    def __init__(self, *, quiet: bool, as_json: bool, command: str = "run", ignore: Sequence[str] = ()) -> None:
+        super().__init__(quiet=quiet)
+        self._as_json, self._command, self._ignore = as_json, command, ignore
+        self._last_line: str | None = None
 
-    def answer(finished: Finished) -> None:
-        nonlocal last
-        also(finished)
-        if as_json:
-            progress.answer(json.dumps(as_data(finished, ignore) | {"command": command}))
+    def finished(self, run: Finished) -> None:
+        if self._as_json:
+            self.answer(json.dumps(as_data(run, self._ignore) | {"command": self._command}))
         else:
-            text, _, last = as_text(finished, ignore, config).rpartition("\n")
-            progress.answer(text)
+            text, _, self._last_line = as_text(run, self._ignore, run.given).rpartition("\n")
+            self.answer(text)
 
-    finished = execute(
-        config, store, argv=sys.argv, listener=progress, on_finished=answer, library_module=LIBRARY_MODULE
-    )
-    if last:
-        progress.answer(last)
-    return Ignored.of(finished.verdict, ignore).exit_code
+    def print_last_line(self) -> None:
+        """Print the line that `finished` has held back."""
+        if self._last_line:
+            self.answer(self._last_line)
 
 
 def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | None = None) -> str:
@@ -147,7 +126,7 @@ def _repeat(config: RunConfig, ignore: Sequence[str]) -> str:
 
 
 def _earlier_failure(finished: Finished) -> str | None:
-    """Return a command for a valid run whose seed was invalid before: one valid run proves no repair.
+    """Return a command for a valid run whose seed was invalid before: one valid run proves no fix.
 
     The command tests today's program and options under the earlier faults.
     """

@@ -8,8 +8,8 @@ import shlex
 from collections.abc import Iterator
 from pathlib import Path
 
-from capsize.cli.checking.inputs import with_pipes_copied
-from capsize.cli.checking.refusal import FIELDS_SHOWN, OPERATIONS
+from capsize.api.checking.inputs import with_pipes_copied
+from capsize.api.checking.refusal import FIELDS_SHOWN, OPERATIONS
 from capsize.errors import HistoryError, UsageError
 from capsize.history.formats import recognise
 from capsize.history.formats.mapping.omissions import shown

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from mentions import mentions
 
+from capsize.api.checking.path_result import analyze_path
 from capsize.checker.budget import Budget
 from capsize.checker.explain import explained
 from capsize.checker.linearizability import check_linearizable
@@ -18,7 +19,6 @@ from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.models import MODELS, as_delivered
 from capsize.checker.online import PrefixChecker
-from capsize.cli.checking.path_result import analyze_path
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl
 from capsize.history.operation import Operation, Outcome, Value

@@ -12,9 +12,9 @@ from typing import Any
 import orjson
 import pytest
 
+from capsize.api.checking.paths import parse_budget
 from capsize.checker.budget import Budget
 from capsize.cli import invoke
-from capsize.cli.commands.check import parse_budget
 from capsize.errors import UsageError
 from capsize.history.columns import History
 from capsize.history.formats.jsonl import write_jsonl

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
+from capsize.api.simulation.results import Results
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.trial import Reason, Trial, TrialResult, read_trial
 from capsize.cli import invoke
-from capsize.cli.simulate_results import Results
 from capsize.history.verdict import Validity, Verdict
 from capsize.nemesis.schedule import Schedule, parse
 
@@ -107,7 +107,7 @@ def test_single_runs_that_proved_too_little_do_not_change_the_exit_code(
             valid: Validity = "unknown" if number < weak else True
             yield replace(result(trial.seed, valid=valid), figures=sums)
 
-    monkeypatch.setattr("capsize.cli.commands.simulate.in_groups", executed)
+    monkeypatch.setattr("capsize.api.simulation.runs.in_groups", executed)
     assert invoke(["simulate", "--runs", "4", "--seed", "0"]) == code
     assert ("UNKNOWN" in capsys.readouterr().out) is (code == 2)
 
@@ -123,7 +123,7 @@ def test_after_ctrl_c_the_finished_runs_are_printed(
             yield replace(found, figures=sums)
         signal.raise_signal(signal.SIGINT)
 
-    monkeypatch.setattr("capsize.cli.commands.simulate.in_groups", executed)
+    monkeypatch.setattr("capsize.api.simulation.runs.in_groups", executed)
     assert invoke(["simulate", "--runs", "9", "--seed", "0"]) == (2 if valid else 1)
     out = capsys.readouterr().out
     assert "2 simulated runs of the reference Raft, " in out

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
+from capsize.api.checking.path_result import analyze_path
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Illegal
 from capsize.checker.models import infer_model, model_named
-from capsize.cli.checking.path_result import analyze_path
 from capsize.history.formats import read_history
 
 SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[4] / "shared"))

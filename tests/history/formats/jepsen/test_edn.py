@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.cli.checking.path_result import analyze_path
+from capsize.api.checking.path_result import analyze_path
 from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.formats import read_history

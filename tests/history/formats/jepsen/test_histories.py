@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from mentions import mentions
 
-from capsize.cli.checking.path_result import analyze_path
+from capsize.api.checking.path_result import analyze_path
 
 READ = ":f :read, :value nil"
 

@@ -14,7 +14,7 @@ from capsize.report.html import page as html
 from capsize.report.issue import write_issue
 
 if TYPE_CHECKING:
-    from capsize.cli.checking.path_result import PathResult
+    from capsize.api.checking.path_result import PathResult
 
 UNTIMED = "This history has no times: its events are drawn evenly apart, in their order."
 

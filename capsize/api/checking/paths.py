@@ -5,63 +5,115 @@ This module does not import click, whose import takes longer than it takes to ch
 
 from __future__ import annotations
 
-import json
-import os
+import dataclasses
 import re
 import shlex
 import sys
-import threading
-import time
 from collections.abc import Callable, Sequence
-from contextlib import redirect_stdout
-from dataclasses import replace
+from contextlib import AbstractContextManager, nullcontext, redirect_stdout
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from capsize.cli import ci_output
-from capsize.cli.checking.inputs import Input, load_function, with_pipes_copied
+from capsize.api import ci_output
+from capsize.api.arguments import AnyPath, Pairs, optional_path, pair_list
+from capsize.api.checking.inputs import Input, load_function, with_pipes_copied
+from capsize.api.listener import Listener, called_by
+from capsize.api.result import Result
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words
 from capsize.history.formats.joined import files_of
 from capsize.history.store import HISTORY, RUN, read_json
 
 if TYPE_CHECKING:
+    from capsize.api.checking.path_result import PathResult
     from capsize.checker.budget import Budget
-    from capsize.cli.checking.path_result import PathResult
     from capsize.history.formats.mapping.options import Chosen
-
-BIG_BYTES = 64 << 20
-"""From this size on, capsize announces that it reads a file: it takes seconds."""
-PROGRESS_EVERY_S = 5.0
+    from capsize.history.verdict import Verdict
 
 
-def check_histories(
-    paths: Sequence[Path],
-    *,
+@dataclass(frozen=True, kw_only=True)
+class Check(Result):
+    """The result of `check`. Its exit code is that of the most severe verdict."""
+
+    repeat: str
+    """The command that repeats the check."""
+    files: tuple[PathResult, ...] = dataclasses.field(repr=False)
+
+    @property
+    def verdicts(self) -> dict[Path, Verdict]:
+        """The verdict on each history or run."""
+        return {Path(result.path): result.verdict for result in self.files if result.verdict is not None}
+
+    @property
+    def verdict(self) -> Verdict:
+        """The most severe verdict: the first invalid one, else the first unknown one, else the first."""
+        return min(self.verdicts.values(), key=lambda verdict: (False, "unknown", True).index(verdict.valid))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return what `capsize check --json` prints."""
+        files = [result.to_json() for result in self.files]
+        return {"version": 1, "command": "check", "files": files, "exit_code": self.exit_code}
+
+
+class CheckListener(Listener):
+    """Follows a check from file to file. The command line prints each result, and goes on after an error."""
+
+    wants_summary = False
+    """Whether `checked` needs the summary of a failure."""
+
+    def checking(self, path: Path, number: int, total: int) -> AbstractContextManager[object]:
+        """Return a context that lasts while one history is read and checked."""
+        return nullcontext()
+
+    def keys_checked(self, done: int, total: int) -> None:
+        """Receive how many of its keys are checked."""
+
+    def decided(self, result: PathResult) -> None:
+        """Receive its verdict, before the explanation is known."""
+
+    def checked(self, result: PathResult) -> None:
+        """Receive its complete result, or its error."""
+        if result.exception is not None:
+            raise result.exception
+
+    def failed(self, error: CapsizeError, *, traceback: str | None = None) -> None:
+        """Receive an error that leaves the verdicts as they are, such as a report that cannot be written."""
+        raise error
+
+
+def check(
+    *paths: AnyPath,
     model: str = "",
     level: str = "",
     checker: str = "",
     format: str = "",
-    fields: Sequence[str] = (),
-    words: Sequence[str] = (),
+    field: Pairs = (),
+    word: Pairs = (),
     read: str = "",
     join: bool = False,
     budget: str = "",
-    time_limit: str = "",
-    report: Path | None = None,
+    time_limit: float | str = "",
+    report: AnyPath | None = None,
     write: bool = False,
-    junit: Path | None = None,
-    summary: Path | None = None,
-    as_json: bool = False,
-    quiet: bool = False,
-) -> int:
-    """Check and print; return the exit code. The arguments are the options of `capsize check`."""
-    if not checker:  # numpy's library for matrices starts threads, which wait busily; capsize has no matrices
-        os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    from capsize.cli.checking.path_result import analyze_path, misspelled_options
+    junit: AnyPath | None = None,
+    summary: AnyPath | None = None,
+    listener: Listener | None = None,
+) -> Check:
+    """Check history files, folders of them, or stored runs, like `capsize check`.
+
+    Unlike the command, it raises an error at the first file that it cannot read.
+    """
+    from capsize.api.checking.path_result import analyze_path, misspelled_options
     from capsize.history.formats.folders import histories_in
     from capsize.history.verdict import most_severe_code
 
+    if not paths:
+        raise UsageError("check: name at least one history or run")
+    listener = listener or Listener()
+    observer = listener if isinstance(listener, CheckListener) else CheckListener()
+    fields, words, time_limit = pair_list(field), pair_list(word), str(time_limit)
+    report, junit, summary = optional_path(report), optional_path(junit), optional_path(summary)
     limit, limit_s = parse_budget(budget), _parse_time_limit(time_limit)
     _refuse_unknown_names(model, level, checker)
     chosen = _chosen(fields, words, read)
@@ -88,16 +140,16 @@ def check_histories(
         budget=limit,
         time_limit_s=limit_s,
     )
-    analyzer = Analyzer(analyze, quiet=quiet or as_json, keeps_results=report is None)
+    analyzer = Analyzer(analyze, observer, keeps_results=report is None)
     results: list[PathResult] = []
-    with with_pipes_copied(paths) as readable:
+    with called_by(listener), with_pipes_copied([Path(path) for path in paths]) as readable:
         histories = [path for named in readable for path in histories_in(named, chosen)]
         _refuse_options_for_runs(histories, model, level, format, [*fields, *words], read)
         if write:
             _refuse_incomplete_verdicts(histories, checker, time_limit)
         inputs = [Input(path) for path in histories]
         if join or histories != readable[:1]:  # a single file starts faster without these modules
-            from capsize.cli.checking.joining import Joiner
+            from capsize.api.checking.joining import Joiner
             from capsize.history.formats.mapping.options import NOTHING_CHOSEN
 
             joiner = Joiner(readable, chosen or NOTHING_CHOSEN, given, analyzer.verdict_of)
@@ -106,104 +158,60 @@ def check_histories(
         _refuse_reports([each.path for each in inputs], report, write=write)
         alone = len(inputs) == 1
         for number, each in enumerate(inputs, 1):
-            progress = FileProgress(each.path, number, len(inputs), quiet=quiet or as_json)
-            results.append(_check(each, analyzer, progress, report, alone=alone, write=write, as_json=as_json))
+            with observer.checking(each.path, number, len(inputs)):
+                result = analyzer.result_of(
+                    each, alone=alone, on_verdict=observer.decided, progress=observer.keys_checked
+                )
+            if observer.wants_summary:
+                result = result.summarized()
+            result = _with_report(result, report, observer, write=write, alone=alone)
+            observer.checked(result)
+            results.append(replace(result, summary=None, exception=None))  # both may hold the whole history
     codes = [result.exit_code for result in results]
     if chosen is not None and chosen.unmatched and not any(result.error for result in results):
         if misspelled := misspelled_options(chosen, "any file"):
-            print(f"capsize: {misspelled}", file=sys.stderr)
+            observer.failed(misspelled)
             codes.append(misspelled.exit_code)
         else:
-            print(f"capsize: warning: {', '.join(chosen.unmatched)}: matched nothing in any file", file=sys.stderr)
+            listener.log(f"capsize: warning: {', '.join(chosen.unmatched)}: matched nothing in any file")
     code = most_severe_code(codes)
     flags = [flag for flag, is_given in (("--join", join), ("--write", write)) if is_given]
     repeat = shlex.join(["capsize", "check", *map(str, paths), *given, *flags])
     if ci_output.wanted(junit, summary):
         cases = [result.to_test_case() for result in results]
-        ci_output.deliver(cases, title="capsize check", repeat=repeat, junit=junit, summary=summary)
-    if as_json:
-        files = [result.to_json() for result in results]
-        print(json.dumps({"version": 1, "command": "check", "files": files, "exit_code": code}))
-    else:
-        if len(results) > 1:
-            print(_tally(results))
-        _print([_last_line(results, repeat)])
-    return code
-
-
-def _last_line(results: Sequence[PathResult], repeat: str) -> str:
-    """Return what to do about a single failure; else the command that repeats the check."""
-    if len(results) == 1 and results[0].exit_code == 1:
-        if results[0].run is not None:
-            return f"  next    {shlex.join(['capsize', 'shrink', str(results[0].run)])}"
-        if results[0].report is None:
-            return f"  next    {repeat} --report report.html"
-    return f"  repeat  {repeat}"
+        ci_output.deliver(cases, listener, title="capsize check", repeat=repeat, junit=junit, summary=summary)
+    return Check(exit_code=code, repeat=repeat, files=tuple(results))
 
 
 class Analyzer:
     """Checks histories with the options of one command. A valid one that was tried before is not checked again."""
 
-    def __init__(self, analyze: Callable[..., PathResult], *, quiet: bool, keeps_results: bool) -> None:
+    def __init__(self, analyze: Callable[..., PathResult], observer: CheckListener, *, keeps_results: bool) -> None:
         """`keeps_results` is false if reports are wanted: kept results lack their histories, to save memory."""
-        self._analyze, self._quiet, self._keeps_results = analyze, quiet, keeps_results
+        self._analyze, self._observer, self._keeps_results = analyze, observer, keeps_results
         self._tried: dict[tuple[Path, ...], PathResult] = {}
 
     def verdict_of(self, path: Path) -> str:
         """Try a history without explaining it; return VALID, INVALID, UNKNOWN or ERROR."""
         files = tuple(files_of(path))
         if files not in self._tried:
-            progress = FileProgress(path, 1, 1, quiet=self._quiet)
-            with progress:
-                result = self._analyze(path, alone=False, explains=False, progress=progress.keys)
+            with self._observer.checking(path, 1, 1):
+                result = self._analyze(path, alone=False, explains=False, progress=self._observer.keys_checked)
             self._tried[files] = replace(result, history=None)
         return self._tried[files].word
 
     def result_of(self, history: Input, **options: Any) -> PathResult:
         """Return the explained verdict on a history with its notes, or its refusal."""
-        from capsize.cli.checking.path_result import PathResult
+        from capsize.api.checking.path_result import PathResult
 
         if history.refusal is not None:
-            return PathResult(history.path, error=history.refusal, exit_code=HistoryError.exit_code)
+            error = HistoryError(history.refusal)
+            return PathResult(history.path, error=history.refusal, exit_code=error.exit_code, exception=error)
         result = self._tried.get(tuple(files_of(history.path)))
         if result is None or result.word == "INVALID" or not self._keeps_results:
             result = self._analyze(history.path, **options)
         further = history.notes_if_invalid if result.word == "INVALID" else ()
         return replace(result, notes=(*result.notes, *history.notes, *further))
-
-
-def _check(
-    history: Input,
-    analyzer: Analyzer,
-    progress: FileProgress,
-    report: Path | None,
-    *,
-    alone: bool,
-    write: bool,
-    as_json: bool,
-) -> PathResult:
-    """Check one history, write its report, and print its verdict or its error."""
-    from capsize.text.formatting import terminal_line
-
-    headline: list[str] = []  # it is printed before the explanation is known
-
-    def print_headline(result: PathResult) -> None:
-        progress.state = "checked; looking for the smallest explanation"
-        if not as_json:
-            headline.extend(result.lines()[:1])
-            _print(headline)
-
-    with progress:
-        result = analyzer.result_of(history, alone=alone, on_verdict=print_headline, progress=progress.keys)
-    if result.traceback is not None:
-        print(result.traceback, end="", file=sys.stderr)
-    result = _with_report(result if as_json else result.summarized(), report, write=write, alone=alone)
-    if not as_json:
-        _print(result.lines()[len(headline) :])
-        seen = result.refusal.lines() if result.refusal else []
-        for line in [f"capsize: {result.error}", *seen] if result.error else []:
-            print(terminal_line(line), file=sys.stderr, flush=True)
-    return replace(result, summary=None)  # it holds the whole history
 
 
 def _chosen(fields: Sequence[str], words: Sequence[str], read: str) -> Chosen | None:
@@ -253,55 +261,6 @@ def parse_budget(text: str) -> Budget | None:
             raise UsageError(f"--budget: {text!r} is not a budget; use steps, bytes or both, e.g. 50M,2GB, or none")
         amounts[unit] = int(digits) * scale
     return Budget(**amounts)
-
-
-def _print(lines: Sequence[str]) -> None:
-    from capsize.text.formatting import terminal_line
-
-    for line in lines:  # contains values of the system under test: terminal_line removes control characters
-        print(terminal_line(line), flush=True)
-
-
-def _tally(results: Sequence[PathResult]) -> str:
-    words = [outcome.word for outcome in results]
-    counts = {word: words.count(word) for word in ("VALID", "INVALID", "UNKNOWN", "ERROR")}
-    return f"{len(results)} histories: " + ", ".join(
-        f"{count} {word.lower()}" for word, count in counts.items() if count
-    )
-
-
-class FileProgress:
-    """Reports on stderr that a big file is being read, and every few seconds how far the check is."""
-
-    def __init__(self, path: Path, number: int, total: int, *, quiet: bool) -> None:
-        self.path, self.quiet = path, quiet
-        self.position = f" · {number} of {total}" if total > 1 else ""
-        self.state = "reading"
-        self._over = threading.Event()
-        self._thread = threading.Thread(target=self._run, daemon=True)
-        self._began = time.monotonic()
-
-    def __enter__(self) -> None:
-        if self.quiet:
-            return
-        size = self.path.stat().st_size if self.path.is_file() else 0
-        if size >= BIG_BYTES:
-            self._log(f"reading {self.path} ({size >> 20} MB){self.position}")
-        self._thread.start()
-
-    def __exit__(self, *_: object) -> None:
-        self._over.set()
-
-    def keys(self, done: int, total: int) -> None:
-        """Note how many keys are checked."""
-        self.state = f"{done:,} of {total:,} {'key' if total == 1 else 'keys'} checked"
-
-    def _run(self) -> None:
-        while not self._over.wait(PROGRESS_EVERY_S):
-            self._log(f"{self.path}: {self.state}, {time.monotonic() - self._began:.0f} s{self.position}")
-
-    def _log(self, text: str) -> None:
-        print(f"          {text}", file=sys.stderr, flush=True)
 
 
 def _refuse_unknown_names(model: str, level: str, checker: str) -> None:
@@ -357,7 +316,7 @@ def _refuse_reports(histories: Sequence[Path], report: Path | None, *, write: bo
         raise UsageError(f"--report: {report} is one file for {len(histories)} histories; name a folder")
     files = [path for path in histories if not path.is_dir()]
     if write and files:
-        from capsize.cli.checking.path_result import run_of
+        from capsize.api.checking.path_result import run_of
 
         if run := run_of(files[0]):
             command = shlex.join(["capsize", "check", str(run), "--write"])
@@ -365,11 +324,13 @@ def _refuse_reports(histories: Sequence[Path], report: Path | None, *, write: bo
         raise UsageError(f"--write: {files[0]} is not a run in the store; use --report PATH")
 
 
-def _with_report(result: PathResult, target: Path | None, *, write: bool, alone: bool) -> PathResult:
-    """Return `result` with its report written, if the user asked for one. If that fails, print a warning."""
+def _with_report(
+    result: PathResult, target: Path | None, observer: CheckListener, *, write: bool, alone: bool
+) -> PathResult:
+    """Return `result` with its report written, if the user asked for one."""
     report: Path | None = None
     if result.verdict is not None and (target is not None or write):
-        from capsize.cli.checking.html_report import page_path, write_page, write_run
+        from capsize.api.checking.html_report import page_path, write_page, write_run
 
         try:
             if write:
@@ -378,12 +339,12 @@ def _with_report(result: PathResult, target: Path | None, *, write: bool, alone:
                 report = page_path(target, result, alone=alone)
                 write_page(result, report)
         except CapsizeError as error:
-            print(f"capsize: {error}", file=sys.stderr)
+            observer.failed(error)
             report = None
         except Exception as error:  # a bug in the report must not hide the verdict
             import traceback
 
-            traceback.print_exc()
-            print(f"capsize: {result.path}: no report: {in_words(error)}", file=sys.stderr)
+            problem = CapsizeError(f"{result.path}: no report: {in_words(error)}")
+            observer.failed(problem, traceback=traceback.format_exc())
             report = None
     return replace(result, history=None, report=report)

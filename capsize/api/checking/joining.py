@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from capsize.cli.checking.inputs import Input
+from capsize.api.checking.inputs import Input
 from capsize.errors import UsageError
 from capsize.history.formats.client_files import Certainty, further_parts, groups_of_clients, is_idle
 from capsize.history.formats.joined import files_of, joined

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capsize.analysis.ambiguity.doubts import refuse_other_shapes, refuse_unordered
-from capsize.cli.checking.notes import notes_on
+from capsize.api.checking.notes import notes_on
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
 from capsize.gc_pause import uncollected
 from capsize.history.columns import History
@@ -36,9 +36,9 @@ from capsize.text.formatting import count
 
 if TYPE_CHECKING:
     from capsize.analysis.consistency_model import ConsistencyModel
+    from capsize.api.checking.reading import Kind
+    from capsize.api.checking.refusal import Refusal
     from capsize.checker.budget import Budget
-    from capsize.cli.checking.reading import Kind
-    from capsize.cli.checking.refusal import Refusal
     from capsize.history.formats.mapping.options import Chosen
     from capsize.report.ci_result import Result
     from capsize.report.summary import Summary
@@ -79,6 +79,8 @@ class PathResult:
     refusal: Refusal | None = None
     traceback: str | None = None
     """The traceback, if the error is a bug of capsize or of the user's checker."""
+    exception: CapsizeError | None = None
+    """The error, for a caller that raises it."""
 
     @property
     def word(self) -> str:
@@ -99,7 +101,7 @@ class PathResult:
         ]
         lines: list[str] = []
         if self.kinds:
-            from capsize.cli.checking.reading import reading_lines
+            from capsize.api.checking.reading import reading_lines
 
             lines += reading_lines(self.kinds)
         if back := figures.get("clock_ran_back"):
@@ -204,7 +206,7 @@ class Request:
 
         if self.time_limit_s is None:
             return check(self.budget, confirm_and_take)
-        from capsize.cli.checking.time_limit import check_with_time_limit
+        from capsize.api.checking.time_limit import check_with_time_limit
 
         take(verdict := check_with_time_limit(check, self.budget, self.time_limit_s, confirm))
         return verdict
@@ -267,20 +269,23 @@ def analyze_path(
     except CapsizeError as error:
         refusal = _refusal(path, request, error)
         line = " ".join((str(error) if refusal is None else refusal.headline(error)).split())
-        return PathResult(path, error=line, exit_code=error.exit_code, refusal=refusal)
+        return PathResult(path, error=line, exit_code=error.exit_code, refusal=refusal, exception=error)
     except MemoryError:
-        return PathResult(path, error=f"{path}: not enough memory to check this history; try a shorter one")
+        message = f"{path}: not enough memory to check this history; try a shorter one"
+        return PathResult(path, error=message, exception=CapsizeError(message))
     except Exception as error:  # a bug of capsize must not stop the other files
         import traceback
 
         message = f"{path}: the checker broke: {in_words(error)}{line_of(error)}"
-        return PathResult(path, error=message, traceback=traceback.format_exc())
+        broken = CapsizeError(message)
+        broken.__cause__ = error
+        return PathResult(path, error=message, traceback=traceback.format_exc(), exception=broken)
 
 
 def _refusal(path: Path, request: Request, error: CapsizeError) -> Refusal | None:
     """Return what capsize saw in a log whose shape it has refused."""
     from capsize.analysis.consistency_model import Undecided
-    from capsize.cli.checking.refusal import refusal_of
+    from capsize.api.checking.refusal import refusal_of
 
     if isinstance(error, Undecided) or not path.is_file() or request.format not in ("", "operations", "json", "edn"):
         return None
@@ -291,7 +296,7 @@ def misspelled_options(chosen: Chosen | None, where: str) -> UsageError | None:
     """Return the error for options that matched nothing and name one of the `REQUIRED_PARTS`, or an unknown meaning."""
     if chosen is None or not chosen.unmatched:
         return None
-    from capsize.cli.checking.refusal import OPERATIONS
+    from capsize.api.checking.refusal import OPERATIONS
     from capsize.history.formats.mapping.options import word_option
 
     groups = [[path.option for path in paths] for part, paths in chosen.fields.items() if part in REQUIRED_PARTS]
@@ -451,6 +456,6 @@ def _consistency_models(
 
 
 def _kinds(history: History) -> tuple[Kind, ...]:
-    from capsize.cli.checking.reading import kinds_in
+    from capsize.api.checking.reading import kinds_in
 
     return kinds_in(history)

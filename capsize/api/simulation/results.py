@@ -119,6 +119,14 @@ class Results:
         ]
         return [*notes, *filter(None, (self.gone, self.interrupted))]
 
+    def seeds_by_anomaly(self) -> dict[str, tuple[int, ...]]:
+        """Return the seeds of the invalid runs, under the name of each anomaly that they show."""
+        seeds: dict[str, list[int]] = {}
+        for result in self.invalid:
+            for name in dict.fromkeys(map(anomaly_name, result.alarms)):
+                seeds.setdefault(name, []).append(result.trial.seed)
+        return {name: tuple(numbers) for name, numbers in seeds.items()}
+
     def as_data(self) -> dict[str, Any]:
         """Return the keys of --json that are about the runs."""
         data = {

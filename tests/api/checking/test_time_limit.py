@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from capsize.api.checking.time_limit import FIRST_STEPS, check_with_time_limit
 from capsize.checker.budget import Budget
 from capsize.cli import invoke
-from capsize.cli.checking.time_limit import FIRST_STEPS, check_with_time_limit
 from capsize.errors import CapsizeError, HistoryError
 from capsize.history.verdict import Axis, Finding, Verdict
 

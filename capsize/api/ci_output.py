@@ -1,18 +1,18 @@
 """Output for continuous integration: JUnit XML, and a summary on the page of a GitHub job.
 
-If a file cannot be written, capsize prints a warning; the verdict and the exit code stay.
+If a file cannot be written, the listener gets a warning; the verdict and the exit code stay.
 """
 
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from capsize.api.listener import Listener
     from capsize.config import RunConfig
     from capsize.report.ci_result import Result
     from capsize.run.runner import Finished
@@ -27,6 +27,7 @@ def wanted(junit: Path | None, summary: Path | None) -> bool:
 
 def deliver(
     results: Sequence[Result],
+    listener: Listener,
     *,
     title: str,
     repeat: str,
@@ -34,20 +35,20 @@ def deliver(
     summary: Path | None = None,
     note: str = "",
 ) -> None:
-    """Write the files that the user asked for, and the summary of a GitHub job if this is one, which ends in `note`."""
-    step = os.environ.get(STEP_SUMMARY, "")
+    """Write the files that the user asked for, and for a command in a GitHub job its summary, ending in `note`."""
+    step = os.environ.get(STEP_SUMMARY, "") if listener.is_command else ""
     if junit is not None:
         from capsize.report.junit import junit_xml
 
-        _write(junit, junit_xml(results, name=title), "--junit")
+        _write(listener, junit, junit_xml(results, name=title), "--junit")
     if summary is not None or step:
         from capsize.report.github_summary import markdown
 
         text = markdown(results, title=title, repeat=repeat, note=note)
         if summary is not None:
-            _write(summary, text, "--summary")
+            _write(listener, summary, text, "--summary")
         if step and (summary is None or Path(step) != summary):
-            _write(Path(step), text, STEP_SUMMARY, append=True)
+            _write(listener, Path(step), text, STEP_SUMMARY, append=True)
 
 
 def of_run(
@@ -75,11 +76,11 @@ def of_run(
     )
 
 
-def _write(path: Path, text: str, flag: str, *, append: bool = False) -> None:
+def _write(listener: Listener, path: Path, text: str, flag: str, *, append: bool = False) -> None:
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("a" if append else "w", encoding="utf-8", errors="backslashreplace") as file:
             file.write(text)
     except OSError as error:
         why = error.strerror or type(error).__name__
-        print(f"warning   {flag}: {path} was not written: {why}", file=sys.stderr, flush=True)
+        listener.log(f"warning   {flag}: {path} was not written: {why}")

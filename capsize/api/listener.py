@@ -1,0 +1,57 @@
+"""How a function of the API reports to its caller, which is a program or capsize's own command line."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from capsize.run.progress_listener import RunProgress
+    from capsize.run.runner import Finished
+
+
+class Listener:
+    """Receives progress. Its methods do nothing, so override those that you need."""
+
+    # The command line owns its process: it prints, and exits by itself after a signal.
+    is_command = False
+
+    def log(self, text: str) -> None:
+        """Receive a line that the command would print to stderr, such as a warning."""
+
+    def status(self, text: str) -> None:
+        """Receive a line that says how far a simulation has got. It replaces the previous one."""
+
+    def show(self, progress: RunProgress) -> None:
+        """Receive the state of a real run, a few times a second: its `phase`, `elapsed_s` and `leader`."""
+
+    def finished(self, run: Finished) -> None:
+        """Receive the `verdict` and `folder` of a real run while its cluster is still being removed."""
+
+
+@contextmanager
+def called_by(listener: Listener) -> Generator[None, None, None]:
+    """Make the block behave like a library, unless the caller is the command line.
+
+    Log records go only to the program's own handlers. A signal that capsize caught in order to clean up is raised
+    again afterwards; otherwise Ctrl-C would only skip to the next run of the program's loop.
+    """
+    if listener.is_command:
+        yield
+        return
+    import logging
+    import signal
+
+    from capsize.run.interrupts import ENDING_SIGNALS, watching
+
+    logger, handler = logging.getLogger("capsize"), logging.NullHandler()
+    logger.addHandler(handler)
+    with watching() as interruption:
+        try:
+            yield
+        finally:
+            logger.removeHandler(handler)
+            for number in ENDING_SIGNALS:
+                if number.name == interruption.by:
+                    signal.raise_signal(number)

@@ -1,0 +1,1 @@
+"""What `simulate` does: it chooses trials, runs them, and sums up their results."""
