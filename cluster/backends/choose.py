@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from contextlib import closing, suppress
 from pathlib import Path
@@ -71,7 +72,12 @@ def choose_backend(
 
         return DockerBackend(label, disk=disk), f"docker: {why}"
     if name == "docker":
-        raise BackendError(f"--backend docker: {why}; start Docker on this machine, or use --backend local")
+        remedy = (
+            "check DOCKER_HOST"
+            if os.environ.get("DOCKER_HOST", "").startswith("tcp:")
+            else "start Docker on this machine"
+        )
+        raise BackendError(f"--backend docker: {why}; {remedy}, or use --backend local")
     return LocalBackend(label, disk=disk), f"local: {why}"
 
 

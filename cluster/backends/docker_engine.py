@@ -9,6 +9,7 @@ import io
 import logging
 import os
 import socket
+import ssl
 import struct
 import sys
 import tarfile
@@ -47,6 +48,8 @@ with _imported_on_first_use("paramiko"):  # it takes longer than all the rest, a
     from docker import DockerClient
     from docker.models.images import Image
 
+    from capsize.cluster.backends.docker_tls import SharedTlsSocket, tls_config
+
 BASE = "debian:bookworm-slim"
 BASE_GLIBC = (2, 36)
 RUN_LABEL = "capsize.run"
@@ -80,7 +83,11 @@ def connect(timeout_s: int = 60) -> DockerClient:
     version = _api_versions.get(address, "auto")
     try:
         client = docker.DockerClient(
-            base_url=address, version=version, timeout=timeout_s, use_ssh_client=address.startswith("ssh:")
+            base_url=address,
+            version=version,
+            timeout=timeout_s,
+            tls=tls_config(address) or False,
+            use_ssh_client=address.startswith("ssh:"),
         )
         client.ping()
         _api_versions[address] = client.api.api_version
@@ -120,8 +127,12 @@ def docker_errors(problem: str) -> Generator[None, None, None]:
 
 def _reason(error: BaseException) -> str:
     """Return the message of the innermost error."""
+    if "HTTP request to an HTTPS server" in str(error):
+        return "it needs TLS: set DOCKER_TLS_VERIFY=1 and DOCKER_CERT_PATH"
     while error.__cause__ is not None or error.__context__ is not None:
         error = error.__cause__ or error.__context__ or error
+    if isinstance(error, ssl.SSLError):
+        return f"TLS failed; check the certificates in DOCKER_CERT_PATH: {error.strerror or error}"
     if isinstance(error, OSError) and error.strerror:
         return error.strerror
     return str(error).splitlines()[0] if str(error) else type(error).__name__
@@ -232,11 +243,12 @@ class Attached:
         self._stream = stream  # a reference keeps the connection open
         self._socket: socket.socket = getattr(stream, "_sock", stream)
         self._socket.settimeout(None)
+        self._channel = SharedTlsSocket(self._socket) if isinstance(self._socket, ssl.SSLSocket) else self._socket
         self._stderr: deque[str] = deque(maxlen=5)
 
     def send(self, data: bytes) -> None:
         """Write to the process's stdin."""
-        self._socket.sendall(data)
+        self._channel.sendall(data)
 
     def lines(self) -> Iterator[bytes]:
         """Yield the lines of its stdout until it ends."""
@@ -258,7 +270,7 @@ class Attached:
     def _exactly(self, size: int) -> bytes:
         parts: list[bytes] = []
         while size > 0:
-            part = self._socket.recv(min(size, 1 << 20))
+            part = self._channel.recv(min(size, 1 << 20))
             if not part:
                 return b""
             parts.append(part)
