@@ -49,9 +49,10 @@ def _run(arguments: list[str]) -> int:
     import click
 
     from capsize.cli.commands import command_line
+    from capsize.cluster.fetch.command_scope import one_command
 
     try:  # click's own main() would exit 1 for a broken pipe, and 130 for Ctrl-C
-        with command_line.make_context("capsize", arguments) as context:
+        with one_command(), command_line.make_context("capsize", arguments) as context:
             result = command_line.invoke(context)
     except click.exceptions.Exit as end:  # after --help and --version
         result = end.exit_code

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import atexit
-import fcntl
 import json
 import os
 import re
@@ -23,7 +22,8 @@ from typing import Any, ClassVar
 from capsize.cluster.agent.clock import why_not_preloaded
 from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.client import Client
-from capsize.cluster.fetch.announce import announced
+from capsize.cluster.fetch.command_scope import command_folder
+from capsize.cluster.loading.built_files import build_files
 from capsize.cluster.loading.declarations import REQUESTS
 from capsize.cluster.loading.node_tables import arguments_of, node_table, node_tables, own_port, port_names
 from capsize.cluster.loading.requested_hooks import HookRequests
@@ -87,35 +87,17 @@ class DescribedSystem(System):
         return PLACEHOLDER.sub(lambda match: values.get(match.group(1), match.group(0)), str(text))
 
     def _build(self, template: str) -> None:
-        """Run `build`; a lock makes parallel runs of a campaign build one after the other."""
-        line = self._with_options(template)
-        folder = os.open(self.folder, os.O_RDONLY)
+        """Run `build`, unless another run of this command has done so with the same options."""
+        store = command_folder()
+        if store is None:
+            store = Path(tempfile.mkdtemp(prefix="capsize-build-"))
+            weakref.finalize(self, shutil.rmtree, store, ignore_errors=True)
+        files = [self.folder / self._with_options(name) for name in self.description.get("files", [])]
+        client = [self._with_options(word) for word in self.description["client"].get("command", [])]
         try:
-            fcntl.flock(folder, fcntl.LOCK_EX)
-            with announced(f"running `build`: {line}", after_s=1.0):
-                done = subprocess.run(
-                    line, shell=True, cwd=self.folder, capture_output=True, text=True, errors="replace", check=False
-                )
-            if line != template and not done.returncode:
-                self._keep_files()
-        finally:
-            os.close(folder)
-        if done.returncode:
-            output = " ".join((done.stderr.strip() or done.stdout.strip()).splitlines()[-3:])
-            raise AdapterError(f"{self.name}: `build` failed with exit code {done.returncode}: {output}")
-
-    def _keep_files(self) -> None:
-        """Copy `files` aside for the life of this adapter: a build with other options may overwrite them."""
-        kept = Path(tempfile.mkdtemp(prefix="capsize-build-"))
-        weakref.finalize(self, shutil.rmtree, kept, ignore_errors=True)
-        for number, name in enumerate(self.description.get("files", [])):
-            source = self._files[number] = self.folder / self._with_options(name)
-            if source.exists():
-                self._files[number] = kept / source.name
-                if source.is_dir():
-                    shutil.copytree(source, self._files[number], symlinks=True, dirs_exist_ok=True)
-                else:
-                    shutil.copy2(source, self._files[number])
+            self._files = build_files(self._with_options(template), self.folder, files, client, store)
+        except AdapterError as error:
+            raise AdapterError(f"{self.name}: {error}") from None
 
     def install(self, node: Node) -> None:
         for source in self._files:

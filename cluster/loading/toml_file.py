@@ -29,6 +29,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any, cast
 
+from capsize.class_loader import relocate
 from capsize.cluster.loading.builtin_client import PORTS, WithKnownClients, facts_of, has_program
 from capsize.cluster.loading.check import validate
 from capsize.cluster.loading.declarations import ATTRIBUTES, CONSTANTS, REQUESTS
@@ -107,6 +108,8 @@ def load(path: Path | str) -> type[System]:
         hooks = _hooks(table)
         body = {**_attributes(table), **hooks, "own_hooks": frozenset(hooks), "description": table}
         body |= {"folder": path.resolve().parent, "__doc__": f"Described in {path}."}
+        if "workloads" in body:
+            body["workloads"] = tuple(relocate(name, path.parent) for name in body["workloads"])
         cls = cast("type[System]", type("Described", _bases(table), body))
         problems = validate(cls)
         if not problems:
