@@ -20,6 +20,7 @@ from capsize.cluster.agent.no_proxy import no_proxy_for
 from capsize.cluster.agent.startable import NOEXEC, is_noexec
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client, in_background
+from capsize.cluster.failed_start import LONGER_START, StartState, examine_start
 from capsize.cluster.groups import KnownGroups, in_group
 from capsize.cluster.node import SIGTERM, Command, Node
 from capsize.cluster.protocols.routes import configuring_nodes
@@ -38,7 +39,6 @@ READY_KEY = "capsize-ready"
 READY_PROCESS = 10**9
 FOUNDING_S = 30.0
 """How long a single founder may take to accept a write."""
-LONGER_START = "if it needs longer, set start_timeout_s"
 PORTS_S = 5.0
 """How long nodes may take to open their client ports after the first write. A slower start gives them as long again."""
 JOIN_S = 15.0
@@ -183,7 +183,7 @@ class Cluster:
             if time.monotonic() >= deadline or not founder.process().alive:
                 raise NotReady(
                     f"{self.system.name}: {founder.name} founds the cluster (one_founder), but took no write: "
-                    f"{in_words(error)}; {self._processes()}; {LONGER_START}"
+                    f"{in_words(error)}; {self._processes(LONGER_START)}"
                 )
             time.sleep(0.05)
 
@@ -261,6 +261,8 @@ class Cluster:
                     self._wait_for_joins(self.nodes, time.monotonic() + JOIN_S)
                     self._wait_for_clients(self.nodes, min(deadline, time.monotonic() + ports_s))
                     self._wait_for_groups(deadline)
+                    self._raise_if_all_dead()  # then no fault could reach what has answered
+                    self.at_once(lambda node: node.note_ready())
                     return time.monotonic() - began
                 # The last tries have little time and just time out: an earlier error says more.
                 if not isinstance(error, TimeoutError) or not last.startswith("a write"):
@@ -272,7 +274,7 @@ class Cluster:
         if problem := self.backend.address_problem():
             last += f" ({problem})"
         raise NotReady(
-            f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes()}; {LONGER_START}"
+            f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes(LONGER_START)}"
         )
 
     def _write_ready(self, client: Client) -> None:
@@ -353,22 +355,20 @@ class Cluster:
                 advice += f"; no copy of a program can run in {self.nodes[0].install_dir}: {NOEXEC}"
             raise AdapterError(f"{self.system.name}: every node's process has ended; {self._processes()}{advice}")
 
-    def _processes(self) -> str:
-        states: dict[str, str] = {}
-        for name, state in self.at_once(lambda node: node.process()).items():
-            if isinstance(state, Exception):
-                states[name] = str(state)
-            elif state.pid is None:
-                states[name] = f"{name} was not started"
-            elif state.alive:
-                states[name] = f"{name} is running (pid {state.pid})"
-            else:
-                reason = self.crash_output(self.node(name))
-                states[name] = f"{name} has ended (code {state.code})" + (f": {reason}" if reason else "")
-        return "; ".join(
+    def _processes(self, usual_advice: str | None = None) -> str:
+        """Describe every node after a failed start, and say what to do."""
+
+        def examine(node: Node) -> StartState:
+            return examine_start(node, self._end_of_log(node), owns_host=self.backend.name == "docker")
+
+        results = self.at_once(examine).items()
+        states = {name: StartState(str(each)) if isinstance(each, Exception) else each for name, each in results}
+        texts = [
             text.replace("\0", name) + (f"; the same of {', '.join(others)}" if others else "")
-            for text, (name, *others) in _alike(states).items()
-        )
+            for text, (name, *others) in _alike({name: state.text for name, state in states.items()}).items()
+        ]
+        advice = next((state.advice for state in states.values() if state.advice), usual_advice)
+        return "; ".join([*texts, advice] if advice else texts)
 
     # -- status and leader -----------------------------------------------------------------------------------
     @property

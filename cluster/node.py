@@ -139,6 +139,7 @@ class Node:
         """The files and folders of the controller that were copied to this node."""
         self.started_with: Command | None = None
         self._number = number
+        self._assigned_ports: set[int] = set()
         self._why_no_disks = why_no_disks
         self._boot = ""
 
@@ -151,7 +152,7 @@ class Node:
     # -- addresses -------------------------------------------------------------------------------------------
     def listen(self, port: str) -> tuple[str, int]:
         """Return the (host, port) on which this node must listen; `port` is any name, e.g. "peer" or "client"."""
-        return self.address, self._number(port)
+        return self._assign(port)
 
     def reach(self, port: str, *, frm: Node | None = None) -> tuple[str, int]:
         """Return the (host, port) at which node `frm`, or the controller, reaches `port` of this node.
@@ -160,7 +161,17 @@ class Node:
         If the controller has no route to the node, it gets a loopback port of the relay, except while the system's
         `install` or `command` runs: their addresses are for the nodes.
         """
-        return self.address, self._number(port)
+        return self._assign(port)
+
+    def _assign(self, port: str) -> tuple[str, int]:
+        number = self._number(port)
+        self._assigned_ports.add(number)
+        return self.address, number
+
+    @property
+    def assigned_ports(self) -> frozenset[int]:
+        """The numbers that `listen` has given to the server. It need not use all of them."""
+        return frozenset(self._assigned_ports)
 
     def keep_ports(self) -> None:
         """Let `reach` return the port numbers of `listen` from now on (`System.same_ports`)."""
@@ -207,6 +218,10 @@ class Node:
             time.monotonic_ns(),
             list(self.cluster_hosts),
         )
+
+    def note_ready(self) -> None:
+        """Remember which ports are open now. After a kill or a pause, `process` tells if they are still served."""
+        self.agent.process.note_ready(self.address, sorted(self.assigned_ports))
 
     def signal(self, number: int) -> None:
         """Send a signal, such as `signal.SIGSTOP`, to the system's processes, if it is running.

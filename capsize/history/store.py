@@ -33,6 +33,8 @@ RUN, HISTORY, SCHEDULE, VERDICT, REPORT, ISSUE, LOG = (
 )
 RAFT_LOG = "raft-log.jsonl"
 """The entries of a node's Raft log at the end of the run: one for each line, the oldest first."""
+DATA, STACKS = "data", "stacks"
+"""The folders with the nodes' data after an invalid run and their stacks after a stall, and their keys in run.json."""
 VERSION = FIRST
 """Version of the output of `--json`, and of the files in the store unless `versions.py` gives them a later one."""
 LATEST = "latest"
@@ -90,6 +92,16 @@ def new_folder(store: Path, name: str, seed: int, started: datetime) -> Path:
                 continue
             return folder
     raise StoreError(f"{parent}: a thousand runs with seed {seed} began in the same second")
+
+
+def data_path(folder: Path, node: str) -> Path:
+    """Return where a run keeps the data directory of a node."""
+    return folder / DATA / f"{node}.tar.gz"
+
+
+def stacks_path(folder: Path, node: str) -> Path:
+    """Return where a run keeps the stacks of a node."""
+    return folder / STACKS / f"{node}.txt"
 
 
 def link_latest(folder: Path) -> None:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from capsize.analysis.analyze import check_stored_run, import_checkers, write_verdict
+from capsize.checker.liveness.stall import STALLS
 from capsize.errors import in_words
 from capsize.history import store
 from capsize.history.verdict import Verdict
@@ -23,13 +24,33 @@ def preload() -> None:
     template()
 
 
-def check_run(folder: Path, workload: Workload, log: Callable[[str], object]) -> Verdict:
-    """Check the run and write verdict.json: first without explanations, because explaining may fail."""
+def proves_stall(folder: Path, workload: Workload) -> bool:
+    """Return whether the finished history proves a stall. That needs no file of the nodes, so they may still run."""
+    from capsize.analysis.checkers import CHECKERS
+    from capsize.analysis.evidence import Evidence
+
+    try:
+        evidence = Evidence(folder, store.read_json(folder / store.RUN), workload)
+        verdicts = [verdict for name in ("progress", "replicas") for verdict in CHECKERS[name].check(evidence)]
+    except Exception:  # the check of the whole run reports it
+        logger.exception("the early check for stalls failed")
+        return False
+    return any(anomaly.name in STALLS for verdict in verdicts for anomaly in verdict.anomalies)
+
+
+def check_run(
+    folder: Path, workload: Workload, log: Callable[[str], object], on_verdict: Callable[[Verdict], object] = bool
+) -> Verdict:
+    """Check the run and write verdict.json: first without explanations, because explaining may fail.
+
+    `on_verdict` gets that first verdict.
+    """
 
     def write_unexplained(verdict: Verdict) -> None:
         write_verdict(folder, verdict)
         if verdict.valid is False:
             log("verdict   INVALID; looking for the smallest explanation")
+        on_verdict(verdict)
 
     logger.info("checking")
     verdict = check_stored_run(folder, workload=workload, on_verdict=write_unexplained)

@@ -66,6 +66,8 @@ def _links(detail: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _state(name: str, value: Any) -> str:
+    if isinstance(value, Mapping) and (ports := value.get("open_ports")):
+        return f"{name} still answers on port {ports[0]}, from a process that its command did not start"
     if isinstance(value, Mapping) and value.get("alive") is True and value.get("pid"):
         return f"{name} still runs (pid {value['pid']})"
     return f"{name} {fact(value)}"

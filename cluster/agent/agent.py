@@ -2,7 +2,7 @@
 
 The controller calls every method with `@request` by its name, such as `agent.disk.freeze()` (see `protocol`).
 """
-# ruff: noqa: PTH103, PTH115, PTH118 (paths are strings here)
+# ruff: noqa: PTH103, PTH115, PTH112, PTH118, PTH208 (paths are strings here)
 
 from __future__ import annotations
 
@@ -24,18 +24,24 @@ from capsize.cluster.agent.host import TOOLS_ENV, RequestError
 from capsize.cluster.agent.limits import ControlGroup
 from capsize.cluster.agent.links.firewall import Firewall, chain_of
 from capsize.cluster.agent.links.probes import LinkProbes
-from capsize.cluster.agent.log_times import LogTimes
+from capsize.cluster.agent.listeners import all_listeners, held_by
+from capsize.cluster.agent.log_files import FOUND_SUFFIX, files_below, paths_named_in, read_new_logs
+from capsize.cluster.agent.log_times import SUFFIX, LogTimes
 from capsize.cluster.agent.no_proxy import no_proxy_for
 from capsize.cluster.agent.process import Process
-from capsize.cluster.agent.process_table import all_processes, boot_id, live_descendants
+from capsize.cluster.agent.process_table import all_processes, boot_id, live_descendants, open_paths
 from capsize.cluster.agent.protocol import request
-from capsize.cluster.agent.results import ClockReading, Damage
+from capsize.cluster.agent.results import ClockReading, Damage, Listener
+from capsize.cluster.agent.stacks import Stacks
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
 KILLED_WITHIN_S = 2.5
 """How long a kill waits for a file to be renamed."""
+PACKED_WITHIN_S = 20.0
+FILE_TIME_LAG_S = 0.02
+"""The times of files come from a coarse clock."""
 
 
 class Agent:
@@ -49,6 +55,7 @@ class Agent:
         "clock": Clock,
         "limits": ControlGroup,
         "files": Files,
+        "stacks": Stacks,
     }
     """The attributes whose requests are offered, too."""
 
@@ -68,6 +75,10 @@ class Agent:
         self.probes = LinkProbes()
         self.files = Files(os.path.join(self.root, "run"))
         self.log_times = LogTimes(os.path.join(self.root, "log"))
+        self.stacks = Stacks(self.process, self.log_times)
+        self._started_s = 0.0
+        self._named_paths: list[str] = []
+        """What may be a path in the last command or its environment."""
 
     def active_faults(self) -> list[str]:
         """Return the faults that are active on this node, as readable text."""
@@ -197,6 +208,8 @@ class Agent:
         self.clock.before_start()
         if isinstance(self.disk, FuseDisk):
             self.disk.intercept_syncs()
+        self._started_s = time.time() - FILE_TIME_LAG_S
+        self._named_paths = paths_named_in([*argv, *env.values()], cwd or "/")
         env = {**no_proxy_for(hosts or (), os.environ), **env, **faked}
         pid = self.process.start(argv, env, cwd, os.path.join(self.root, "log", log))
         self.limits.started_as(pid)
@@ -213,6 +226,28 @@ class Agent:
             finally:  # only now can processes end that wait for the disk
                 self.disk.abandon()
         return self.process.kill(wait_s)
+
+    @request(repeatable=True)
+    def listeners(self) -> list[Listener] | None:
+        """Return where the system's processes listen; None if that cannot be seen."""
+        with contextlib.suppress(PermissionError):
+            return held_by(self.process.members(), all_listeners()) if os.path.isdir("/proc/self") else None
+        return None
+
+    @request(within_s=30.0, repeatable=True)
+    def find_logs(self, *, everywhere: bool) -> dict[str, str]:
+        """Return the ends of the log files that the system wrote since its last start, other than its output.
+
+        They are in the node's folder, or `everywhere` on the host; or the system has them open, or its command names
+        them.
+        """
+        if self.disk.frozen:
+            return {}
+        paths = [*self._named_paths, *files_below([self.root, "/"] if everywhere else [self.root])]
+        with contextlib.suppress(PermissionError):
+            paths += [path for pid in self.process.members() for path in open_paths(pid)]
+        own = (SUFFIX, ".jsonl", FOUND_SUFFIX, self.process.log)
+        return read_new_logs((path for path in paths if not path.endswith(own)), self._started_s)
 
     @request(within_s=15.0, waits="watch_s")
     def read_clock(self, *, watch_s: float) -> ClockReading:
@@ -250,6 +285,16 @@ class Agent:
             raise RequestError("the disk is frozen; thaw it before it is wiped")
         empty(os.path.join(self.disk.mount_point, "data"))
         self.disk.settle()
+
+    @request("disk", within_s=2 * PACKED_WITHIN_S)
+    def pack_data(self, max_bytes: int) -> tuple[str | None, list[str]]:
+        """Archive the data of the stopped system; return the path, None if it has no data, and the files left out."""
+        from capsize.cluster.agent.data_archive import pack_data  # here, so that the agent starts faster
+
+        folder, archive = self.stopped_data()[0], os.path.join(self.root, "run", "data.tar.gz")
+        if not os.listdir(folder):
+            return None, []
+        return archive, pack_data(folder, archive, self.node, max_bytes=max_bytes, within_s=PACKED_WITHIN_S)
 
     def stopped_data(self) -> tuple[str, str]:
         """Return the data folder of the stopped system, and where `damage` may keep a copy of it."""

@@ -13,7 +13,14 @@ CLONE_NEWNS = 0x00020000
 PR_SET_CHILD_SUBREAPER = 36
 MS_REC, MS_PRIVATE = 1 << 14, 1 << 18
 
-TOOLS_ENV = {**os.environ, "PATH": os.environ.get("PATH", "") + ":/usr/sbin:/sbin:/usr/bin:/bin", "LC_ALL": "C"}
+TOOL_MARK = "CAPSIZE_TOOL"
+"""The variable by which a daemon of one of the agent's tools differs from a daemon of the system."""
+TOOLS_ENV = {
+    **os.environ,
+    "PATH": os.environ.get("PATH", "") + ":/usr/sbin:/sbin:/usr/bin:/bin",
+    "LC_ALL": "C",
+    TOOL_MARK: "1",
+}
 """The environment in which the agent runs programs of the host, such as iptables."""
 
 
@@ -55,11 +62,7 @@ def use_private_mounts() -> None:
 
 
 def adopt_orphans() -> None:
-    """Become the parent of every orphaned descendant, so that daemons of the system can be found.
-
-    A descendant that ends stays a zombie until this process ends: waiting for any child would also take
-    the exit codes that `Process` needs.
-    """
+    """Become the parent of every orphaned descendant, so that daemons of the system can be found."""
     libc("prctl", PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 
 

@@ -1,8 +1,9 @@
 """The processes of this host: state, start time, session, parent and threads, read from /proc (or `ps`)."""
-# ruff: noqa: PTH208 (paths are strings here)
+# ruff: noqa: PTH115, PTH123, PTH208 (paths are strings here)
 
 from __future__ import annotations
 
+import contextlib
 import os
 import subprocess
 import sys
@@ -78,6 +79,32 @@ def thread_states(pid: int) -> list[str]:
     except OSError:
         return []
     return [stat.state for thread in threads if (stat := stat_of(int(thread))) is not None]
+
+
+def runs(pid: int) -> bool:
+    """Return whether a process is alive; a zombie is not."""
+    stat = stat_of(pid)
+    return stat is not None and live_state(pid, stat.state) is not None
+
+
+def environment_of(pid: int) -> dict[str, str]:
+    """Return the variables that a process started with; none if it has ended, or hides or overwrote them."""
+    try:
+        with open(f"/proc/{pid}/environ", "rb") as file:
+            pairs = [os.fsdecode(variable).partition("=") for variable in file.read().split(b"\0")]
+    except OSError:
+        return {}
+    return {name: value for name, equals, value in pairs if name and equals}
+
+
+def open_paths(pid: int) -> list[str]:
+    """Return what a process has open, without asking any disk. Raises PermissionError if it hides that."""
+    paths: list[str] = []
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        for descriptor in os.listdir(f"/proc/{pid}/fd"):
+            with contextlib.suppress(FileNotFoundError):
+                paths.append(os.readlink(f"/proc/{pid}/fd/{descriptor}"))
+    return paths
 
 
 def boot_id() -> str:

@@ -13,11 +13,28 @@ class ProcessState(NamedTuple):
     state: str | None = None
     code: int | None = None
     """The exit code after the end, negative for a signal; None if unknown."""
+    open_ports: tuple[int, ...] = ()
+    """The node's ports, if the system is dead or stopped, but another process still listens on all of them."""
 
     @property
     def stopped(self) -> bool:
         """Whether a signal or a debugger has stopped the process."""
         return self.state in ("T", "t")
+
+
+class Listener(NamedTuple):
+    """A TCP socket that listens."""
+
+    host: str
+    port: int
+    inode: int
+
+    def accepts(self, host: str) -> bool:
+        """Return whether a connection to this address of the host reaches the socket."""
+        return self.host in (host, "0.0.0.0", "::")
+
+    def __str__(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
 class DiskProbe(NamedTuple):

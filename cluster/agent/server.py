@@ -30,7 +30,7 @@ import time
 from typing import Any, BinaryIO
 
 from capsize.cluster.agent.agent import Agent
-from capsize.cluster.agent.host import adopt_orphans, use_private_mounts
+from capsize.cluster.agent.host import use_private_mounts
 from capsize.cluster.agent.protocol import Offer, execute, from_line, offers_of, to_line
 from capsize.cluster.agent.spare_threads import run_in_thread
 
@@ -174,12 +174,13 @@ def main() -> None:
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
     if config.get("private") and os.geteuid() == 0:
         use_private_mounts()
-    if config.get("ends") and sys.platform.startswith("linux"):
-        adopt_orphans()
     answers = os.fdopen(os.dup(1), "wb")
     os.dup2(2, 1)  # what anything here prints must not mix with the answers
     waits = {key: float(config.get(key, 0.0)) for key in ("deadman_s", "waits_s")}
-    server = Server(Agent(config), answers, **waits)
+    agent = Agent(config)
+    if sys.platform.startswith("linux"):
+        agent.process.adopt_orphans()
+    server = Server(agent, answers, **waits)
     try:
         server.serve(sys.stdin.buffer)
     finally:

@@ -29,7 +29,7 @@ from capsize.cluster.agent.disks.ext4 import FITHAW, LOOP_CLR_FD, LOOP_GET_STATU
 from capsize.cluster.agent.host import RequestError, libc, run, use_private_mounts
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.links.firewall import chain_of
-from capsize.cluster.agent.process_table import live_state, stat_of
+from capsize.cluster.agent.process_table import runs
 
 IMAGE = re.compile(r"^capsize-(?P<label>.+)-n\d+\.img( \(deleted\))?$")
 ROOTS = "/var/tmp/capsize-*-n*"
@@ -256,12 +256,6 @@ def labelled() -> list[tuple[int, str]]:
                     if variable.startswith(b"CAPSIZE_RUN="):
                         processes.append((int(entry), variable.partition(b"=")[2].decode(errors="replace")))
     return processes
-
-
-def runs(pid: int) -> bool:
-    """Return whether a process is alive; a zombie is not."""
-    stat = stat_of(pid)
-    return stat is not None and live_state(pid, stat.state) is not None
 
 
 def main() -> None:

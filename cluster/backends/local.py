@@ -63,6 +63,11 @@ class LocalNode(Node):
     """Returns the names of all nodes' ports, by their numbers."""
     clients_too = False
     """Whether clients also use the proxy, so that they can be cut off. That makes them slower."""
+    _ports_of_proxy = frozenset[int]()
+
+    @property
+    def assigned_ports(self) -> frozenset[int]:
+        return super().assigned_ports - self._ports_of_proxy
 
     def prepare(self, needs: frozenset[str]) -> None:
         self.clients_too = "clients" in needs
@@ -91,6 +96,8 @@ class LocalNode(Node):
         For a server that advertises the address on which it listens, if that address can mean different hosts.
         """
         self.proxy.open(self.name, path, at)
+        if not isinstance(at, str):
+            self._ports_of_proxy |= {at[1]}
 
     def read_tail(self, source: str, offset: int) -> tuple[bytes, int]:
         # Without the agent, which is slow on a busy machine: faults wait for lines of logs.

@@ -170,8 +170,8 @@ class WrapsValues(Wrong):
             return Reply(freeze({"value": reply.result})) if op.f == "read" else reply
 
 
-AWAY = "env -u CAPSIZE_SYSTEM setsid"
-"""In brackets, and in the background: nobody's child, and nothing says whose it was."""
+AWAY = "env -u CAPSIZE_SYSTEM CAPSIZE_TOOL=1 setsid"
+"""In brackets, and in the background: out of capsize's reach, as if a service manager had started it."""
 
 
 class LetsGo(Wrong):

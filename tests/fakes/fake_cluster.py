@@ -12,6 +12,7 @@ import threading
 import time
 from collections.abc import Sequence
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 from capsize.cluster.agent.results import ClockReading, Damage, DiskProbe, Limits, PowerCut, ProcessState
@@ -76,12 +77,14 @@ class FakeNode:
     """A node, its agent and all parts of the agent in one object."""
 
     role = None
+    assigned_ports = frozenset()
 
     def __init__(self, world: World, name: str) -> None:
         self.world, self.name = world, name
         self.address = self.advertised_host = "127.0.0.1"
         self.log_dir, self.data_dir, self.install_dir = "/log", "/data", "/install"
         self.agent = self.disk = self.clock = self.limits = self
+        self.stacks = SimpleNamespace(read=lambda command, may_end: "")
         self.uploaded, self.started_with = set(), None
 
     def _order(self, what: str) -> None:
@@ -247,6 +250,18 @@ class FakeNode:
 
     def run(self, argv: Sequence[str], *, timeout_s: float = 30.0) -> Completed:
         return Completed(0, "ready\nBUG: revision 4286 not locked\n", "")
+
+    def note_ready(self):
+        pass
+
+    def listeners(self):
+        return None
+
+    def find_logs(self, *, everywhere):
+        return {}
+
+    def pack_data(self, max_bytes):
+        return None, []
 
     def read_tail(self, source: str, offset: int) -> tuple[bytes, int]:
         return b"", 0

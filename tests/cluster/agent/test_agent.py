@@ -203,6 +203,7 @@ import subprocess, sys, time
 for how in ({"process_group": 0}, {"start_new_session": True}, {"start_new_session": True, "env": {}}):
     print(subprocess.Popen(["/bin/sleep", "60"], **how).pid, flush=True)
 time.sleep(float(sys.argv[1]))
+sys.exit(1)
 """
 
 
@@ -240,7 +241,7 @@ def test_what_outlived_the_main_process_is_ended_before_the_next_start(child: Ch
     wait_until(lambda: not child.agent.process.probe().alive)
     assert not any(gone(pid, 0.0) for pid in pids)
     start(child, "sleep", "60")
-    assert all(gone(pid) for pid in pids[:2])  # nothing tells whose the last one is: it has no environment
+    assert all(gone(pid) for pid in pids)
 
 
 @pytest.fixture

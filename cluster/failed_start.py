@@ -1,0 +1,79 @@
+"""What the nodes of a cluster that did not start can tell: their last errors, and where they listen."""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from capsize.cluster.agent.log_files import FOUND_SUFFIX
+from capsize.cluster.agent.results import Listener
+from capsize.cluster.node import Node
+from capsize.trace.logs.last_error import last_error
+from capsize.trace.logs.levels import Level, level_of
+
+LONGER_START = "if it needs longer, set start_timeout_s"
+OTHER_ADDRESS = "make the server listen on the expected address, or on 0.0.0.0"
+OUT_OF_REACH = "if the command hands the server to a service manager or to Docker, run it in the foreground instead"
+MAX_ADDRESSES = 4
+
+
+@dataclass(frozen=True, slots=True)
+class StartState:
+    """How far one node has come."""
+
+    text: str
+    advice: str | None = None
+    """What to do, if a longer wait is unlikely to help."""
+
+
+def examine_start(node: Node, output: str, *, owns_host: bool) -> StartState:
+    """Describe a node whose stdout and stderr end with `output`, and keep its other logs in its log directory.
+
+    With `owns_host`, any file of the host may be such a log.
+    """
+    process = node.process()
+    if process.pid is None:
+        return StartState(f"{node.name} was not started")
+    logs = node.agent.find_logs(everywhere=owns_host)
+    for number, (path, text) in enumerate(logs.items(), 1):
+        if not path.startswith(f"{node.log_dir}/"):
+            name = posixpath.basename(path).removesuffix(".log")
+            node.upload(text.encode(), f"{node.log_dir}/{name}.{number}{FOUND_SUFFIX}")
+    if not process.alive:
+        text = f"{node.name} has ended (code {process.code}){_last_lines(output, logs, only_errors=False)}"
+        return StartState(text, OUT_OF_REACH if process.code == 0 else None)
+    listeners = node.agent.listeners()
+    where, advice = _where_it_listens(node, listeners)
+    return StartState(f"{node.name} is running{where}{_last_lines(output, logs, only_errors=bool(listeners))}", advice)
+
+
+def _last_lines(output: str, logs: Mapping[str, str], *, only_errors: bool) -> str:
+    """Return the last error of the output and of the newest log that has one; without errors, their last lines."""
+    own = last_error(output)
+    of_files = [(line, posixpath.basename(path)) for path, text in logs.items() if (line := last_error(text)) != own]
+    errors = [(line, name) for line, name in of_files if _is_error(line)]
+    lines = [own] if own and (_is_error(own) or not only_errors) else []
+    if errors or only_errors or _is_error(own):
+        of_files = errors
+    lines += [f"{line} (in {name})" for line, name in of_files[:1]]
+    return f": {'; '.join(lines)}" if lines else ""
+
+
+def _is_error(line: str) -> bool:
+    return level_of(line) >= Level.ERROR
+
+
+def _where_it_listens(node: Node, listeners: Sequence[Listener] | None) -> tuple[str, str | None]:
+    """Return a clause if the server does not listen where it should, with advice if only the host is wrong."""
+    missing = node.assigned_ports - {each.port for each in listeners or () if each.accepts(node.address)}
+    if listeners is None or not missing:
+        return "", None
+    if not listeners:
+        return ", but listens on no TCP port", None
+    if on_other_host := next((each for each in listeners if each.port in missing), None):
+        return f", but listens on {on_other_host} instead of {node.address}:{on_other_host.port}", OTHER_ADDRESS
+    if unexpected := sorted({str(each) for each in listeners if each.port not in node.assigned_ports}):
+        expected = " or ".join(f"{node.address}:{port}" for port in sorted(missing))
+        return f", and listens on {', '.join(unexpected[:MAX_ADDRESSES])}, but not on {expected}", None
+    return "", None
