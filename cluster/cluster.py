@@ -23,19 +23,19 @@ from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.failed_start import LONGER_START, StartState, examine_start
 from capsize.cluster.groups import KnownGroups, in_group
 from capsize.cluster.node import SIGTERM, Command, Node
+from capsize.cluster.probe_requests import READY_KEY as READY_KEY
+from capsize.cluster.probe_requests import ProbeRequests
 from capsize.cluster.protocols.routes import configuring_nodes
 from capsize.cluster.roles import client_names, role_names
+from capsize.cluster.runs_images import RunsImages, Start, describe_differences
 from capsize.cluster.setting_up import ClusterSetUp
 from capsize.cluster.system import NodeStatus, System
 from capsize.cluster.upgrade import Installation, share_state
 from capsize.errors import AdapterError, CapsizeError, NotReady, UsageError, in_words
-from capsize.history.operation import Invocation
 from capsize.trace.logs.last_error import from_last_error, last_error
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
-READY_KEY = "capsize-ready"
-"""The key that `wait_ready` writes; no workload uses it."""
 READY_PROCESS = 10**9
 FOUNDING_S = 30.0
 """How long a single founder may take to accept a write."""
@@ -78,12 +78,15 @@ class Cluster:
         self.client_nodes = tuple(map(self.node, client_names(system.roles, names)))
         """The nodes that clients talk to."""
         self.groups = KnownGroups(names)
+        self.probe_requests = ProbeRequests(system)
+        """A run replaces them by those of its workload, before the start."""
         self.emptied: set[str] = set()
         """Removed members whose data was deleted, until they are added again."""
         self.is_restoring = False
         """Whether the nodes run, but do not have the state of a backup yet. The load must not reach them."""
         self._pool = ThreadPoolExecutor(max(1, 4 * len(self.nodes)), thread_name_prefix="cluster")
         self._set_up = ClusterSetUp(system, self.nodes, self.client_nodes)
+        self._was_ready = False
         self._polls: dict[str, Future[Poll]] = {}
         self._status_errors: dict[str, Exception] = {}
         """Node -> the error of its last status request, if that failed."""
@@ -151,11 +154,26 @@ class Cluster:
             self._on_all("install", self._install)
         else:
             self._install_before_upgrade(self.then)
-        if self.system.one_founder:
-            self._start_in_order()
+        if isinstance(self.system, RunsImages):
+            try:
+                with self.system.starting(self._start_node) as start_in_turn:
+                    self._start_all(start_in_turn)
+            except NotReady:  # it describes the nodes already
+                raise
+            except AdapterError as error:
+                raise AdapterError(f"{error}; {self._processes()}") from error
         else:
-            self._on_all("start", lambda node: node.start(self.command(node)))
+            self._start_all(self._start_node)
         self._set_up.begin()
+
+    def _start_node(self, node: Node) -> int:
+        return node.start(self.command(node))
+
+    def _start_all(self, start: Start) -> None:
+        if self.system.one_founder:
+            self._start_in_order(start)
+        else:
+            self._on_all("start", start)
 
     def _exempt_from_proxy(self) -> None:
         """Keep the nodes away from `http_proxy`: for the nodes, for this process, and for programs that it starts."""
@@ -164,16 +182,16 @@ class Cluster:
         for node in self.nodes:
             node.cluster_hosts = hosts
 
-    def _start_in_order(self) -> None:
+    def _start_in_order(self, start: Start) -> None:
         """Start the first node, and each further one when the one before is a member: a leader adds one at a time."""
         founder = self.nodes[0]
-        founder.start(self.command(founder))
+        start(founder)
         for previous, node in pairwise(self.nodes):
             self._wait_for_founder()
             if previous is not founder:
                 self._wait_for_clients([previous], time.monotonic() + PORTS_S)
                 self._wait_for_joins([previous], time.monotonic() + JOIN_S)
-            node.start(self.command(node))
+            start(node)
 
     def _wait_for_founder(self) -> None:
         """Wait until the first node takes a write; raise NotReady if it ends, or does not in time."""
@@ -190,7 +208,7 @@ class Cluster:
     def _try_founder(self, founder: Node, deadline: float) -> Exception | None:
         """Return why the founder is not ready. If clients do not talk to it, only a status can tell."""
         if founder in self.client_nodes:
-            return self._try_write(founder, self._write_ready, deadline)
+            return self._try_write(founder, self.probe_requests.check_ready, deadline)
         if "status" in self.system.capabilities() and self.leader()[0] is None:
             return NotReady("it does not report that it is the leader")
         return None
@@ -235,8 +253,8 @@ class Cluster:
     def wait_ready(self, timeout_s: float = 30.0, *, write: Callable[[Client], object] | None = None) -> float:
         """Wait until there is a leader, a write succeeds, and all nodes take part; return the seconds it took.
 
-        `write` is tried on one node after the other. By default it writes the key `capsize-ready`; if the system lacks
-        "write", connecting is enough. A system without `status` is ready without a known leader.
+        `write` is tried on one node after the other. By default it sends the change or the query of `probe_requests`.
+        A system without `status` is ready without a known leader.
         Raises AdapterError with the last problem and the state of every process.
         """
         began = time.monotonic()
@@ -255,14 +273,13 @@ class Cluster:
             else:
                 node = self.client_nodes[attempt % len(self.client_nodes)]
                 attempt += 1
-                error = self._try_write(node, write or self._write_ready, deadline)
+                error = self._try_write(node, write or self.probe_requests.check_ready, deadline)
                 if error is None:
                     ports_s = max(PORTS_S, time.monotonic() - began)
                     self._wait_for_joins(self.nodes, time.monotonic() + JOIN_S)
                     self._wait_for_clients(self.nodes, min(deadline, time.monotonic() + ports_s))
                     self._wait_for_groups(deadline)
-                    self._raise_if_all_dead()  # then no fault could reach what has answered
-                    self.at_once(lambda node: node.note_ready())
+                    self._note_ready()
                     return time.monotonic() - began
                 # The last tries have little time and just time out: an earlier error says more.
                 if not isinstance(error, TimeoutError) or not last.startswith("a write"):
@@ -277,9 +294,15 @@ class Cluster:
             f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes(LONGER_START)}"
         )
 
-    def _write_ready(self, client: Client) -> None:
-        if "write" not in self.system.lacks:
-            client.invoke(Invocation("write", READY_KEY, 1))
+    def _note_ready(self) -> None:
+        """Raise AdapterError if the first start only seems to have worked."""
+        if not self._was_ready:
+            self._raise_if_all_dead()  # then no fault could reach the server that has answered
+            # A copy that exits may lack something that its original has, so this is not reported as a crash.
+            if isinstance(self.system, RunsImages) and not all(node.process().alive for node in self.nodes):
+                raise AdapterError(f"{self.system.name}: a node ended during the start; {self._processes()}")
+        self._was_ready = True
+        self.at_once(lambda node: node.note_ready())
 
     def _wait_for_joins(self, nodes: Sequence[Node], deadline: float) -> None:
         """Wait until these nodes, if they run, give a status that is not behind the leader's term; else log them."""
@@ -368,7 +391,7 @@ class Cluster:
             for text, (name, *others) in _alike({name: state.text for name, state in states.items()}).items()
         ]
         advice = next((state.advice for state in states.values() if state.advice), usual_advice)
-        return "; ".join([*texts, advice] if advice else texts)
+        return "; ".join([*texts, advice] if advice else texts) + describe_differences(self.system)
 
     # -- status and leader -----------------------------------------------------------------------------------
     @property
@@ -458,7 +481,7 @@ class Cluster:
             return 0
         self._set_up.before_restart()
         with self._starting[node.name]:
-            return node.start(self.command(node))
+            return self._start_node(node)
 
     def crash_output(self, node: Node) -> str:
         """Return the line of the node's log that explains why its process ended; "" if there is none."""

@@ -20,6 +20,7 @@ from capsize.history.clock import wall_offset_ns
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
 from capsize.run.fingerprint import fingerprint_of_cluster
+from capsize.run.legacy_fingerprint import legacy_fingerprint_of_cluster
 from capsize.run.machine_watch import is_full
 from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
 from capsize.run.plan.planner import RunPlan
@@ -101,7 +102,12 @@ class RunRecord:
         if is_users_own(plan.config.system):
             groups = missing_hooks(plan.system, cluster.backend.capabilities() - refused)
             values["missing_hooks"] = [asdict(group) for group in groups if not needs_changed_code(group)]
-        self.update(**values, release=cluster.release(), fingerprint=fingerprint_of_cluster(cluster))
+        self.update(
+            **values,
+            release=cluster.release(),
+            fingerprint=fingerprint_of_cluster(cluster, plan.workload),
+            legacy_fingerprint=legacy_fingerprint_of_cluster(cluster),
+        )
 
     def add_clock(self, origin_ns: int) -> None:
         """Add what relates the times in the nodes' traces and logs to those of the run."""

@@ -18,6 +18,7 @@ from capsize.cluster.agent.process_table import (
     ProcessStat,
     all_processes,
     environment_of,
+    has_other_root,
     live_descendants,
     live_state,
     process_inodes,
@@ -114,10 +115,10 @@ class Process:
         return None
 
     def server(self) -> int:
-        """Return the process that listens on the node's ports, or else the main one, which may be a start script."""
+        """Return the process that listens on the node's ports, or else the first one in its image, or the main one."""
         if not (members := self.members()):
             raise RequestError("the server does not run")
-        return self._first_listening(members) or members[0]
+        return self._first_listening(members) or next(filter(has_other_root, members), members[0])
 
     def _recorded_state(self) -> ProcessState:
         recorded = self.recorded()

@@ -1,5 +1,5 @@
 """The processes of this host: state, start time, session, parent and threads, read from /proc (or `ps`)."""
-# ruff: noqa: PTH115, PTH123, PTH208 (paths are strings here)
+# ruff: noqa: PTH115, PTH121, PTH123, PTH208 (paths are strings here)
 
 from __future__ import annotations
 
@@ -95,6 +95,14 @@ def environment_of(pid: int) -> dict[str, str]:
     except OSError:
         return {}
     return {name: value for name, equals, value in pairs if name and equals}
+
+
+def has_other_root(pid: int) -> bool:
+    """Return whether a process is known to see other files than this one, such as those of an image."""
+    try:
+        return not os.path.samefile(f"/proc/{pid}/root", "/")
+    except OSError:
+        return False
 
 
 def open_paths(pid: int) -> list[str]:

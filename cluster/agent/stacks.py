@@ -1,5 +1,5 @@
 """Gets the stacks of the running server: from the JVM, from Go's runtime, or with the user's command."""
-# ruff: noqa: PTH110, PTH113, PTH116, PTH121, PTH123 (paths are strings here)
+# ruff: noqa: PTH110, PTH113, PTH116, PTH123 (paths are strings here)
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, BinaryIO
 
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError, read_text
 from capsize.cluster.agent.polling import attempts, wait_until
-from capsize.cluster.agent.process_table import environment_of, runs
+from capsize.cluster.agent.process_table import environment_of, has_other_root, runs
 from capsize.cluster.agent.protocol import request
 
 if TYPE_CHECKING:
@@ -113,7 +113,7 @@ def _read_dump(log: BinaryIO) -> bytes:
 
 def _beside(pid: int, command: list[str]) -> tuple[list[str], dict[str, str]]:
     """Return the arguments and the environment that run `command` where the process runs, such as in its image."""
-    if not os.path.exists("/proc/self") or os.path.samefile(f"/proc/{pid}/root", "/"):
+    if not has_other_root(pid):
         return [word.replace("{pid}", str(pid)) for word in command], TOOLS_ENV
     env = environment_of(pid)
     env["PATH"] = ":".join(filter(None, [env.get("PATH"), TOOLS_ENV["PATH"]]))

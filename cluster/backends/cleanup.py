@@ -28,7 +28,8 @@ from typing import Any
 import psutil
 
 from capsize.cluster.agent.clock import remove_shared_clock
-from capsize.cluster.agent.sweep import detach, holds, loops, remove_groups, remove_root, runs, thaw
+from capsize.cluster.agent.process_table import runs
+from capsize.cluster.agent.sweep import detach, holds, loops, remove_groups, remove_root, thaw
 from capsize.cluster.backends.engine_sockets import engine_sockets
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, run_manifests
 from capsize.errors import BackendError

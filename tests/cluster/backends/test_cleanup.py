@@ -21,7 +21,7 @@ import pytest
 from capsize.cli import invoke
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.polling import wait_until
-from capsize.cluster.agent.sweep import runs as is_running
+from capsize.cluster.agent.process_table import runs as is_running
 from capsize.cluster.backends.cleanup import Cleaned, Sweep, cleanup, finish
 from capsize.cluster.backends.docker import DockerBackend
 from capsize.cluster.backends.docker_engine import connect, node_image
