@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
+import socket
+import struct
 from collections import deque
 from collections.abc import Callable
 from typing import Any, cast
@@ -18,6 +21,12 @@ MAX_HELD_BYTES = 1 << 20
 PACKET_BYTES = 4096
 """A link with a limited rate passes a stream in parts of this size."""
 READ_BYTES = 1 << 16
+
+
+def reset_at_close(connection: socket.socket) -> None:
+    """Let the peer see a reset. A regular end would tell it that the stream is complete (RFC 9293, 3.6)."""
+    with contextlib.suppress(OSError):  # it is closed already
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 class Flow:
@@ -258,6 +267,7 @@ class Side(asyncio.Protocol):
 
     def abort(self) -> None:
         if self.transport is not None:
+            reset_at_close(self.transport.get_extra_info("socket"))
             self.transport.abort()
 
     def pause_writing(self) -> None:

@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Any
 
 from capsize.cluster.agent.protocol import execute, from_line, request
 from capsize.cluster.network.callers import CONTROLLER, UNNAMED, Callers
-from capsize.cluster.network.flow import Flow, Side
+from capsize.cluster.network.flow import Flow, Side, reset_at_close
 from capsize.cluster.network.shortcut import ForwardingSelector
 
 if TYPE_CHECKING:  # imported for the first Maelstrom program only
@@ -110,6 +110,7 @@ class Listener:
             return
         forward, back = self.proxy.flow(frm, self.to), self.proxy.flow(self.to, frm)
         if not await _wait_until_open(forward, back):
+            reset_at_close(caller)
             caller.close()
             return
         near, far = Side(forward), Side(back)

@@ -128,7 +128,8 @@ def test_a_connection_that_is_reset_ends_at_the_other_node_too(proxy: Proxy, ser
         assert callee.recv(100) == b"x"
         caller.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         caller.close()
-        assert callee.recv(100) == b""
+        with pytest.raises(ConnectionResetError):
+            callee.recv(100)
         with pytest.raises(ConnectionError):  # it is closed, not only half closed
             callee.sendall(bytes(64 << 20))
 
