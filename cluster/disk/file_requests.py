@@ -11,7 +11,8 @@ import time
 from typing import TYPE_CHECKING
 
 from capsize.cluster.disk import fuse
-from capsize.cluster.disk.volume import OURS, Inode, Synced, Volume
+from capsize.cluster.disk.inode import Inode
+from capsize.cluster.disk.volume import NAME_MAX, OURS, Synced, Volume
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -32,7 +33,7 @@ class FileRequests:
         """Inode -> its path as JSON; valid until a name changes, that is for `quoted_at`."""
         self.quoted_at = 0
         self.folders: dict[int, list[tuple[str, Inode]]] = {}
-        """The number of an open folder -> its entries when it was opened."""
+        """The number of an open folder -> its entries when the listing began."""
         self.opened = 0
         self.answers: dict[int, Callable[[Inode, memoryview, int, int], bytes]] = {
             fuse.LOOKUP: self.lookup,
@@ -74,10 +75,11 @@ class FileRequests:
 
     def attr(self, inode: Inode) -> bytes:
         seconds, nanoseconds = divmod(inode.mtime_ns, 10**9)
+        reserved = inode.reserved[-1][1] if inode.reserved else 0
         return fuse.ATTR.pack(
             inode.number,
             inode.size,
-            (max(inode.size, inode.reserved) + 511) >> 9,
+            (max(inode.size, reserved) + 511) >> 9,
             seconds,
             seconds,
             seconds,
@@ -168,11 +170,15 @@ class FileRequests:
         return self.volume.read(inode, size, offset)
 
     def write(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
-        _, offset, size, _, _, flags, _ = fuse.WRITE_IN.unpack_from(body)
-        written = self.volume.write(inode, body[WRITE_DATA_AT : WRITE_DATA_AT + size], offset)
-        if flags & os.O_DSYNC:  # the file was opened so that each write is also an fsync
+        written = self.write_unsynced(inode, body)
+        if is_synchronous(body):
             self.fsync(inode, body, uid, gid)
         return fuse.WRITE_OUT.pack(written, 0)
+
+    def write_unsynced(self, inode: Inode, body: memoryview) -> int:
+        _, offset, size, kind, _, _, _ = fuse.WRITE_IN.unpack_from(body)
+        data = body[WRITE_DATA_AT : WRITE_DATA_AT + size]
+        return self.volume.write(inode, data, offset, mapped=bool(kind & fuse.WRITE_CACHE))
 
     def lseek(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         _, offset, whence = struct.unpack_from("=QQI", body)
@@ -182,16 +188,18 @@ class FileRequests:
         _, offset, length, mode, _ = struct.unpack_from("=3Q2I", body)
         if mode & ~fuse.KEEP_SIZE:
             raise OSError(errno.EOPNOTSUPP, "punching holes is not supported")
-        self.volume.reserve(inode, offset + length, grow=not mode)
+        self.volume.reserve(inode, offset, offset + length, grow=not mode)
         return b""
 
     def fsync(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         synced = self.volume.sync(inode)
-        if synced is not None and not inode.where[1].startswith(OURS):
+        if synced is not None:
             self.log_sync(inode, synced)
         return b""
 
     def log_sync(self, inode: Inode, synced: Synced) -> None:
+        if inode.where[1].startswith(OURS):
+            return
         if self.quoted_at != self.volume.name_count:
             self.quoted_at = self.volume.name_count
             self.quoted_paths.clear()
@@ -206,19 +214,19 @@ class FileRequests:
         host = os.statvfs(self.volume.store)
         free, available = (0, 0) if self.volume.full else (host.f_bfree, host.f_bavail)
         return struct.pack(
-            "=5Q10I", host.f_blocks, free, available, 1 << 20, 1 << 20, host.f_bsize, 255, host.f_frsize, *[0] * 7
+            "=5Q10I", host.f_blocks, free, available, 1 << 20, 1 << 20, host.f_bsize, NAME_MAX, host.f_frsize, *[0] * 7
         )
 
     def opendir(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         self.opened += 1
-        parent = inode.where[0] or inode
-        self.folders[self.opened] = [(".", inode), ("..", parent), *inode.names.items()]
         return struct.pack("=QII", self.opened, 0, 0)
 
     def readdir(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         opening, offset, size = struct.unpack_from("=QQI", body)
+        if offset == 0 or opening not in self.folders:  # also after rewinddir
+            self.folders[opening] = [(".", inode), ("..", inode.where[0] or inode), *inode.names.items()]
         answer = b""
-        for at, (name, entry) in enumerate(self.folders.get(opening, [])[offset:], start=offset + 1):
+        for at, (name, entry) in enumerate(self.folders[opening][offset:], start=offset + 1):
             encoded = os.fsencode(name)
             line = struct.pack("=QQII", entry.number, at, len(encoded), stat.S_IFMT(entry.mode) >> 12) + encoded
             line += bytes(-len(line) % 8)
@@ -233,6 +241,11 @@ class FileRequests:
 
     def nothing(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         return b""
+
+
+def is_synchronous(write: memoryview) -> bool:
+    """Return whether the file was opened so that each write is also an fsync."""
+    return bool(fuse.WRITE_IN.unpack_from(write)[5] & os.O_DSYNC)
 
 
 def names_in(body: memoryview) -> list[str]:

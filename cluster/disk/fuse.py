@@ -38,6 +38,8 @@ MINOR = 31
 """The protocol version; Linux 5.4 and newer support it."""
 SET_MODE, SET_UID, SET_GID, SET_SIZE, SET_MTIME = 1, 2, 4, 8, 32
 KEEP_SIZE = 1
+WRITE_CACHE = 1
+"""A write of pages that were changed through mmap."""
 NOREPLACE = 1
 VALID_S = 3600
 """How long the kernel may cache attributes: all changes go through the kernel."""

@@ -9,14 +9,18 @@ from __future__ import annotations
 import os
 import random
 import stat
-import time
 from typing import TYPE_CHECKING, Any
 
-from capsize.cluster.disk.volume import OURS, ROOT, WRITEBACK_NS, Change, Inode, NameChange, Volume
+from capsize.cluster.disk.inode import Change, Inode, NameChange, Truncation
+from capsize.cluster.disk.volume import OURS, ROOT, Synced, Volume, merged
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     Parts = list[tuple[int, int]]
     """The ranges of a write that reached the disk, as (start, end) in the file."""
+    Kept = dict[Change, Parts]
+    """What reached the disk of each change. A truncation that was undone is missing."""
 
 MODES = ("strict", "torn", "renames", "reordered", "directories")
 """strict        exactly the unsynced data is lost; names are those of the journal
@@ -28,20 +32,24 @@ SECTOR = 512
 """A disk writes whole sectors."""
 
 
-def crash(volume: Volume, mode: str, seed: int) -> dict[str, Any]:
-    """Change the volume to a state that a crash may leave now; return what was lost, for each file."""
-    now_ns = time.monotonic_ns()
-    lost: dict[str, Any] = {"mode": mode, "seed": seed, "files": {}, "names": lose_names(volume, mode, seed, now_ns)}
+def crash(volume: Volume, mode: str, seed: int, log_sync: Callable[[Inode, Synced], None]) -> dict[str, Any]:
+    """Change the volume to a state that a crash may leave now; return what was lost, for each file.
+
+    `log_sync` gets the unsynced writes that survive. They are on the disk, and a restarted node may acknowledge them.
+    """
+    volume.write_back()
+    lost: dict[str, Any] = {"mode": mode, "seed": seed, "files": {}, "names": lose_names(volume, mode, seed)}
     count_links(volume)
     for inode in list(volume.inodes.values()):
-        if inode.changes and stat.S_ISREG(inode.mode):
+        if inode.changes and stat.S_ISREG(inode.mode) and inode.links > 0:
             path = inode.path()
-            outcome = lose_contents(volume, inode, mode, random.Random(f"{seed}:{path}"), now_ns)
-            if outcome and inode.links > 0:
+            kept, size = sample_contents(inode.changes, mode, random.Random(f"{seed}:{path}"))
+            if outcome := count_writes(inode, kept, size):
                 lost["files"][path] = outcome
+            if saved := [change for change in inode.unsynced() if kept.get(change)]:
+                log_sync(inode, Synced.of(saved))
+            rewrite(volume.open(inode), inode, kept, size)
         inode.changes.clear()
-        inode.lookups = 0
-        inode.reserved = inode.size
     volume.forget()
     volume.dead = False
     volume.failing = 0
@@ -49,10 +57,10 @@ def crash(volume: Volume, mode: str, seed: int) -> dict[str, Any]:
 
 
 # -- names -------------------------------------------------------------------------------------------------------
-def lose_names(volume: Volume, mode: str, seed: int, now_ns: int) -> list[str]:
+def lose_names(volume: Volume, mode: str, seed: int) -> list[str]:
     """Undo the lost name changes; return them as shell commands."""
     pending = volume.name_changes
-    safe = volume.bound([change for change in pending if is_safe(volume, change, mode, now_ns)])
+    safe = volume.bound([change for change in pending if is_safe(volume, change, mode)])
     open_ = [change for change in pending if change.number not in safe]
     if mode == "strict":
         gone = open_
@@ -82,15 +90,14 @@ def lose_names(volume: Volume, mode: str, seed: int, now_ns: int) -> list[str]:
 
 
 def with_dependents(lost: list[NameChange], changes: list[NameChange]) -> list[NameChange]:
-    """Return those of `changes` that are `lost`, and all later changes of the same names."""
+    """Return those of `changes` that are `lost`, and all later changes that depend on them."""
     numbers = {change.number for change in lost}
     gone: list[NameChange] = []
     missing: set[tuple[int, str]] = set()
     for change in changes:
-        names = {(edit.folder.number, edit.name) for edit in change.edits}
-        if change.number in numbers or not missing.isdisjoint(names):
+        if change.number in numbers or not missing.isdisjoint(change.needs):
             gone.append(change)
-            missing |= names
+            missing |= change.touches
     return gone
 
 
@@ -99,13 +106,12 @@ def was_synced_after(inode: Inode, change: NameChange) -> bool:
     return change.number <= inode.journaled or any(was_synced_after(below, change) for below in inode.names.values())
 
 
-def is_safe(volume: Volume, change: NameChange, mode: str, now_ns: int) -> bool:
+def is_safe(volume: Volume, change: NameChange, mode: str) -> bool:
     """Return whether a name change has certainly reached the disk."""
-    journaled = mode != "directories" and change.number <= volume.journaled
     moved = change.edits[1].after if len(change.edits) > 1 else None
     if mode == "renames" and moved is not None:
-        journaled = was_synced_after(moved, change)
-    return journaled or change.at_ns < now_ns - WRITEBACK_NS
+        return was_synced_after(moved, change)
+    return mode != "directories" and change.number <= volume.journaled
 
 
 def put(folder: Inode, name: str, inode: Any) -> None:
@@ -145,89 +151,110 @@ def count_links(volume: Volume) -> None:
 
 
 # -- contents ----------------------------------------------------------------------------------------------------
-def lose_contents(volume: Volume, inode: Inode, mode: str, rng: random.Random, now_ns: int) -> dict[str, Any]:
-    """Undo the lost changes of a file; return how many unsynced writes were lost, torn and kept."""
-    changes = inode.changes
-    for change in changes:
-        change.durable = change.durable or (change.at_ns < now_ns - WRITEBACK_NS and not change.lost)
-    if mode in ("torn", "renames"):
+def sample_contents(changes: list[Change], mode: str, rng: random.Random) -> tuple[Kept, int]:
+    """Return what has reached the disk of a file's changes, and the size of the file."""
+    synced = max((index + 1 for index, change in enumerate(changes) if change.durable), default=0)
+    if mode == "strict":
+        kept, size = reached_before(changes, synced)
+    elif mode in ("torn", "renames"):
         kept, size = reached_in_order(changes, rng)
     else:
-        chance = rng.choice((0.0, 0.5, 0.5, 0.8))
-        kept = [reached(change, mode, chance, rng) for change in changes]
-        size = size_left(changes, mode, rng)
-    data: list[list[tuple[int, bytes]]] = []
-    fd = volume.open(inode)
-    for change, parts in zip(reversed(changes), reversed(kept)):  # noqa: B905 (Python 3.8)
-        data.append([(start, padded(os.pread(fd, end - start, start), end - start)) for start, end in parts])
-        if change.length:
-            os.pwrite(fd, padded(change.old, change.length), change.offset)
-    for pieces in reversed(data):
-        for start, piece in pieces:
-            os.pwrite(fd, piece, start)
-    os.ftruncate(fd, size)
-    before, inode.size = inode.size, size
-    unsynced = [(change, parts) for change, parts in zip(changes, kept) if not change.durable and change.length]  # noqa: B905
-    whole = sum(parts == [(change.offset, change.offset + change.length)] for change, parts in unsynced)
-    nothing = sum(not parts for _, parts in unsynced)
-    if whole == len(unsynced) and size == before:
-        return {}
-    return {"lost": nothing, "torn": len(unsynced) - whole - nothing, "kept": whole, "size": [before, size]}
+        kept, size = reached_in_any_order(changes, synced, rng)
+    return with_whole_sectors(changes, kept), size
 
 
-def reached(change: Change, mode: str, chance: float, rng: random.Random) -> Parts:
-    """Return the parts of a write that reached the disk: all, none, or some sectors."""
-    start, end = change.offset, change.offset + change.length
-    sample, torn = rng.random(), rng.random() < 0.25
-    if not change.length or change.durable:
-        return [(start, end)] if change.length else []
-    if mode == "strict" or change.lost or sample >= chance:
-        return []
-    if not torn:
-        return [(start, end)]
-    edges = [start, *range((start // SECTOR + 1) * SECTOR, end, SECTOR), end]
-    return [(left, right) for left, right in zip(edges, edges[1:]) if rng.random() < 0.5]  # noqa: B905, RUF007
+def reached_before(changes: list[Change], count: int) -> tuple[Kept, int]:
+    """Return the state after the first `count` changes, without those that a failed fsync has lost."""
+    written = [change for change in changes[:count] if not change.lost]
+    size = written[-1].size_after if written else changes[0].size_before
+    return {change: sectors(change) for change in written}, size
 
 
-def reached_in_order(changes: list[Change], rng: random.Random) -> tuple[list[Parts], int]:
-    """Return the parts of each write that reached the disk before the power failed, and the size of the file.
-
-    The power fails between two sectors of one write if there is such a point, and otherwise between two writes.
-    """
+def reached_in_order(changes: list[Change], rng: random.Random) -> tuple[Kept, int]:
+    """Let the power fail between two sectors of one write if there is such a point, and else between two changes."""
     unsynced = [index for index, change in enumerate(changes) if not change.durable and not change.lost]
-    inside = [
-        (index, edge)
-        for index in unsynced
-        for edge in range(
-            (changes[index].offset // SECTOR + 1) * SECTOR, changes[index].offset + changes[index].length, SECTOR
-        )
-    ]
-    between = [(index, changes[index].offset) for index in unsynced]
-    last, edge = rng.choice(inside or between or [(len(changes), 0)])
-    kept: list[Parts] = []
-    size = changes[0].size_before
-    for index, change in enumerate(changes):
-        if change.durable or (index < last and not change.lost):
-            kept.append([(change.offset, change.offset + change.length)] if change.length else [])
-            size = change.size_after
-        elif index == last and edge > change.offset:
-            kept.append([(change.offset, edge)])
-            size = max(size, edge)
-        else:
-            kept.append([])
+    inside = [(index, count) for index in unsynced for count in range(1, len(sectors(changes[index])))]
+    between = [(index, 0) for index in unsynced]
+    last, count = rng.choice(inside or between or [(len(changes), 0)])
+    kept, size = reached_before(changes, last)
+    if count:
+        parts = kept[changes[last]] = sectors(changes[last])[:count]
+        size = max(size, parts[-1][1])
     return kept, size
 
 
-def size_left(changes: list[Change], mode: str, rng: random.Random) -> int:
-    """Return the size of the file: that of the last fsync or, unless `strict`, of any moment since then."""
-    synced = changes[0].size_before
-    since = [synced]
-    for change in changes:
-        if change.durable:
-            synced, since = change.size_after, [change.size_after]
-        elif not change.lost:
-            since.append(change.size_after)
-    return synced if mode == "strict" else rng.choice(since)
+def reached_in_any_order(changes: list[Change], synced: int, rng: random.Random) -> tuple[Kept, int]:
+    """Keep any of the writes after the first `synced` changes, and the size of any moment since then."""
+    chance = rng.choice((0.0, 0.5, 0.5, 0.8))
+    parts = [reached(change, chance, rng) for change in changes]
+    journaled = rng.randint(synced, len(changes))
+    kept: Kept = {}
+    for index, change in enumerate(changes):
+        if index >= journaled and isinstance(change, Truncation):
+            break  # later writes went to new blocks, which the old file does not have
+        kept[change] = parts[index]
+    return kept, reached_before(changes, journaled)[1]
+
+
+def reached(change: Change, chance: float, rng: random.Random) -> Parts:
+    """Return the parts of a write that reached the disk: all, none, or some sectors."""
+    sample, torn = rng.random(), rng.random() < 0.25
+    if change.durable:
+        return sectors(change)
+    if change.lost or sample >= chance:
+        return []
+    return [part for part in sectors(change) if not torn or rng.random() < 0.5]
+
+
+def sectors(change: Change) -> Parts:
+    """Split a write at the borders of sectors."""
+    if not change.length:
+        return []
+    start, end = change.offset, change.offset + change.length
+    return [(max(start, edge), min(end, edge + SECTOR)) for edge in range(start - start % SECTOR, end, SECTOR)]
+
+
+def with_whole_sectors(changes: list[Change], kept: Kept) -> Kept:
+    """Add the earlier writes to each sector that reached the disk: the kernel wrote it as it was at that moment."""
+    whole: Kept = dict(kept)
+    written: set[int] = set()
+    for change in reversed(changes):
+        written.update(start // SECTOR for start, _ in kept.get(change, ()))
+        if written and change.length:
+            whole[change] = merged([part for part in sectors(change) if part[0] // SECTOR in written])
+    return whole
+
+
+def rewrite(fd: int, inode: Inode, kept: Kept, size: int) -> None:
+    """Undo all changes of a file, and repeat what is kept of them."""
+    data: dict[Change, list[tuple[int, bytes]]] = {}
+    for change in reversed(inode.changes):
+        data[change] = [
+            (start, padded(os.pread(fd, end - start, start), end - start)) for start, end in kept.get(change, ())
+        ]
+        os.pwrite(fd, padded(change.old, change.length), change.offset)
+        if isinstance(change, Truncation):
+            for start, piece in change.removed:
+                os.pwrite(fd, piece, start)
+            if change not in kept:
+                inode.reserved = change.reserved
+    for change in inode.changes:
+        if isinstance(change, Truncation) and change in kept:
+            os.ftruncate(fd, change.size_after)
+        for start, piece in data[change]:
+            os.pwrite(fd, piece, start)
+    os.ftruncate(fd, size)
+    inode.size = size
+
+
+def count_writes(inode: Inode, kept: Kept, size: int) -> dict[str, Any]:
+    """Return how many unsynced writes of a file are lost, torn and kept; nothing if the file stays as it is."""
+    writes = [change for change in inode.changes if not change.durable and change.length]
+    whole = sum(kept.get(change) == [(change.offset, change.offset + change.length)] for change in writes)
+    nothing = sum(not kept.get(change) for change in writes)
+    if whole == len(writes) and size == inode.size:
+        return {}
+    return {"lost": nothing, "torn": len(writes) - whole - nothing, "kept": whole, "size": [inode.size, size]}
 
 
 def padded(data: bytes, length: int) -> bytes:

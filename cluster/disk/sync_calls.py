@@ -89,11 +89,11 @@ def why_not() -> str:
     return "".join(problems)
 
 
-def listen(number: int, mount_point: str, sync: Callable[[], int]) -> None:
+def listen(number: int, mount_point: str, sync: Callable[[int], int]) -> None:
     """Handle the intercepted calls of the descriptor `number` until it is closed.
 
-    `sync` syncs the disk and returns an error number, or 0. The kernel itself handles `syncfs` for file systems other
-    than the one mounted at `mount_point`.
+    `sync` gets the caller's pid, syncs the disk and returns an error number, or 0. The kernel itself handles `syncfs`
+    for file systems other than the one mounted at `mount_point`.
     """
     numbers = {(machine, syncfs) for machine, _, syncfs in CALLS[os.uname().machine]}
     while True:
@@ -109,7 +109,7 @@ def listen(number: int, mount_point: str, sync: Callable[[], int]) -> None:
         if syncfs and elsewhere(pid, first, mount_point):
             answer = ANSWER.pack(call, 0, 0, CONTINUE)
         else:
-            failed = sync()
+            failed = sync(pid)
             answer = ANSWER.pack(call, 0, -failed if syncfs else 0, 0)
         with contextlib.suppress(OSError):
             fcntl.ioctl(number, SEND, answer)

@@ -34,8 +34,7 @@ class UnsyncedFiles:
         due: dict[int, int] = {}
         for number, inode in {} if stalled else self.volume.inodes.items():
             noted_ns = self.noted.get(number, 0)
-            fresh = (change.at_ns for change in inode.changes if not change.durable and not change.lost)
-            at_ns = next((at_ns for at_ns in fresh if at_ns > noted_ns), None)
+            at_ns = next((change.at_ns for change in inode.unsynced() if change.at_ns > noted_ns), None)
             if at_ns is None or now_ns < at_ns + OVERDUE_NS or self.changed_ns < at_ns + OVERDUE_NS // 2:
                 continue
             due[number] = at_ns

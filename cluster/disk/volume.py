@@ -18,116 +18,15 @@ from collections.abc import Iterator
 from fnmatch import fnmatch
 from typing import NamedTuple
 
+from capsize.cluster.disk.inode import PAGE, Change, Edit, Inode, NameChange, Truncation
+
 WRITEBACK_NS = 30 * 10**9
 """The kernel writes older changes to disk by itself (`vm.dirty_expire_centisecs`)."""
-PAGE = 4096
-"""The kernel writes whole pages."""
+NAME_MAX = 255
 OPEN_FILES = 800
 ROOT = 1
 OURS = ("capsize-probe-", "capsize-filler")
 """Prefixes of the agent's own files, which say nothing about the system."""
-
-
-class Change:
-    """A change of a file that a crash may undo: `length` bytes at `offset` were overwritten or cut off."""
-
-    __slots__ = ("at_ns", "durable", "length", "lost", "offset", "old", "size_after", "size_before")
-
-    def __init__(self, offset: int, length: int, old: bytes, size_before: int, size_after: int) -> None:
-        self.at_ns = time.monotonic_ns()
-        self.offset, self.length = offset, length
-        self.old = old
-        """The old bytes; fewer than `length` if only zeros or the end of the file followed."""
-        self.size_before, self.size_after = size_before, size_after
-        self.durable = False
-        self.lost = False
-        """Whether its fsync failed. Later fsyncs report success, but write it only if its page changes again."""
-
-    def by_pages(self, written: set[int]) -> Iterator[Change]:
-        """Split the change at page borders; the parts in `written` pages are durable, the others lost."""
-        start, end = self.offset, self.offset + self.length
-        for page in range(start // PAGE, -(-end // PAGE)):
-            left, right = max(start, page * PAGE), min(end, (page + 1) * PAGE)
-            old = self.old[left - start : right - start]
-            part = Change(left, right - left, old, self.size_before, self.size_after)
-            part.at_ns, part.durable, part.lost = self.at_ns, page in written, page not in written
-            yield part
-
-
-class Inode:
-    """A file, folder or link; `names` are the entries of a folder."""
-
-    __slots__ = (
-        "changes",
-        "fd",
-        "gid",
-        "journaled",
-        "links",
-        "lookups",
-        "mode",
-        "mtime_ns",
-        "names",
-        "number",
-        "reserved",
-        "size",
-        "target",
-        "touched",
-        "uid",
-        "where",
-    )
-
-    def __init__(self, number: int, mode: int, uid: int, gid: int) -> None:
-        self.number, self.mode, self.uid, self.gid = number, mode, uid, gid
-        self.size = 0
-        self.reserved = 0
-        """The file can grow to this size although the disk is full."""
-        self.touched = 0
-        """The end of all that was ever read or written. After it are only zeros, also in the kernel's cache."""
-        self.mtime_ns = time.time_ns()
-        self.journaled = 0
-        """The last name change of the volume before its own last fsync."""
-        self.links = 0
-        self.lookups = 0
-        """The kernel's reference count for this inode."""
-        self.names: dict[str, Inode] = {}
-        self.target = b""
-        self.changes: list[Change] = []
-        self.fd = -1
-        self.where: tuple[Inode | None, str] = (None, "")
-        """Its last folder and its name there."""
-
-    @property
-    def folder(self) -> bool:
-        return stat.S_ISDIR(self.mode)
-
-    def path(self) -> str:
-        """Return its path below the root, as far as known."""
-        words: list[str] = []
-        inode: Inode | None = self
-        while inode is not None and inode.where[0] is not None and len(words) < 99:
-            inode, word = inode.where
-            words.append(word)
-        return "/".join(reversed(words))
-
-
-class Edit(NamedTuple):
-    """A change of one entry of a folder, from `before` to `after`; None means no entry."""
-
-    folder: Inode
-    name: str
-    before: Inode | None
-    after: Inode | None
-
-
-class NameChange:
-    """All name changes of one system call; a crash undoes all of them or none."""
-
-    __slots__ = ("at_ns", "edits", "number")
-
-    def __init__(self, number: int, edits: tuple[Edit, ...]) -> None:
-        self.at_ns = time.monotonic_ns()
-        self.number = number
-        self.edits = edits
 
 
 class Synced(NamedTuple):
@@ -136,6 +35,10 @@ class Synced(NamedTuple):
     first_ns: int
     last_ns: int
     bytes: int
+
+    @classmethod
+    def of(cls, changes: list[Change]) -> Synced:
+        return cls(changes[0].at_ns, changes[-1].at_ns, sum(change.length for change in changes))
 
 
 class Volume:
@@ -206,11 +109,18 @@ class Volume:
             raise OSError(errno.ENXIO, "no more data")
         return max(offset, data_end) if hole else offset
 
-    def write(self, inode: Inode, data: memoryview, offset: int) -> int:
+    def needs_space(self, inode: Inode, start: int, end: int) -> bool:
+        """Return whether a part of this range is neither written nor reserved."""
+        allocated = merged([*inode.reserved, *extents(self.open(inode), start, end)])
+        return not any(left <= start and end <= right for left, right in allocated)
+
+    def write(self, inode: Inode, data: memoryview, offset: int, *, mapped: bool = False) -> int:
+        """Write data. A `mapped` page is never refused for lack of space: Linux reserves that before it changes."""
         length, before = len(data), inode.size
         end = offset + length
         if self.dead or self.full:
-            self.check(more=end > max(before, inode.reserved))
+            self.check(more=not mapped and self.needs_space(inode, offset, end))
+        inode.appended_at = self.name_count if 0 < offset == before else -1
         fd = inode.fd if inode.fd >= 0 else self.open(inode)
         old = os.pread(fd, length, offset) if offset < before and offset < inode.touched else b""
         if end > inode.touched:
@@ -229,18 +139,21 @@ class Volume:
             return
         self.check()
         fd = self.open(inode)
-        for start, end in extents(fd, size, before):
-            inode.changes.append(Change(start, end - start, os.pread(fd, end - start, start), before, before))
+        if size < before:
+            removed = [(start, os.pread(fd, end - start, start)) for start, end in extents(fd, size, before)]
+            inode.changes.append(Truncation(inode, size, removed))
+            inode.reserved = [(start, min(end, size)) for start, end in inode.reserved if start < size]
+        else:
+            inode.changes.append(Change(size, 0, b"", before, size))
+            inode.appended_at = -1
         os.ftruncate(fd, size)
         inode.size = size
-        inode.reserved = min(inode.reserved, size)
-        inode.changes.append(Change(size, 0, b"", before, size))
         inode.mtime_ns = time.time_ns()
 
-    def reserve(self, inode: Inode, end: int, *, grow: bool) -> None:
-        """Reserve space up to `end`, as fallocate does."""
-        self.check(more=end > max(inode.size, inode.reserved))
-        inode.reserved = max(inode.reserved, end)
+    def reserve(self, inode: Inode, start: int, end: int, *, grow: bool) -> None:
+        """Reserve space, as fallocate does."""
+        self.check(more=self.needs_space(inode, start, end))
+        inode.reserved = merged([*inode.reserved, (start, end)])
         if grow and end > inode.size:
             self.resize(inode, end)
 
@@ -253,6 +166,8 @@ class Volume:
             return self.sync_names(inode)
         changes, count = inode.changes, 0
         for change in changes:
+            if change.offset == 0:  # a file that is written in one go, or whose header changes, is no log
+                inode.appended_at = -1
             if change.durable or change.lost or self.failing:
                 return self.sync_with_failures(inode)
             count += change.length
@@ -262,21 +177,25 @@ class Volume:
 
     def sync_with_failures(self, inode: Inode) -> Synced | None:
         """Sync a file if this fsync may fail, or an earlier one has failed."""
-        fresh = [change for change in inode.changes if not change.durable and not change.lost]
+        fresh = inode.unsynced()
         name = inode.where[1]
         if fresh and self.failing and fnmatch(name, self.failing_files) and not name.startswith(OURS):
             self.failing -= 1
             self.failed += 1
             for change in fresh:
-                change.lost = True
+                change.lost = change.length > 0  # a new size is in the journal, not in the failed pages
             raise OSError(errno.EIO, "injected fsync failure")
         self.journaled = inode.journaled = self.name_count
+        return self.make_durable(inode, fresh)
+
+    def make_durable(self, inode: Inode, fresh: list[Change]) -> Synced | None:
+        """Bring the oldest unsynced changes of a file to the disk."""
         for change in fresh:
             change.durable = True
         if any(change.lost for change in inode.changes):
             self.write_pages(inode, fresh)
         self.settle(inode)
-        return Synced(fresh[0].at_ns, fresh[-1].at_ns, sum(change.length for change in fresh)) if fresh else None
+        return Synced.of(fresh) if fresh else None
 
     @staticmethod
     def write_pages(inode: Inode, fresh: list[Change]) -> None:
@@ -284,6 +203,7 @@ class Volume:
         written = {
             page
             for change in fresh
+            if change.length
             for page in range(change.offset // PAGE, -(-(change.offset + change.length) // PAGE))
         }
         inode.changes = [
@@ -306,18 +226,18 @@ class Volume:
         return Synced(min(times), max(times), 0) if times else None
 
     def bound(self, durable: list[NameChange]) -> dict[int, NameChange]:
-        """Return these changes and all earlier changes of the same names, because they depend on them."""
+        """Return these changes and all earlier ones on which they depend."""
         bound = {change.number: change for change in durable}
-        names: set[tuple[int, str]] = set()
+        needed: set[tuple[int, str]] = set()
         for change in reversed(self.name_changes):
-            keys = {(edit.folder.number, edit.name) for edit in change.edits}
-            if change.number in bound or not names.isdisjoint(keys):
+            if change.number in bound or not needed.isdisjoint(change.touches):
                 bound[change.number] = change
-                names |= keys
+                needed |= change.needs
         return bound
 
     def edit(self, *edits: Edit) -> None:
         """Change names. An inode without a name is kept as long as a crash may restore its name."""
+        self.name_count += 1
         for folder, name, before, after in edits:
             if before is not None:
                 before.links -= 2 if before.folder else 1
@@ -329,14 +249,25 @@ class Volume:
                 after.links += 2 if after.folder else 1
                 after.where = (folder, name)
             folder.mtime_ns = time.time_ns()
-        self.name_count += 1
+            folder.edited_at = self.name_count
         self.name_changes.append(NameChange(self.name_count, edits))
 
     def find(self, folder: Inode, name: str) -> Inode:
         inode = folder.names.get(name)
         if inode is None:
-            raise OSError(errno.ENOENT, name)
+            raise OSError(errno.ENAMETOOLONG if len(os.fsencode(name)) > NAME_MAX else errno.ENOENT, name)
         return inode
+
+    def files(self) -> Iterator[tuple[str, Inode, Inode]]:
+        """Yield the path, the folder and the inode for each name of a regular file."""
+        folders = [("", self.root)]
+        while folders:
+            path, folder = folders.pop()
+            for name, inode in folder.names.items():
+                if inode.folder:
+                    folders.append((f"{path}{name}/", inode))
+                elif stat.S_ISREG(inode.mode):
+                    yield path + name, folder, inode
 
     def make(self, folder: Inode, name: str, mode: int, uid: int, gid: int, target: bytes = b"") -> Inode:
         """Create a file, folder, pipe or symbolic link."""
@@ -390,17 +321,16 @@ class Volume:
             self.name_changes = [change for change in self.name_changes if change.number not in old]
         for inode in self.inodes.values():
             if inode.changes and inode.changes[0].at_ns < before:
-                for change in inode.changes:
-                    change.durable = change.durable or (change.at_ns < before and not change.lost)
-                self.settle(inode)
+                self.make_durable(inode, [change for change in inode.unsynced() if change.at_ns < before])
         self.forget()
 
-    def durable(self) -> None:
-        """Mark everything as durable: capsize wrote it before the system started."""
-        self.name_changes.clear()
-        for inode in self.inodes.values():
-            inode.changes.clear()
+    def flush(self, since_ns: int) -> list[tuple[Inode, Synced]]:
+        """Make the files and names durable that have changed since that time; return what was written."""
+        if self.name_changes and self.name_changes[-1].at_ns >= since_ns:
+            self.name_changes.clear()
         self.forget()
+        changed = [inode for inode in self.inodes.values() if inode.changes and inode.changes[-1].at_ns >= since_ns]
+        return [(inode, synced) for inode in changed if (synced := self.make_durable(inode, inode.unsynced()))]
 
     def forget(self) -> None:
         """Discard files that have no name, are not open, and cannot return after a crash."""
@@ -437,3 +367,18 @@ def extents(fd: int, start: int, end: int) -> list[tuple[int, int]]:
         ranges.append((start, hole))
         start = hole
     return ranges
+
+
+def merged(ranges: list[tuple[int, int]]) -> list[tuple[int, int]]:
+    """Return the ranges in order, with those joined that touch.
+
+    >>> merged([(8, 9), (0, 4), (4, 6), (1, 2)])
+    [(0, 6), (8, 9)]
+    """
+    joined: list[tuple[int, int]] = []
+    for start, end in sorted(ranges):
+        if joined and start <= joined[-1][1]:
+            joined[-1] = joined[-1][0], max(joined[-1][1], end)
+        else:
+            joined.append((start, end))
+    return joined

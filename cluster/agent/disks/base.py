@@ -3,10 +3,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 import subprocess
 import time
+from collections.abc import Generator
 from typing import Any
 
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
@@ -74,7 +76,7 @@ class Disk:
         """Freeze exactly after some renames, and then other changes; wait at most `within_s` for that."""
 
     def abandon(self) -> None:
-        """End a halt, without what waits for it: the processes behind it were killed."""
+        """End a halt after a kill. System calls that wait for the disk still take effect."""
 
     def kill_writes(self) -> None:
         """Make every further write fail with EIO, and lose whatever was not synced."""
@@ -109,8 +111,7 @@ class Disk:
         """
         steps: list[str] = []
         if self.system.state().alive:
-            self.system.send(signal.SIGSTOP)
-            self.system.wait_stopped(0.2 if self.frozen else STOPPED_WITHIN_S, or_in_disk=True)
+            self.stop_system()
             steps.append("stopped")
         if not self.dead:
             self.kill_writes()
@@ -120,6 +121,11 @@ class Disk:
         if not self.system.kill():
             raise RequestError(f"after {', '.join(steps)}: the process did not die within 5 s")
         return PowerCut((*steps, "killed", "unmounted"), self.lose_power(mode, seed))
+
+    def stop_system(self) -> None:
+        """Keep the system from running on, before the power fails."""
+        self.system.send(signal.SIGSTOP)
+        self.system.wait_stopped(0.2 if self.frozen else STOPPED_WITHIN_S, or_in_disk=True)
 
     def lose_power(self, mode: str, seed: int) -> dict[str, Any]:
         """Unmount the disk in a state that a power failure can leave; return what was lost, if known."""
@@ -148,8 +154,27 @@ class Disk:
     def drain(self) -> None:
         """Free the space that `fill` used up."""
 
-    def settle(self) -> None:
-        """Mark the present contents as durable: capsize wrote them, not the system."""
+    @request("disk", within_s=30.0)
+    def settle(self, since_ns: int = 0) -> None:
+        """Make durable what has changed since that time of the monotonic clock; a disk may sync more."""
+
+    @contextlib.contextmanager
+    def writing(self, path: str | None = None) -> Generator[None]:
+        """Sync what capsize writes meanwhile: if a power loss took it, the system would be blamed.
+
+        A command has no known `path`. Its writes can be told from the system's only while the system is down.
+        """
+        began_ns = time.monotonic_ns()
+        yield
+        if path is None:
+            if not self.system.state().alive:
+                self.settle(began_ns)
+        elif os.path.normpath(path).startswith(self.mount_point):
+            self.settle(began_ns)
+
+    def appended_files(self) -> list[str] | None:
+        """Return the paths of the files that the system extends like a log; None if the disk does not see writes."""
+        return None
 
     @request(waits="wait_s")
     def probe(self, *, wait_s: float) -> DiskProbe:

@@ -1,15 +1,14 @@
 """Damages one file of a stopped system's data, and repairs it.
 
-    torn    appends random bytes or zeros, as an interrupted write can leave them after a power failure.
-            Synced data is not changed.
+    torn    appends random bytes or zeros after the last byte of the file. No existing byte changes.
     flip    inverts one bit in the first half of the file, so that later data follows the damage.
     cut     removes synced bytes from the end, which no checksum can detect. A copy of the whole data folder is kept.
             `repair` restores it and moves what the system has written to its traces meanwhile to `TRACE.truncated`.
 
-Files that are allocated ahead end in zeros: their contents are taken to end after the last byte that is not zero.
+Files that are allocated ahead end in zeros, so `flip` and `cut` aim before the last byte that is not zero.
 `repair` undoes `flip` and `torn` exactly, but only if the system has not changed the file meanwhile.
 """
-# ruff: noqa: PTH110, PTH112, PTH113, PTH114, PTH118, PTH123, PTH202, PTH204, PTH208
+# ruff: noqa: PTH102, PTH110, PTH112, PTH113, PTH114, PTH118, PTH123, PTH202, PTH204, PTH208
 
 from __future__ import annotations
 
@@ -17,6 +16,8 @@ import fnmatch
 import os
 import random
 import shutil
+import stat
+import zlib
 from typing import Any
 
 from capsize.cluster.agent.files import empty
@@ -28,6 +29,8 @@ MIN_BYTES = {"torn": 1, "flip": 1024, "cut": 1024}
 MAX_TORN = 48
 MAX_CUT = 2048
 BLOCK = 1 << 16
+MARKED = 256
+"""This many bytes before and after the damage show whether the system has written there since."""
 
 
 def content_size(path: str) -> int:
@@ -44,38 +47,46 @@ def content_size(path: str) -> int:
     return 0
 
 
-def newest_file(data: str, pattern: str, min_bytes: int) -> str:
-    """Return the file below `data` that was written last, if it matches and has at least `min_bytes` bytes."""
+def newest_file(data: str, pattern: str, min_bytes: int, logs: list[str] | None = None) -> str:
+    """Return the newest file below `data` that matches, has at least `min_bytes` bytes, and is one of the `logs`."""
     files: list[tuple[float, int, str]] = []
     for folder, _, names in os.walk(data):
         for name in names:
             path = os.path.join(folder, name)
             below = os.path.relpath(path, data)
-            if os.path.islink(path) or not os.path.isfile(path):
+            if os.path.islink(path) or not os.path.isfile(path) or (logs is not None and path not in logs):
                 continue
             if pattern and not (fnmatch.fnmatch(below, pattern) or fnmatch.fnmatch(name, pattern)):
                 continue
             size = content_size(path)
             if size >= min_bytes:
                 files.append((os.path.getmtime(path), size, below))
+    if not files and logs is not None:
+        raise RequestError("there is no file with appended records; power-loss:all tears the writes to any file")
     if not files:
         matching = f" that matches {pattern}" if pattern else ""
         raise RequestError(f"there is no file{matching} with {min_bytes} bytes or more in the data directory")
     return max(files)[2]
 
 
-def damage(data: str, kept: str, how: str, pattern: str, seed: int, traces: list[str]) -> Damage:
-    """Damage the newest matching file below `data`, sync it, and return what `repair` needs to undo it."""
+def damage(
+    data: str, kept: str, how: str, pattern: str, seed: int, traces: list[str], logs: list[str] | None = None
+) -> Damage:
+    """Damage the newest matching file below `data`, sync it, and return what `repair` needs to undo it.
+
+    Without a pattern, only one of the `logs` gets a torn tail, if the disk knows them.
+    """
     rng = random.Random(seed)
-    below = newest_file(data, pattern, MIN_BYTES[how])
+    below = newest_file(data, pattern, MIN_BYTES[how], logs if how == "torn" and not pattern else None)
     path = os.path.join(data, below)
     size, end, bit = os.path.getsize(path), content_size(path), rng.randrange(8)
     if how == "cut":
         shutil.rmtree(kept, ignore_errors=True)
-        shutil.copytree(data, kept, symlinks=True)
+        os.mkdir(kept)
+        copy_entries(data, kept, {})
     with open(path, "r+b") as file:
         if how == "torn":
-            offset, count = end, rng.randrange(1, MAX_TORN)
+            offset, count = size, rng.randrange(1, MAX_TORN)
             file.seek(offset)
             file.write(bytes(count) if rng.random() < 0.25 else bytes(rng.randrange(1, 256) for _ in range(count)))
         elif how == "flip":
@@ -128,10 +139,10 @@ def flip(file: Any, offset: int, bit: int) -> None:
 
 
 def mark(path: str, offset: int) -> int:
-    """Return the byte at `offset`, or -1 after the end: shows whether the system has changed the damaged byte."""
+    """Return a checksum of the bytes around `offset`."""
     with open(path, "rb") as file:
-        file.seek(offset)
-        return (file.read(1) or b" ")[0] if offset < os.path.getsize(path) else -1
+        file.seek(max(0, offset - MARKED))
+        return zlib.crc32(file.read(2 * MARKED))
 
 
 def repair(data: str, kept: str, done: Damage) -> bool:
@@ -147,8 +158,6 @@ def repair(data: str, kept: str, done: Damage) -> bool:
         if done.how == "flip":
             flip(file, done.offset, done.bit)
         else:
-            file.seek(done.offset)
-            file.write(bytes(done.bytes))
             file.truncate(done.size)
         file.flush()
         os.fsync(file.fileno())
@@ -156,21 +165,28 @@ def repair(data: str, kept: str, done: Damage) -> bool:
 
 
 def restore(data: str, kept: str) -> bool:
-    """Replace the data by its copy; return False if there is none."""
+    """Replace the data by its copy; return False if there is none. The caller syncs the disk."""
     if not os.path.isdir(kept):
         return False
     empty(data)
-    for name in os.listdir(kept):
-        path = os.path.join(kept, name)
-        if os.path.isdir(path) and not os.path.islink(path):
-            shutil.copytree(path, os.path.join(data, name), symlinks=True)
-        else:
-            shutil.copy2(path, os.path.join(data, name), follow_symlinks=False)
-    for folder, _, names in os.walk(data):  # not sync(2): it would wait for every frozen disk of this machine
-        for path in [folder, *(os.path.join(folder, name) for name in names)]:
-            if not os.path.islink(path):
-                handle = os.open(path, os.O_RDONLY)
-                os.fsync(handle)
-                os.close(handle)
+    copy_entries(kept, data, {})
     shutil.rmtree(kept, ignore_errors=True)
     return True
+
+
+def copy_entries(source: str, target: str, copies: dict[int, str]) -> None:
+    """Copy all that is in a folder, with owners and hard links. `copies` has the first copy of each inode."""
+    for name in os.listdir(source):
+        old, new = os.path.join(source, name), os.path.join(target, name)
+        status = os.lstat(old)
+        if status.st_ino in copies:
+            os.link(copies[status.st_ino], new)
+        elif stat.S_ISDIR(status.st_mode):
+            os.mkdir(new)
+            copy_entries(old, new, copies)
+        elif stat.S_ISREG(status.st_mode) or stat.S_ISLNK(status.st_mode):
+            copies[status.st_ino] = shutil.copyfile(old, new, follow_symlinks=False)
+        else:  # a socket or a pipe has no data
+            continue
+        os.lchown(new, status.st_uid, status.st_gid)
+        shutil.copystat(old, new, follow_symlinks=False)

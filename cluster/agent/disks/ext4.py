@@ -193,6 +193,16 @@ class Ext4Disk(Disk):
             raise RequestError(f"an ext4 disk has only the crash mode 'strict'; {mode!r} needs --disk fuse")
         return super().lose_power(mode, seed)
 
+    def settle(self, since_ns: int = 0) -> None:
+        with self.lock:
+            if not self.mounted or self.dead or self.frozen:  # a freeze has synced everything
+                return
+            root = os.open(self.mount_point, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+            try:
+                libc("syncfs", root)
+            finally:
+                os.close(root)
+
     def fill(self) -> int:
         """Use up all free space with one file."""
         if self.frozen:

@@ -1,5 +1,5 @@
 """A data disk as capsize's own file system: the agent's side of the process that serves it."""
-# ruff: noqa: PTH103, PTH118 (paths are strings here)
+# ruff: noqa: PTH103, PTH116, PTH118 (paths are strings here)
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import contextlib
 import errno
 import json
 import os
+import signal
 import subprocess
 import threading
 import time
@@ -18,6 +19,7 @@ from capsize.cluster.agent.launch import Helper, command
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.process import Process
 from capsize.cluster.disk import sync_calls
+from capsize.cluster.disk.mapped_files import mapped_inodes
 
 if TYPE_CHECKING:
     from capsize.cluster.disk.mount import FileSystem
@@ -63,18 +65,25 @@ class FuseDisk(Disk):
         self.intercepted.add(threading.get_ident())
         threading.Thread(target=sync_calls.listen, args=(number, self.mount_point, self.sync), daemon=True).start()
 
-    def sync(self) -> int:
+    def sync(self, *callers: int) -> int:
         """Sync the whole disk, after a freeze has ended; return an error number, or 0."""
-        while True:
-            try:
-                done = self.file_system.sync()
-            except RequestError:
-                return errno.EIO
-            if done is not None:
-                problem, late_s = done
-                time.sleep(late_s)
-                return problem
-            time.sleep(0.01)
+        try:
+            if delay_s := self.file_system.fsync_delay_s():
+                wait_until(lambda: not self.slowed, delay_s, 0.01)
+            of_mapped = self.sync_mapped_files([*callers, *self.system.members()])
+            while (problem := self.file_system.sync()) is None:
+                time.sleep(0.01)
+        except (OSError, RequestError):
+            return errno.EIO
+        return problem or of_mapped
+
+    def sync_mapped_files(self, pids: list[int]) -> int:
+        """Sync the files that these processes have mapped; return an error number, or 0."""
+        inodes = mapped_inodes(pids, os.stat(self.mount_point).st_dev)
+        if not inodes:
+            return 0
+        paths = [os.path.join(self.mount_point, path) for path in self.file_system.paths(inodes)]
+        return subprocess.call(command("disk.mapped_files", *paths), stdin=subprocess.DEVNULL, cwd="/")
 
     def create(self) -> dict[str, str]:
         if why := sync_calls.why_not():  # a server that uses them would be blamed for losing data that it had synced
@@ -131,8 +140,13 @@ class FuseDisk(Disk):
         wait_until(self.file_system.has_halted, within_s, 0.002)
 
     def abandon(self) -> None:
-        if not self.frozen:
-            self.file_system.abandon()
+        self.file_system.resume()
+
+    def stop_system(self) -> None:
+        """Halt the disk and send SIGKILL. SIGSTOP would wait for a hanging fsync, and then nothing is left to lose."""
+        if not self.dead:
+            self.file_system.halt(0, 0)
+        self.system.send(signal.SIGKILL)
 
     def kill_writes(self) -> None:
         self.file_system.die()
@@ -158,5 +172,9 @@ class FuseDisk(Disk):
             self.file_system.fill(full=False)
             self.filled = False
 
-    def settle(self) -> None:
-        self.file_system.durable()
+    def settle(self, since_ns: int = 0) -> None:
+        if self.mounted and not self.dead:
+            self.file_system.flush(since_ns)
+
+    def appended_files(self) -> list[str]:
+        return [os.path.join(self.mount_point, path) for path in self.file_system.appended_files()]

@@ -114,14 +114,13 @@ def test_a_file_that_was_written_since_is_left_as_it_is(tmp_path: Path, how: str
     assert not repair(str(tmp_path / "data"), str(tmp_path / "kept"), done)
 
 
-def test_a_file_written_ahead_with_zeros_ends_where_its_contents_do(tmp_path: Path) -> None:
+def test_zeros_at_the_end_of_a_file_are_neither_torn_nor_flipped(tmp_path: Path) -> None:
     path = tmp_path / "data" / "wal"
     path.parent.mkdir()
     path.write_bytes(b"r" * 3000 + bytes(200_000))
     assert content_size(str(path)) == 3000
     done = damage(str(path.parent), str(tmp_path / "kept"), "torn", "", 5, [])
-    assert done.offset == 3000
-    assert path.stat().st_size == done.size
+    assert path.read_bytes()[: -done.bytes] == b"r" * 3000 + bytes(200_000)
     assert repair(str(path.parent), str(tmp_path / "kept"), done)
     assert path.read_bytes() == b"r" * 3000 + bytes(200_000)
     done = damage(str(path.parent), str(tmp_path / "kept"), "flip", "", 5, [])
