@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.caveat import describe_caveat
 from capsize.diagnosis.group import describe_group
 from capsize.diagnosis.known_bugs import Match, matches
 from capsize.diagnosis.logged import Logged, unusual_lines
@@ -60,6 +61,8 @@ class Summary:
     logged: tuple[Logged, ...] = ()
     cause: str | None = None
     other_causes: int = 0
+    caveat: str | None = None
+    """Why the failure may be no bug."""
     others: tuple[str, ...] = ()
     """The names of the other anomalies that match no known bug, and a lack of liveness that has no anomaly."""
     known: tuple[Match, ...] = ()
@@ -94,6 +97,8 @@ def summarize(
             history = read_history(folder / HISTORY, problems=[]) if folder and has_history else summary.history
         traces = traces or open_traces(folder, run.facts, history)
         summary = _with_sentences(replace(summary, history=history), run, traces)
+        is_simulated = run.facts.child("backend").text("name") == "simulator"
+        summary = replace(summary, caveat=describe_caveat(history, summary.example, is_simulated=is_simulated))
         summary = _with_group(summary, run)
         history = summary.history
         if traces.history.group != history.group:

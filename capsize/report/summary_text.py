@@ -76,8 +76,10 @@ def _title(summary: Summary) -> list[str]:
 
 
 def _conclusion(summary: Summary) -> list[str]:
-    """Return the possible cause, the first known bug, and the names of other anomalies."""
+    """Return the caveat, the possible cause, the first known bug, and the names of other anomalies."""
     lines: list[str] = []
+    if summary.caveat is not None:
+        lines += wrapped("  caveat  ", summary.caveat, 2)
     if summary.cause is not None:
         others = (
             f" ({count(summary.other_causes, 'other fits', 'others fit')}, see the report)"

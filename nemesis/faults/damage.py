@@ -1,9 +1,9 @@
 """Faults that damage a file: the node is killed, one file is changed, the node is started again.
 
-Each fault demands only what a correct Raft can do:
+A working disk does none of this, so these faults run only if the user names them. A careful server survives them:
 
-torn-tail   Appends some bytes to the file, as an interrupted write does. All synced data is intact, so any node may be
-            hit. It must start, and must not lose anything.
+torn-tail   Appends garbage to a log, as an interrupted write can on a file system that saves sizes before data. All
+            synced data is intact, so any node may be hit. It must start, and must not lose anything.
 bit-flip    Flips one bit in the first half of the file's contents. A checksum tells this from an interrupted write. The
             node must refuse to start, or repair the data from its peers; if it cut the log there, it would forget
             entries that it has acknowledged. Only one minority, the same during the whole run, is hit.
@@ -53,6 +53,10 @@ class DamageNotes:
     voters: int | None = None
     """How many voters a leader named last."""
 
+    def has_intact_majority(self, voters: set[str]) -> bool:
+        """Return whether most of these voters have lost no synced data."""
+        return 2 * len(voters & self.minority) < len(voters)
+
 
 def _repair(active: ActiveFaults, node: Node) -> None:
     """Repair the file if the node refused to start, or ran without a part of its data; start the node if it is down."""
@@ -97,7 +101,9 @@ class DamageFile(StateFault):
             free = _of_the_minority(free, active, rng, len(plan.targets))
             if not free:
                 allowed = ", ".join(sorted(active.notes(DamageNotes).minority)) or "no node"
-                return Skip(f"{', '.join(plan.targets)} may not lose synced data: in this run, only {allowed} may")
+                return Skip(
+                    f"{', '.join(plan.targets)} may not lose synced data: in this run only {allowed} may, as a minority"
+                )
         return Plan(tuple(free))
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
@@ -108,8 +114,10 @@ class DamageFile(StateFault):
             if not node.kill():
                 raise BackendError(f"{node.name}: SIGKILL did not end the process")
             traces = active.admin.system.traces(node) if active.asks else ()
-            damages[node.name] = node.agent.damage(self.how, pattern=self.file, seed=number, traces=traces)
-            active.start(node)
+            try:
+                damages[node.name] = node.agent.damage(self.how, pattern=self.file, seed=number, traces=traces)
+            finally:
+                active.start(node)
 
         errors = active.hold(self.state, number, plan.targets, damage_node)
         empty = {name: error for name, error in errors.items() if NO_FILE in error}
@@ -132,7 +140,7 @@ class DamageFile(StateFault):
                     "bytes": done.bytes,
                     "node": "started" if runs else "refused to start",
                 }
-        return Probe(len(damaged) == len(plan.targets), damaged)
+        return Probe(bool(damaged), damaged)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         return probe_running(plan.targets, active, wait_s=HEAL_WAIT_S)
@@ -144,7 +152,7 @@ def _count_voters(active: ActiveFaults) -> int:
     if active.groups.are_named:
         return active.fewest_voters
     if active.asks and (voters := active.admin.voters()):
-        notes.voters = len(voters)
+        notes.voters = sum(not active.held("out", name) for name in voters)
     if active.asks and active.admin.system.moves_votes:
         return min(notes.voters or len(active.names), MIN_VOTERS)
     return notes.voters or len(active.names)
@@ -153,10 +161,13 @@ def _count_voters(active: ActiveFaults) -> int:
 def _of_the_minority(names: Sequence[str], active: ActiveFaults, rng: random.Random, most: int) -> list[str]:
     """Return at most `most` of these nodes, all from the one minority that may lose synced data in this run."""
     allowed = active.notes(DamageNotes).minority
+    largest = (_count_voters(active) - 1) // 2
+    if len(allowed) > largest:  # voters have left
+        return []
     known = [name for name in names if name in allowed]
     chosen = rng.sample(known, min(len(known), most))
     more = [name for name in names if name not in allowed]
-    room = min((_count_voters(active) - 1) // 2 - len(allowed), most - len(chosen))
+    room = min(largest - len(allowed), most - len(chosen))
     chosen += rng.sample(more, min(len(more), max(0, room)))
     allowed.update(chosen)
     return [name for name in active.names if name in chosen]
@@ -164,7 +175,7 @@ def _of_the_minority(names: Sequence[str], active: ActiveFaults, rng: random.Ran
 
 @dataclass(frozen=True)
 class TornTail(DamageFile):
-    """Kill nodes, append an unfinished write to a file, restart them.
+    """Kill nodes, append garbage to a log, restart them.
 
     The node must start and must not lose anything.
     """

@@ -27,7 +27,8 @@ WRITE_S = 0.2
 SLOW_FROM_MS = 30.0
 UNSYNCED_S = 0.05
 """How long fsyncs hang at least before a power loss that tears writes. Otherwise it would rarely find unsynced data."""
-HANGING_FSYNC_MS = 1000.0
+HANGING_FSYNC_MS = 10_000.0
+"""They must outlast the power, even on a busy machine."""
 
 
 @dataclass
@@ -52,9 +53,13 @@ def _pull_the_plug(active: ActiveFaults, node: Node) -> None:
 
 
 def _end_failing(active: ActiveFaults, node: Node) -> None:
-    """Stop failing fsyncs. A node that exited restarts from its disk: the page cache still shows the lost writes."""
+    """Stop failing fsyncs. A node that exited gets an orderly reboot, which loses only the failed fsync's data.
+
+    Without the reboot, the page cache would still show that data.
+    """
     node.disk.fail_fsyncs(0)
     if not node.process().alive:
+        node.disk.settle()
         _remount(active, node)
 
 
@@ -179,7 +184,7 @@ class FailFsync(DiskFault):
 
     word = "fail-fsync"
     state = "unsynced"
-    needs = frozenset({"fuse"})
+    needs = frozenset({"power", "fuse"})
     hits = ("leader", "one")
     phase = 0.8
 

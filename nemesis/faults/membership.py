@@ -22,6 +22,7 @@ from capsize.errors import BackendError, Declined, in_words
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.cluster_admin import MemberRefused
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, preset, probe_until
+from capsize.nemesis.faults.damage import DamageNotes
 from capsize.nemesis.faults.process import probe_gone, probe_processes
 
 REPORTED_WITHIN_S = 3.0
@@ -41,12 +42,24 @@ class MembershipNotes:
     """Removed nodes that the system did not take back at the end although it had a leader -> its last answer."""
 
 
+class AnotherIsJoining(BackendError):
+    """A node cannot start with an empty disk yet, because another one that did so does not vote yet."""
+
+
+def _still_joining(active: ActiveFaults) -> list[str]:
+    """Return the nodes that were started with an empty disk, and do not vote yet."""
+    rejoining = active.notes(MembershipNotes).rejoining
+    return sorted(rejoining.difference(active.admin.voters() or ())) if rejoining else []
+
+
 def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WITHIN_S) -> None:
     """Add `node` to the members again: as a new, empty one if it was wiped, or exited after its removal."""
     name, rejoining = node.name, active.notes(MembershipNotes).rejoining
     if not node.process().alive:
         wiped = active.held("wiped", name) or active.admin.is_emptied(name)
         if name not in rejoining and (wiped or _is_removed(active, name)):
+            if others := _still_joining(active):
+                raise AnotherIsJoining(f"{', '.join(others)} has not finished joining")
             active.admin.wipe(name)
             active.admin.add(name, within_s=within_s, voting=False)
             rejoining.add(name)
@@ -91,7 +104,8 @@ def _readmit_all(active: ActiveFaults) -> Errors:
                     if _has_exited_since(active, name):
                         again.append(name)
             else:
-                again = [other for other in failed if isinstance(failed[other], MemberRefused) or other in again]
+                had_to_wait = MemberRefused | AnotherIsJoining
+                again = [other for other in failed if isinstance(failed[other], had_to_wait) or other in again]
     errors: Errors = {}
     for name, failure in failed.items():
         if not isinstance(failure, MemberRefused):
@@ -163,6 +177,8 @@ class RemoveMember(StateFault):
         voters = active.admin.voters()
         if voters is None:
             return Skip("no leader, so the members are unknown", passing=True)
+        if joining := _still_joining(active):
+            return Skip(f"{', '.join(joining)} has not finished joining", passing=True)
         able = tuple(name for name in situation.nodes if name in voters and self._able(name, active))
         plan = super().plan(replace(situation, nodes=able), rng, active)
         if isinstance(plan, Skip):
@@ -172,6 +188,9 @@ class RemoveMember(StateFault):
         if not targets or not most:
             return Skip(f"{', '.join(plan.targets)} is not a voter, or another fault holds it", passing=True)
         targets = _keep_one_old(targets[:most], voters, able, active)
+        damages = active.notes(DamageNotes)
+        if not damages.has_intact_majority({*voters} - ({*targets} - damages.minority)):  # any removal may be refused
+            return Skip("too many of the remaining voters have lost synced data")
         return Plan(targets) if targets else Skip("it is the last node that is not upgraded")
 
     def _able(self, name: str, active: ActiveFaults) -> bool:
@@ -199,11 +218,14 @@ class RemoveMember(StateFault):
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         """Add them again, one after the other, and start those that are down."""
         errors: Errors = {}
-        for name in plan.targets:
-            other = active.held_by_others(name, number, but=("out", "damaged"))
-            errors |= (
-                {name: f"another fault holds it ({other})"} if other else active.release(self.state, number, [name])
-            )
+        rejoining = active.notes(MembershipNotes).rejoining
+        for name in sorted(plan.targets, key=lambda name: name not in rejoining):
+            if other := active.held_by_others(name, number, but=("out", "damaged")):
+                errors[name] = f"another fault holds it ({other})"
+            elif failed := active.release(self.state, number, [name]):
+                errors |= failed
+                if name in rejoining or active.admin.is_emptied(name):  # the next one might be wiped, too
+                    break
         return errors
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:

@@ -52,6 +52,11 @@ class FaultFacts:
     """It asks its targets for a snapshot."""
     transfers: bool = False
     """It asks the leader to hand over."""
+    caveat: str | None = None
+    """Why a correct server may fail after it: it goes beyond what Linux, a disk or TCP do, or what Raft assumes.
+
+    It continues a sentence that begins with the fault's name. Real runs have such a fault only if the user names it.
+    """
 
     def may(self, harm: Harm) -> bool:
         """Return whether the fault may do this to its targets; yes if that is unknown."""
@@ -77,6 +82,9 @@ _SHAPE = FaultFacts("packets", _NO_HARM)
 _SLOW_DISK = FaultFacts("disk", _NO_HARM)
 _FAILING_DISK = FaultFacts("disk", _ENDS, fails_writes=True)
 _POWER_LOSS = FaultFacts("power", _RESTARTS, state="down", kills=True, loses_unsynced=True)
+_DAMAGE = FaultFacts(
+    "files", _ENDS | {"damages"}, kills=True, caveat="destroys synced data, which Raft assumes to be safe"
+)
 _CLOCK = FaultFacts("clock", _NO_HARM)
 _REMOVAL = FaultFacts("members", _ENDS | {"forgets"}, fewer_members=True)
 _RECOVERY = FaultFacts("members", _RESTARTS | {"forgets"}, fewer_members=True)
@@ -142,18 +150,26 @@ FAULT_TABLE: Mapping[str, FaultFacts] = {
     "dead-disk": _FAILING_DISK,
     "power-loss": _POWER_LOSS,
     "power-loss:reordered": _POWER_LOSS,
-    "power-loss:directories": _POWER_LOSS,
+    "power-loss:directories": replace(
+        _POWER_LOSS, caveat="can lose the name of a synced file, which common file systems keep"
+    ),
     "power-loss:all": _POWER_LOSS,
     "power-loss:renames": _POWER_LOSS,
     "power-loss-after-append": _POWER_LOSS,
-    "torn-tail": FaultFacts("files", _RESTARTS, kills=True, damage="it leaves half a write at the end of a file"),
-    "bit-flip": FaultFacts("files", _ENDS | {"damages"}, kills=True, damage="it changes a bit in a file"),
-    "truncate": FaultFacts("files", _ENDS | {"damages"}, kills=True),  # the files are restored at the heal
+    "torn-tail": FaultFacts(
+        "files",
+        _RESTARTS,
+        kills=True,
+        damage="it leaves half a write at the end of a file",
+        caveat="appends bytes that the server never wrote",
+    ),
+    "bit-flip": replace(_DAMAGE, damage="it changes a bit in a file"),
+    "truncate": _DAMAGE,  # the files are restored at the heal
     "clock-skew": _CLOCK,
     "clock-jump": _CLOCK,
     "clock-strobe": _CLOCK,
     "clock-rate": _CLOCK,
-    "time-rate": _CLOCK,
+    "time-rate": replace(_CLOCK, caveat="lets timers drift more than leases allow, and can make timed waits hang"),
     "cpu-limit": FaultFacts("resources", _NO_HARM),
     "memory-limit": FaultFacts("resources", _ENDS),
     "remove-member": _REMOVAL,
@@ -176,6 +192,8 @@ def fault_facts(name: str, does: frozenset[str] | None = None) -> FaultFacts:
     facts = FAULT_TABLE.get(name, FaultFacts())
     if does is None or does == facts.does:
         return facts
+    if "damages" in does:
+        return replace(facts, does=does, caveat=_DAMAGE.caveat)
     return replace(facts, does=does)
 
 

@@ -26,6 +26,7 @@ from capsize.cluster.roles import client_names
 from capsize.cluster.system import System, why_without
 from capsize.config import DEFAULT, ESSENTIAL_FAULTS, SPARE_FAULTS, RunConfig, is_given
 from capsize.errors import BackendError, Refused, UsageError
+from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.store import read_given
 from capsize.nemesis.brisk import bring_forward, paced, put_last
@@ -193,8 +194,7 @@ def create_cluster(plan: RunPlan, label: str) -> CreatedCluster:
     backend.require_room(plan.config.nodes)
     check_backend(plan, backend)
     prepare_systems(plan, backend)
-    backend.container, backend.image = plan.system.container, plan.system.image
-    backend.node_names = plan.system.node_names
+    backend.fit(plan.system, plan.upgraded)
     try:
         nodes = backend.create(plan.config.nodes, plan.system.first_node)
     except BackendError as error:
@@ -215,14 +215,13 @@ def prepare_systems(plan: RunPlan, backend: Backend) -> None:
         with blaming_then():
             prepare_system(plan.upgraded, backend)
     prepare_system(plan.system, backend)
-    if plan.upgraded is not None and plan.upgraded.image != plan.system.image:
-        raise Refused("--then: a node cannot change its Docker image; let `install` upload what changes")
 
 
 def prepare_system(system: System, backend: Backend) -> None:
     """Download or build the system for the nodes of `backend`. Raises AdapterError if it cannot run on them."""
     fetch_for(backend.platform)
     system.prepare()
+    backend.prepare_images(system)
     if system.provenance is not None:
         system.provenance.require_fit(backend.platform)
 
@@ -274,10 +273,10 @@ def list_default_workloads(config: RunConfig) -> tuple[str, ...]:
 def list_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the faults that may be injected without being named, and why the others may not, each reason once.
 
-    Faults that damage synced data are never among them, nor are long outages: a hunt varies the durations of all
+    Faults with a `caveat` are never among them, nor are long outages: a hunt varies the durations of all
     faults. Raises Refused if there is none.
     """
-    names = [name for name, fault in FAULTS.items() if "damages" not in (fault.does or ()) and not fault.is_outage]
+    names = [name for name, fault in FAULTS.items() if fault_facts(name).caveat is None and not fault.is_outage]
     if plan.upgraded is None:
         names = [name for name in names if name not in UPGRADES]
     reasons = {name: explain_left_out(name, plan, backend) for name in names}

@@ -1,0 +1,34 @@
+"""Says that a failure may not be the server's bug, because it follows a fault that a correct server may not survive."""
+
+from __future__ import annotations
+
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.columns import History
+from capsize.history.verdict import Anomaly
+from capsize.text.joining import joined
+
+
+def describe_caveat(history: History, anomaly: Anomaly | None, *, is_simulated: bool) -> str | None:
+    """Return a sentence about the faults with a caveat that may have led to the anomaly; None if there is none.
+
+    A simulated library has neither a real disk nor real timers, so there only the loss of synced data counts.
+    """
+    caveats: dict[str, str] = {}
+    for fault in Timeline.of(history).faults.values():
+        facts = fault.facts
+        if facts.caveat is None or fault.skipped or (is_simulated and not facts.may("damages")):
+            continue
+        if anomaly is None or not _was_answered_before(anomaly, fault.start_ns):
+            caveats[fault.name] = facts.caveat
+    if not caveats:
+        return None
+    (name, caveat), *others = caveats.items()
+    sentence = f"a correct server may fail, too: {name} {caveat}"
+    return f"{sentence}; the run also had {joined([name for name, _ in others])}" if others else sentence
+
+
+def _was_answered_before(anomaly: Anomaly, time_ns: int) -> bool:
+    """Return whether the anomaly consists of answers alone, and all of them came before that time."""
+    if anomaly.events or not anomaly.operations:
+        return False
+    return all(op.return_ns is not None and op.return_ns < time_ns for op in anomaly.operations)
