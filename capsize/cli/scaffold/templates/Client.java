@@ -14,23 +14,35 @@ import java.util.regex.Pattern;
 
 /** A client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout. */
 public class Client {
-    /** (2) HOW TO ASK YOUR SERVER: build the request. A value is a number or a text, here as JSON.
+    /** (2) HOW TO ASK YOUR SERVER: build the request.
      *  `answer` reads the reply: change it if values are wrapped, as in {"value": 5}.
      *  To use your own client library, call it in `answer`, with its retries switched off. */
     static HttpRequest.Builder requestFor(String f, String key, String value) {
+        // @IF SPEC@
+        // `f` is a method of the class in spec.py, `key` names the object, and `value` holds the arguments by name.
+        var path = key.equals("null") ? "/" + f : "/" + key + "/" + f;
+        // @ELSE@
         var path = key.equals("null") ? "/" + f : "/kv/" + key;
+        // @END@
         var request = HttpRequest.newBuilder(URI.create("http://" + server + path));
         return switch (f) {
-            case "read" -> request.GET();
-            case "status" -> request.GET(); // with `status = true` in system.toml; answers {"role": "leader", "term": 4, "leader": "n2"}
+            // @IF SPEC@
+            // @ELSE@
+            case "read" -> request.GET(); // a value is a number or a text, here as JSON
             case "write" -> request.PUT(HttpRequest.BodyPublishers.ofString(value));
+            // @END@
+            case "status" -> request.GET(); // with `status = true` in system.toml; answers {"role": "leader", "term": 4, "leader": "n2"}
             // Each of these allows more faults. Switch it on under [client] in system.toml. `value` names the node: "n2".
             case "members", "replica" -> request.GET(); // answer ["n1", "n2", "n3"], the voters; and [applied index, "digest of the data"]
             case "snapshot", "transfer", "add_member", "remove_member" -> request.POST(HttpRequest.BodyPublishers.ofString(value)); // answer a removal only when it is committed
+            // @IF SPEC@
+            default -> request.POST(HttpRequest.BodyPublishers.ofString(value));
+            // @ELSE@
             // Compare-and-set finds more bugs. `value` is [old, new]: write new only if the key has old, in one step. Answer
             // true, or false if it had another value. Then remove "cas" from `lacks` in system.toml.
             // case "cas" -> request.uri(URI.create("http://" + server + path + "/cas")).POST(HttpRequest.BodyPublishers.ofString(value));
             default -> null;
+            // @END@
         };
     }
 
@@ -61,10 +73,15 @@ public class Client {
         if (request == null) return error("fail", "unknown operation " + f);
         var reply = http.send(request.timeout(TIMEOUT).build(), BodyHandlers.ofString());
         int status = reply.statusCode();
+        // @IF SPEC@
+        // If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
+        if (status < 300) return ok(reply.body().isBlank() ? "null" : reply.body().replaceAll("[\r\n]", " "));
+        // @ELSE@
         if (f.equals("read") && status == 404) return ok("null");
         if (status < 300) return ok(reply.request().method().equals("GET") || f.equals("cas") ? reply.body().strip() : "null");
-        // a redirect to the leader; set not_leader for every refusal of that kind
-        if (status < 400) return error("fail", status + " " + reply.body()) + ", \"not_leader\": true";
+        // @END@
+        // this node is not the leader; set not_leader for every refusal of that kind
+        if (status < 400 || status == 421) return error("fail", status + " " + reply.body()) + ", \"not_leader\": true";
         boolean certain = status < 500 && status != 408 && status != 429 && status != 499; // some servers answer these although they apply the write
         return error(certain ? "fail" : "info", status + " " + reply.body());
     }

@@ -15,15 +15,18 @@ import (
 	"time"
 )
 
-// (2) HOW TO ASK YOUR SERVER: return method, path and body. A value is a number or a text, here as JSON.
+// (2) HOW TO ASK YOUR SERVER: return method, path and body.
 // `answer` reads the reply: change it if values are wrapped, as in {"value": 5}.
 // To use your own client library, call it in `answer`, with its retries switched off.
 func requestFor(f, key, value string) (method, path, body string) {
 	switch f {
-	case "read":
+	// @IF SPEC@
+	// @ELSE@
+	case "read": // a value is a number or a text, here as JSON
 		return "GET", "/kv/" + key, ""
 	case "write":
 		return "PUT", "/kv/" + key, value
+	// @END@
 	case "status": // with `status = true` in system.toml; answers {"role": "leader", "term": 4, "leader": "n2"}
 		return "GET", "/status", ""
 	// Each of these allows more faults. Switch it on under [client] in system.toml. `value` names the node: "n2".
@@ -31,12 +34,20 @@ func requestFor(f, key, value string) (method, path, body string) {
 		return "GET", "/" + f, ""
 	case "snapshot", "transfer", "add_member", "remove_member": // answer a removal only when it is committed
 		return "POST", "/" + f, value
+		// @IF SPEC@
+		// @ELSE@
 		// Compare-and-set finds more bugs. `value` is [old, new]: write new only if the key has old, in one step. Answer true,
 		// or false if it had another value. Then remove "cas" from `lacks` in system.toml.
 		// case "cas":
 		//	return "POST", "/kv/" + key + "/cas", value
+		// @END@
 	}
+	// @IF SPEC@
+	// `f` is a method of the class in spec.py, `key` names the object, and `value` holds the arguments by name.
+	return "POST", "/" + key + "/" + f, value
+	// @ELSE@
 	return "", "", ""
+	// @END@
 }
 
 type operation struct {
@@ -85,13 +96,19 @@ func answer(op operation) reply {
 	switch {
 	case err != nil:
 		return lost(err)
+	// @IF SPEC@
+	// If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
+	case response.StatusCode < 300 && strings.TrimSpace(string(text)) != "":
+		return reply{Type: "ok", Result: text}
+	// @ELSE@
 	case op.F == "read" && response.StatusCode == 404:
 		return reply{Type: "ok"}
 	case (method == "GET" || op.F == "cas") && response.StatusCode < 300:
 		return reply{Type: "ok", Result: text}
+	// @END@
 	case response.StatusCode < 300:
 		return reply{Type: "ok"}
-	case response.StatusCode < 400: // a redirect to the leader; set NotLeader for every refusal of that kind
+	case response.StatusCode < 400 || response.StatusCode == 421: // this node is not the leader; set NotLeader for every refusal of that kind
 		return reply{Type: "fail", Error: response.Status + " " + string(text), NotLeader: true}
 	case response.StatusCode < 500 && response.StatusCode != 408 && response.StatusCode != 429 && response.StatusCode != 499:
 		// some servers answer these although they apply the write

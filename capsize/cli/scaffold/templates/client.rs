@@ -4,21 +4,29 @@ use std::io::{BufRead, Error, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// (2) HOW TO ASK YOUR SERVER: return method, path and body. A value is a number or a text, here as JSON.
+/// (2) HOW TO ASK YOUR SERVER: return method, path and body.
 /// `answer` reads the reply: change it if values are wrapped, as in {"value": 5}.
 /// To use your own client library, call it in `answer`, with its retries switched off.
 fn request_for<'a>(f: &str, key: &str, value: &'a str) -> Option<(&'static str, String, &'a str)> {
     match f {
-        "read" => Some(("GET", format!("/kv/{key}"), "")),
+        // @IF SPEC@
+        // @ELSE@
+        "read" => Some(("GET", format!("/kv/{key}"), "")), // a value is a number or a text, here as JSON
         "write" => Some(("PUT", format!("/kv/{key}"), value)),
+        // @END@
         "status" => Some(("GET", "/status".into(), "")), // with `status = true` in system.toml; answers {"role": "leader", "term": 4, "leader": "n2"}
         // Each of these allows more faults. Switch it on under [client] in system.toml. `value` names the node: "n2".
         "members" | "replica" => Some(("GET", format!("/{f}"), "")), // answer ["n1", "n2", "n3"], the voters; and [applied index, "digest of the data"]
         "snapshot" | "transfer" | "add_member" | "remove_member" => Some(("POST", format!("/{f}"), value)), // answer a removal only when it is committed
+        // @IF SPEC@
+        // `f` is a method of the class in spec.py, `key` names the object, and `value` holds the arguments by name.
+        _ => Some(("POST", format!("/{key}/{f}"), value)),
+        // @ELSE@
         // Compare-and-set finds more bugs. `value` is [old, new]: write new only if the key has old, in one step. Answer true,
         // or false if it had another value. Then remove "cas" from `lacks` in system.toml.
         // "cas" => Some(("POST", format!("/kv/{key}/cas"), value)),
         _ => None,
+        // @END@
     }
 }
 
@@ -40,12 +48,17 @@ impl Server {
         };
         let (status, text) = self.exchange(self.address, method, &path, body, 3)?;
         Ok(match (f, status) {
+            // @IF SPEC@
+            // If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
+            (_, 200..=299) if !text.trim().is_empty() => ok(&text.replace(['\r', '\n'], " ")),
+            // @ELSE@
             ("read", 404) => ok("null"),
             ("read" | "status" | "members" | "replica" | "cas", 200..=299) => ok(text.trim()),
+            // @END@
             (_, 200..=299) => ok("null"),
             (_, 408 | 429 | 499) => error("info", &format!("{status} {text}")), // some servers answer these although they apply the write
-            // a redirect to the leader; set not_leader for every refusal of that kind
-            (_, 300..=399) => error("fail", &format!("{status} {text}")) + r#", "not_leader": true"#,
+            // this node is not the leader; set not_leader for every refusal of that kind
+            (_, 300..=399 | 421) => error("fail", &format!("{status} {text}")) + r#", "not_leader": true"#,
             (_, 400..=499) => error("fail", &format!("{status} {text}")),
             _ => error("info", &format!("{status} {text}")),
         })
