@@ -42,3 +42,9 @@ WORKLOADS: dict[str, type[Workload]] = {
         Logs,
     )
 }
+SYSTEM_SPECS = {
+    "etcd-leases": "capsize.workloads.etcd_leases:Leases",
+    "etcd-auth": "capsize.workloads.etcd_auth:Auth",
+    "nats-streams": "capsize.workloads.nats_streams:Streams",
+}
+"""The classes for the own API of a built-in system. They run only when named, and only that system has their client."""
