@@ -93,7 +93,7 @@ def doctor(
 
         def open_backend(label: str) -> Backend:
             made, why = choose_backend(backend, label, **ssh_options(ssh))
-            made.container, made.image, made.node_names = first.container, first.image, first.node_names
+            made.fit(first)
             backend_reasons.append(why)
             return made
 
