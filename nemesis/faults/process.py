@@ -49,7 +49,10 @@ def probe_processes(
 
     def read(name: str) -> tuple[bool, Any]:
         state = active.node(name).process()
-        return good(state), {"alive": state.alive, "pid": state.pid, "state": state.state}
+        seen = {"alive": state.alive, "pid": state.pid, "state": state.state}
+        if state.open_ports:  # the signal has missed the server
+            return False, {**seen, "open_ports": list(state.open_ports)}
+        return good(state), seen
 
     return probe_each(names, active, read, wait_s)
 

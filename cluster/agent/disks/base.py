@@ -193,7 +193,6 @@ class Disk:
             stderr=subprocess.PIPE,
             env=TOOLS_ENV,
             cwd="/",
-            start_new_session=True,
         )
         try:
             _, stderr = probe.communicate(timeout=wait_s)
