@@ -2,7 +2,7 @@
 
     python bench/hunts.py planted --figures FILE                    ten minutes for each bug that default runs missed
     python bench/hunts.py planted --figures FILE --python PYTHON    the same with another capsize; use another FILE
-    python bench/hunts.py planted --figures FILE --only none        the sound servers
+    python bench/hunts.py sound --figures FILE                      ten minutes and two seeds for each sound server
     python bench/hunts.py levels --figures FILE --store FOLDER      two hours on Docker: memory, files, threads, store
 
 A hunt for a planted bug is ended at its first finding that counts. `levels` kills its hunt once, after a third of the
@@ -34,6 +34,15 @@ SAMPLE_S = 10.0
 END_S = 900.0
 """How long a hunt may take beyond its time limit."""
 LEVELS = ("memory_mb", "open_files", "threads", "processes", "store_mb")
+SOUND = {
+    **{server: (f"--system={PLANTED / server / 'system.toml'}", f"--opt=bug={NO_BUG}") for server in SERVERS},
+    "etcd": ("--system=etcd",),
+    "raft-boltdb": (
+        f"--system={PLANTED.parents[1] / 'examples/servers/hashicorp-raft/hashicorp-raft.toml'}",
+        "--opt=reads=barrier",
+    ),
+}
+"""Servers without a planted bug, with the options of their hunts."""
 
 
 def read_rows(path: Path) -> list[dict[str, Any]]:
@@ -91,24 +100,42 @@ def chosen_bugs(only: str | None) -> Iterator[tuple[str, str]]:
             yield from ((server, name) for name in (*names, NO_BUG) if only == "all" or name in only.split(","))
 
 
-def planted(asked: argparse.Namespace, store: Path) -> int:
-    """Make the missing hunts, and print all; return 1 if a sound server had a finding."""
+def record_hunt(asked: argparse.Namespace, store: Path, row: dict[str, Any], *options: str) -> None:
+    """Make the hunt for the `server`, `bug` and `seed` of a row, unless it is recorded."""
+    if any(row.items() <= recorded.items() for recorded in read_rows(asked.figures)):
+        return
     seconds = 60 * (asked.minutes or 10)
-    done = {(row["server"], row["bug"], row["seed"]) for row in read_rows(asked.figures)}
+    folder = store / f"{asked.figures.stem}-{row['server']}-{row['bug']}-{row['seed']}"
+    options += f"--seed={row['seed']}", f"--backend={asked.backend or 'local'}"
+    hunt = start_hunt(asked.python, folder, seconds, *options)
+    for _ in watch(hunt, seconds, 1.0):
+        if row["bug"] != NO_BUG and re.search(r"\b[1-9]\d* finding", read_state(folder)["status"]):
+            break
+    answer = end_hunt(hunt)
+    figures = {"runs": answer["runs"], "seconds": answer["seconds"]}
+    figures["unknown"] = read_state(folder)["verdicts"].get("unknown", 0)
+    add_row(asked.figures, row | figures | {"findings": [finding["name"] for finding in answer["findings"]]})
+
+
+def planted(asked: argparse.Namespace, store: Path) -> int:
+    """Make the missing hunts for planted bugs, and print all."""
     for server, bug in chosen_bugs(asked.only):
-        if (server, bug, asked.seed) in done:
-            continue
-        folder = store / f"{asked.figures.stem}-{server}-{bug}-{asked.seed}"
-        options = f"--system={PLANTED / server / 'system.toml'}", f"--opt=bug={bug}", f"--seed={asked.seed}"
-        hunt = start_hunt(asked.python, folder, seconds, *options, f"--backend={asked.backend or 'local'}")
-        for _ in watch(hunt, seconds, 1.0):
-            if re.search(r"\b[1-9]\d* finding", read_state(folder)["status"]):
-                break
-        answer = end_hunt(hunt)
-        row = {"server": server, "bug": bug, "seed": asked.seed, "runs": answer["runs"], "seconds": answer["seconds"]}
-        row["unknown"] = read_state(folder)["verdicts"].get("unknown", 0)
-        add_row(asked.figures, row | {"findings": [finding["name"] for finding in answer["findings"]]})
-    rows = read_rows(asked.figures)
+        options = f"--system={PLANTED / server / 'system.toml'}", f"--opt=bug={bug}"
+        record_hunt(asked, store, {"server": server, "bug": bug, "seed": asked.seed}, *options)
+    return print_hunts(read_rows(asked.figures))
+
+
+def sound(asked: argparse.Namespace, store: Path) -> int:
+    """Make the missing hunts of sound servers, and print all."""
+    for seed in (asked.seed, asked.seed + 1):
+        for server, options in SOUND.items():
+            if asked.only is None or server in asked.only.split(","):
+                record_hunt(asked, store, {"server": server, "bug": NO_BUG, "seed": seed}, *options)
+    return print_hunts(read_rows(asked.figures))
+
+
+def print_hunts(rows: list[dict[str, Any]]) -> int:
+    """Print a table of hunts; return 1 if a sound server had a finding."""
     print("| server | bug | findings | seconds | runs | unknown |\n|---|---|---|---|---|---|")
     for row in rows:
         cells = (
@@ -120,8 +147,8 @@ def planted(asked: argparse.Namespace, store: Path) -> int:
             row["unknown"],
         )
         print(f"| {' | '.join(map(str, cells))} |")
-    bugs = [row for row in rows if row["bug"] != NO_BUG]
-    print(f"found {sum(bool(row['findings']) for row in bugs)} of {len(bugs)}")
+    if bugs := [row for row in rows if row["bug"] != NO_BUG]:
+        print(f"found {sum(bool(row['findings']) for row in bugs)} of {len(bugs)}")
     return int(any(row["findings"] for row in rows if row["bug"] == NO_BUG))
 
 
@@ -203,19 +230,20 @@ def print_levels(rows: list[dict[str, Any]]) -> int:
 def main() -> int:
     """Measure one part."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("part", choices=("planted", "levels"))
+    parts = {"planted": planted, "sound": sound, "levels": levels}
+    parser.add_argument("part", choices=parts)
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
     parser.add_argument("--store", type=Path, default=Path(tempfile.gettempdir()) / "capsize-hunts")
     parser.add_argument("--python", type=lambda path: str(Path(path).absolute()), default=sys.executable)
     parser.add_argument("--minutes", type=float)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--backend")
-    parser.add_argument("--only", metavar="BUGS", help="planted: names with commas, `none` for no bug, or `all`")
+    parser.add_argument("--only", metavar="NAMES", help="with commas; planted: bugs, `none` or `all`; sound: servers")
     parser.add_argument("--system", default="raft", help="levels: a name or a full path")
     parser.add_argument("--keep", default="200MB", help="levels: the hunt's --keep")
     parser.add_argument("--restart-engine", metavar="COMMAND", help="levels: such as 'systemctl restart docker'")
     asked = parser.parse_args()
-    return (planted if asked.part == "planted" else levels)(asked, asked.store.absolute())
+    return parts[asked.part](asked, asked.store.absolute())
 
 
 if __name__ == "__main__":
