@@ -2,11 +2,13 @@
 PYTHON ?= python3
 VENV   := .venv
 BIN    := $(VENV)/bin
-PIP    := $(BIN)/python -m pip --quiet --disable-pip-version-check
+# The variables also reach the environment in which pip builds capsize; the second one is for pip 25.3 and later.
+PIP    := PIP_CONSTRAINT=constraints.txt PIP_BUILD_CONSTRAINT=constraints.txt $(BIN)/python -m pip --quiet --disable-pip-version-check
 ARGS   ?=
 # The number of pytest's workers; tests/conftest.py says what auto is.
 JOBS   ?= auto
 
+COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null || echo none)
 CORES   := $(shell getconf _NPROCESSORS_ONLN)
 PYTEST  := $(BIN)/python -m pytest --numprocesses $(JOBS) --dist loadgroup --durations 0 --durations-min 3
 PYRIGHT := PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/pyright --warnings
@@ -22,7 +24,7 @@ LINTS   := lint-pyright lint-mypy lint-mypy-macos lint-pyright-macos lint-import
 # Without stored bytecode, each start of capsize compiles it again, and so does each of pytest's workers with all tests.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help install campaign test test-slow test-long real-round computing-round compat docs pages lint $(LINTS) measure mutation siege image-base clean
+.PHONY: help install campaign test test-slow test-long test-share constraints real-round computing-round compat docs pages lint $(LINTS) measure mutation siege image-base clean
 
 help:            ## show this list
 	@grep -hE '^[a-z-]+: .*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | expand -t 20
@@ -43,6 +45,10 @@ test-long: $(VENV)/.dev      ## what does not fit into .ci/run: compilers, known
 	@# among the real tests: it has two clusters, and its schedule needs their usual timing.
 	@$(MAKE) --no-print-directory real-round MARKS="long and not known_bug" LIMIT_S=3600; variants=$$?; \
 	$(MAKE) $(BOTH_ROUNDS) MARKS="long and (known_bug or not ($(REAL)))" LIMIT_S=3600 REAL_JOBS=1 && [ $$variants = 0 ]
+
+# A known bug or the siege alone can take ten minutes.
+test-share: $(VENV)/.dev     ## two minutes of the long tests, chosen by the commit; COMMIT=… repeats those of a CI run
+	$(BIN)/python -m pytest --verbose --timeout 1200 -m "long and not known_bug" --ignore tests/soak --share=$(COMMIT) $(ARGS)
 
 # Exit code 5: ARGS left a round without tests.
 real-round:
@@ -88,7 +94,7 @@ docs: $(VENV)/.docs          ## the pages as a site, searchable, in build/docs; 
 	cp build/docs/README.html build/docs/index.html
 
 pages: $(VENV)/.runtime      ## write the pages that come from the code or from recorded figures
-	for tool in commands_page findings_pages invariants_page operations_page planted_page track_record; do $(BIN)/python tools/$$tool.py || exit; done
+	for tool in api_page commands_page findings_pages invariants_page operations_page planted_page track_record; do $(BIN)/python tools/$$tool.py || exit; done
 
 measure: $(VENV)/.dev        ## measure what the docs quote (ARGS=check, transactions, simulator, runs, relay or report)
 	$(BIN)/python bench/measure.py $(ARGS)
@@ -98,6 +104,11 @@ mutation: $(VENV)/.mutation  ## mutate the rules of a run's verdict, and list wh
 
 siege: $(VENV)/.dev          ## disturb capsize itself for five minutes (ARGS='--minutes 60'), and list what went wrong
 	$(BIN)/python tests/soak/siege.py $(ARGS)
+
+constraints: $(VENV)/.made   ## renew constraints.txt: the newest dependencies, for every supported Python and platform
+	@$(PIP) install uv
+	$(BIN)/uv pip compile pyproject.toml --quiet --upgrade --universal --python-version 3.11 --all-extras --no-annotate \
+	  --no-emit-package pip --custom-compile-command 'make constraints' --output-file constraints.txt
 
 image-base:                  ## build debian:bookworm-slim from Debian packages, where no image registry can be reached
 	sh cluster/backends/image/base.sh
@@ -112,7 +123,7 @@ $(VENV)/.made:
 	  { echo "capsize: $(PYTHON) cannot make a virtual environment; on Debian: apt-get install python3-venv" >&2; exit 1; }
 	@touch $@
 
-$(VENV)/.runtime: $(VENV)/.made pyproject.toml
+$(VENV)/.runtime: $(VENV)/.made pyproject.toml constraints.txt
 	@echo "installing capsize and what it needs into $(VENV); once, about a minute"
 	@$(PIP) install --no-compile --editable .
 	@# Python keeps the bytecode of what it imports, so the first check and the first run start as fast as all others.
@@ -120,7 +131,7 @@ $(VENV)/.runtime: $(VENV)/.made pyproject.toml
 	@echo 'installed: $(BIN)/capsize; to type only capsize: export PATH="$(CURDIR)/$(BIN):$$PATH"'
 	@touch $@
 
-$(VENV)/.dev: $(VENV)/.made pyproject.toml
+$(VENV)/.dev: $(VENV)/.made pyproject.toml constraints.txt
 	@echo "installing capsize and its tests' tools into $(VENV); once, about a minute"
 	@$(PIP) install --no-compile --editable '.[dev]'
 	@# Compile once, and not in each of pytest's workers. pytest keeps bytecode of its own, which the command cannot use.
@@ -131,7 +142,7 @@ $(VENV)/.mutation: $(VENV)/.dev
 	@$(PIP) install --no-compile --editable '.[mutation]'
 	@touch $@
 
-$(VENV)/.docs: $(VENV)/.made pyproject.toml
+$(VENV)/.docs: $(VENV)/.made pyproject.toml constraints.txt
 	@echo "installing what builds the pages into $(VENV); once"
 	@$(PIP) install --no-compile --editable '.[docs]'
 	@touch $@ $(VENV)/.runtime

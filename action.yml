@@ -35,7 +35,9 @@ runs:
         fi > "$home/environment"
         . "$home/environment"
         "$PYTHON" -m venv "$home"
-        "$home/bin/python" -m pip install --quiet --disable-pip-version-check "$GITHUB_ACTION_PATH" $PACKAGES
+        "$home/bin/python" -m pip install --quiet --disable-pip-version-check -c "$GITHUB_ACTION_PATH/constraints.txt" "$GITHUB_ACTION_PATH"
+        # Without the constraints: your packages may need other versions within capsize's ranges.
+        [ -z "${PACKAGES// }" ] || "$home/bin/python" -m pip install --quiet --disable-pip-version-check $PACKAGES
         printf '#!/usr/bin/env bash\n. %q\nexec %q "$@"\n' "$home/environment" "$home/bin/capsize" > "$home/command/capsize"
         chmod +x "$home/command/capsize"
         echo "$home/command" >> "$GITHUB_PATH"

@@ -89,8 +89,9 @@ def why_no_llvm_tools_for_rust() -> str:
     return f"no llvm-cov of LLVM {major}, which rustc uses"
 
 
-def pytest_configure(config: pytest.Config) -> None:
-    config.pluginmanager.import_plugin("retry")
+def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
+    pluginmanager.import_plugin("retry")
+    pluginmanager.import_plugin("share")
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

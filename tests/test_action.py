@@ -110,7 +110,8 @@ def test_the_job_gets_the_command_capsize_and_keeps_its_own_python(tmp_path: Pat
     context = {"steps.python.outputs.python-path": str(python), "inputs.packages": "grpcio redis==5.*"}
     variables = {"GITHUB_PATH": str(tmp_path / "path"), "GITHUB_ACTION_PATH": "/action", "BUILT_FOR": built_for}
     done = execute("install", tmp_path, context, **variables)
-    assert done.stdout.endswith(" /action grpcio redis==5.*\n"), done.stderr
+    assert " -c /action/constraints.txt /action\n" in done.stdout, done.stderr
+    assert done.stdout.endswith(" grpcio redis==5.*\n"), done.stderr
     (added,) = (tmp_path / "path").read_text().splitlines()
     (command,) = Path(added).iterdir()
     assert command.name == "capsize"

@@ -8,13 +8,14 @@ env: {CAPSIZE_MIRROR: "off"}
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
       # .ci/run needs Debian, and root for mounts, loop devices and its own Docker engine.
       # The checkout is the runner's: without safe.directory, git refuses it for root, and so `go build` fails in it.
       - run: >-
-          docker run --rm --init --privileged -v /dev:/dev -v /var/lib/docker -v "$PWD:/capsize" -w /capsize debian:bookworm
+          docker run --rm --init --privileged -v /dev:/dev -v /var/lib/docker -v "$PWD:/capsize" -w /capsize
+          -v /usr/libexec/docker/cli-plugins/docker-compose:/usr/local/bin/docker-compose:ro debian:bookworm
           sh -c 'apt-get update -qq && apt-get install -y -qq python3-venv gcc git procps >/dev/null &&
           git config --system safe.directory /capsize && .ci/run'
   test:
