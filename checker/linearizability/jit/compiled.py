@@ -26,6 +26,7 @@ import numpy as np
 
 import capsize
 from capsize.checker.linearizability.jit import machine_code
+from capsize.errors import in_words
 
 log = logging.getLogger(__name__)
 _lock = threading.RLock()
@@ -56,7 +57,7 @@ class Kernel:
     @property
     def is_compiled(self) -> bool:
         """Whether this process has the compiled form."""
-        return self._preferred or bool(self._loaded)
+        return self._preferred or any(self._loaded.values())
 
     @property
     def is_stored(self) -> bool:
@@ -134,7 +135,13 @@ class Kernel:
                     numba = _working_numba()
                     if numba is None:
                         return None
-                    code = self.store(numba, types)
+                    try:
+                        code = self.store(numba, types)
+                    except Exception as error:  # `compiler.py` uses internals that any release of Numba may change
+                        log.info("%s: %s", name, in_words(error))
+                        _note_unusable(numba.__version__)
+                        self._loaded[types] = None
+                        return None
                 try:
                     self._loaded[types] = machine_code.load(code, name)
                 except OSError as error:
@@ -220,6 +227,12 @@ def _working_numba() -> Any:
         return None
     module: Any = numba
     return None if module.config.DISABLE_JIT else module
+
+
+@cache
+def _note_unusable(release: str) -> None:
+    """Log once that this release of Numba cannot compile the kernels."""
+    log.warning("Numba %s cannot compile capsize's search; checking runs in plain Python, which is slower", release)
 
 
 _later: list[tuple[str, str, tuple[str, ...], tuple[str, ...]]] = []

@@ -212,17 +212,27 @@ def _target_machine() -> Any:
     return target.create_target_machine(cpu=cpu, features=features, opt=3, jit=True)
 
 
-def object_of(assembly: str, name: str) -> bytes | None:
+def object_of(assembly: str, name: str, types: Sequence[str]) -> bytes | None:
     """Return the machine code for LLVM's `assembly`, whose function `name` is called "kernel" in it.
 
-    None if it calls functions of a library.
+    None if it calls functions of a library. Raises TypeError if `MachineCode` could not pass it arguments of `types`.
     """
     module = _llvm().parse_assembly(assembly)
     if any(each.is_declaration and not each.name.startswith("llvm.") for each in module.functions):
         return None
+    if len(list(module.get_function(name).arguments)) != 2 + sum(map(_machine_words, types)):
+        raise TypeError("Numba's calling convention has changed")
     module.get_function(name).name = "kernel"
     code: bytes = _target_machine().emit_object(module)
     return _plain(code) if _copies_code() else code
+
+
+def _machine_words(type_name: str) -> int:
+    """Return how many values `MachineCode` passes for one argument."""
+    _, *fields = type_name.split()
+    if fields:
+        return sum(_machine_words(field.partition("=")[2]) for field in fields)
+    return 1 if type_name == INT else 7
 
 
 def _plain(code: bytes) -> bytes:

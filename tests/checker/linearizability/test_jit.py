@@ -79,6 +79,24 @@ def test_plain_python_does_the_work_and_says_why_where_numba_cannot_be_imported(
     assert "Numba cannot be imported" in done.stderr
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "change",
+    [
+        "import numba.core.compiler; del numba.core.compiler.CompileResult.__base__.fndesc",
+        "from capsize.checker.linearizability.jit import machine_code; machine_code._machine_words = lambda name: 1",
+    ],
+    ids=["an attribute", "the calling convention"],
+)
+def test_plain_python_does_the_work_with_a_note_if_numba_has_changed(tmp_path: Path, change: str) -> None:
+    (tmp_path / "loops.py").write_text(f"{LOOPS}\n{change}\n")
+
+    done = run_loops(tmp_path)
+
+    assert done.stdout == "4 12 False True\n", done.stderr
+    assert done.stderr.count("checking runs in plain Python") == 1
+
+
 def test_plain_python_does_the_work_where_numba_is_switched_off(tmp_path: Path) -> None:
     done = run_loops(tmp_path, NUMBA_DISABLE_JIT="1")
 
