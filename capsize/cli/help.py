@@ -100,7 +100,7 @@ GROUPS: Mapping[str, str] = {
 }
 """Heading -> its options, in the order of the help."""
 COMMON: Mapping[str, str] = {
-    "run": "--system --opt --seed --time-limit --stop-at-anomaly --workload --skip-operations --timeout --faults --nodes --backend "
+    "run": "--system --opt --seed --time-limit --stop-at-anomaly --workload --timeout --faults --nodes --backend "
     "--ignore --junit",
 }
 """Command -> the options that its --help shows, if not all. Its --help-all shows the rest, too."""

@@ -1,4 +1,4 @@
-"""Somebody's own fault, from a file that the house does not know: found, drawn, proven, undone, replayed."""
+"""A user's own fault, from a file outside capsize, is loaded, generated, verified, healed and replayed."""
 
 from __future__ import annotations
 

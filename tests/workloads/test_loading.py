@@ -1,4 +1,4 @@
-"""Somebody's own workload and checker, from a file that the house does not know: found, tried, and judged by again."""
+"""A user's own workload and checker, from a file outside capsize, are loaded, tried, and used for a stored run."""
 
 from __future__ import annotations
 

@@ -169,7 +169,7 @@ ONE_LINE = '{"duration_s": 1, "when": {"failpoint": "after_append", "node": "lea
 def test_the_leader_crashes_right_after_appending_before_any_follower_responds(
     place: str, request: pytest.FixtureRequest
 ) -> None:
-    """The article's opening question, as one line of a schedule; proven by all nodes' own traces."""
+    """One line of a schedule causes this, and the traces of all nodes prove it."""
     cluster: Cluster = request.getfixturevalue(place)
     before = {name: len(events) for name, events in traces(cluster).items()}
     lines = play(cluster, ONE_LINE)

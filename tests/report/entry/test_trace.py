@@ -1,4 +1,4 @@
-"""The way of one entry, against the steps that the article's table tells, and against an overwritten tail."""
+"""The trace of one entry shows the steps of Raft's log replication, and an overwritten tail."""
 
 from __future__ import annotations
 

@@ -61,7 +61,7 @@ def crashed(tmp_path_factory: pytest.TempPathFactory) -> Finished:
 def test_a_leader_that_dies_after_appending_before_any_follower_responds_loses_nothing_that_was_told(
     crashed: Finished,
 ) -> None:
-    """The article's question: the entry is on the leader's disk at most, nobody was told, the cluster goes on.
+    """The entry is on the leader's disk at most, no client got an answer, and the cluster goes on.
 
     The core syncs before it sends: at the failpoint no AppendEntries with the entry has left.
     """
