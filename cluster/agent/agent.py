@@ -73,7 +73,7 @@ class Agent:
         self.clock = Clock(os.path.join(self.root, "run"))
         self.limits = ControlGroup(f"capsize-{self.label}-{self.node}", self.process)
         self.probes = LinkProbes()
-        self.files = Files(os.path.join(self.root, "run"))
+        self.files = Files(os.path.join(self.root, "run"), lambda path: self.disk.writing(path))
         self.log_times = LogTimes(os.path.join(self.root, "log"))
         self.stacks = Stacks(self.process, self.log_times)
         self._started_s = 0.0
@@ -164,15 +164,16 @@ class Agent:
     def run(self, argv: list[str], *, timeout_s: float, hosts: list[str] | None = None) -> tuple[int, str, str]:
         """Run a command; return its exit code, stdout and stderr. `hosts` are the cluster's addresses."""
         try:
-            done = subprocess.run(
-                argv,
-                stdin=subprocess.DEVNULL,
-                capture_output=True,
-                timeout=timeout_s,
-                env={**TOOLS_ENV, **no_proxy_for(hosts or (), os.environ), "CAPSIZE_RUN": self.label},
-                cwd="/",
-                check=False,
-            )
+            with self.disk.writing():
+                done = subprocess.run(
+                    argv,
+                    stdin=subprocess.DEVNULL,
+                    capture_output=True,
+                    timeout=timeout_s,
+                    env={**TOOLS_ENV, **no_proxy_for(hosts or (), os.environ), "CAPSIZE_RUN": self.label},
+                    cwd="/",
+                    check=False,
+                )
         except subprocess.TimeoutExpired:
             raise RequestError(f"{' '.join(argv)} did not end within {timeout_s} s") from None
         except OSError as error:
@@ -313,15 +314,12 @@ class Agent:
         from capsize.cluster.agent.disks.damage import damage  # here, so that the agent starts faster
 
         paths = [os.path.join(self.root, "log", name) for name in traces]
-        done = damage(*self.stopped_data(), how, pattern, seed, paths)
-        self.disk.settle()
-        return done
+        return damage(*self.stopped_data(), how, pattern, seed, paths, self.disk.appended_files())
 
     @request("disk", within_s=40.0)
     def repair(self, done: Damage) -> bool:
         """Undo a damage; the system must be stopped. Return False if it has changed the file meanwhile."""
         from capsize.cluster.agent.disks.damage import repair
 
-        repaired = repair(*self.stopped_data(), done)
-        self.disk.settle()
-        return repaired
+        with self.disk.writing(self.disk.mount_point):
+            return repair(*self.stopped_data(), done)

@@ -8,6 +8,7 @@ import os
 import shutil
 import socket
 import threading
+from collections.abc import Callable
 
 from capsize.cluster.agent.host import RequestError
 from capsize.cluster.agent.protocol import request
@@ -17,22 +18,28 @@ EXPECTED_S = 10.0
 
 
 class Files:
-    """The files of the host. Temporary archives are made in `work_dir`."""
+    """The files of the host. Temporary archives are made in `work_dir`; `writing` is `Disk.writing`."""
 
-    def __init__(self, work_dir: str) -> None:
+    def __init__(
+        self,
+        work_dir: str,
+        writing: Callable[[str], contextlib.AbstractContextManager[object]] = contextlib.nullcontext,
+    ) -> None:
         self.work_dir = work_dir
+        self.writing = writing
 
     @request(within_s=30.0)
     def put(self, target: str, data: bytes, offset: int, mode: int | None = None) -> None:
         """Write one part of an upload; the last part has the file's mode and moves the file into place."""
         os.makedirs(os.path.dirname(target) or "/", exist_ok=True)
         part = target + ".capsize-part"
-        with open(part, "r+b" if offset else "wb") as file:
-            file.seek(offset)
-            file.write(data)
-        if mode is not None:
-            os.chmod(part, mode)
-            os.replace(part, target)
+        with self.writing(target):
+            with open(part, "r+b" if offset else "wb") as file:
+                file.seek(offset)
+                file.write(data)
+            if mode is not None:
+                os.chmod(part, mode)
+                os.replace(part, target)
 
     @request()
     def expect(self, path: str) -> tuple[int, bytes]:
@@ -53,16 +60,17 @@ class Files:
         """Move a file into place, also to another disk."""
         os.makedirs(os.path.dirname(target) or "/", exist_ok=True)
         part = target + ".capsize-part"
-        shutil.move(source, part)
-        os.chmod(part, mode)
-        os.replace(part, target)
+        with self.writing(target):
+            shutil.move(source, part)
+            os.chmod(part, mode)
+            os.replace(part, target)
 
     @request(within_s=60.0)
     def unpack(self, archive: str, target: str) -> None:
         import tarfile  # here, so that the agent starts faster
 
         os.makedirs(target, exist_ok=True)
-        with tarfile.open(archive) as tar:
+        with self.writing(target), tarfile.open(archive) as tar:
             for member in tar.getmembers():
                 path = os.path.join(target, member.name)
                 if not member.isdir() and os.path.lexists(path) and not os.path.isdir(path):
@@ -99,7 +107,8 @@ class Files:
 
     @request()
     def remove(self, path: str) -> None:
-        remove(path)
+        with self.writing(path):
+            remove(path)
 
 
 def _receive(listener: socket.socket, token: bytes, path: str) -> None:

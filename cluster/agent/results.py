@@ -66,7 +66,7 @@ class Damage(NamedTuple):
     after: int
     bit: int
     mark: int
-    """The byte at `offset` after the damage."""
+    """A checksum of the bytes around `offset` after the damage."""
     traces: dict[str, int]
     """Path of a trace -> its size at the time of the damage."""
 

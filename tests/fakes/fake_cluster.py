@@ -212,6 +212,9 @@ class FakeNode:
     def fail_fsyncs(self, count: int, files: str = "") -> None:
         self._order(f"fail-{count}")
 
+    def settle(self) -> None:
+        self._order("settle")
+
     def failed_fsyncs(self) -> int:
         return 1
 
