@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from itertools import product
 
 from capsize.checker.explain.anomalies.phrases import sentence
+from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis import legacy
 from capsize.diagnosis.root_cause.answers import what_clients_saw
 from capsize.diagnosis.root_cause.consequences import DISKS, ENDS, READS, STOPPED, can_cause
@@ -88,8 +89,15 @@ def find_root_cause(verdict: Verdict) -> RootCause:
     problems.sort(key=lambda problem: not problem.follow)  # stable: otherwise the earlier comes first
     seen = [anomalies[index] for index in sorted(left)]
     problems += [Problem(sentence, group) for sentence, group in what_clients_saw(seen, verdict.figures)]
-    problems = _crashes_in_time(problems)
+    problems = _crashes_in_time(_stalls_last(problems))
     return RootCause(tuple(problems), problems[0].sentence if problems else _without_anomalies(verdict))
+
+
+def _stalls_last(problems: Sequence[Problem]) -> list[Problem]:
+    """Move stalls behind the other problems if a client got a wrong answer: its proof does not depend on timing."""
+    if not any(problem.lead.operations or problem.seen for problem in problems):
+        return list(problems)
+    return sorted(problems, key=lambda problem: problem.lead.name in (*STOPPED, *STALLS))
 
 
 def _crashes_in_time(problems: Sequence[Problem]) -> list[Problem]:
