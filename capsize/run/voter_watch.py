@@ -11,6 +11,7 @@ from concurrent.futures import Future
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
+from capsize.cluster.roles import declared_roles
 from capsize.errors import StoreError
 from capsize.history.cluster.roster import VOTERS
 from capsize.history.recorder import Recorder
@@ -22,7 +23,7 @@ POLL_S = 0.5
 class VoterWatch:
     """A thread that asks each node for its voters, and records every change.
 
-    It runs only if the voters can change by themselves: the system moves votes, or a node began without one.
+    It runs only if the voters are in doubt: the system has roles or moves votes, or a node began without a vote.
     """
 
     def __init__(self, cluster: Cluster, recorder: Recorder) -> None:
@@ -38,7 +39,7 @@ class VoterWatch:
         system, everyone = self._cluster.system, sorted(node.name for node in self._cluster.nodes)
         if system.moves_votes:
             self._recorder.nemesis(VOTERS, {"moves_votes": True})
-        elif all(answer["voters"] == everyone for answer in at_start.values()):
+        elif not declared_roles(system.roles) and all(answer["voters"] == everyone for answer in at_start.values()):
             return
         for name, answer in at_start.items():
             self._note(name, answer["voters"])

@@ -12,7 +12,9 @@ NAMES = ["n1", "n2", "n3"]
 def watching(answers, *, moves_votes):
     """Return a watch whose thread does not run, and its lines. A node without an answer is down."""
     lines = []
-    system = SimpleNamespace(moves_votes=moves_votes, capabilities=set, members=lambda node: answers[node.name])
+    system = SimpleNamespace(
+        roles={}, moves_votes=moves_votes, capabilities=set, members=lambda node: answers[node.name]
+    )
     nodes = [SimpleNamespace(name=name) for name in NAMES]
     cluster = SimpleNamespace(system=system, system_of=lambda node: system, nodes=nodes, groups=KnownGroups(NAMES))
     watch = VoterWatch(cluster, SimpleNamespace(nemesis=lambda word, value: lines.append(value)))

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import NamedTuple
 
+from capsize.history.cluster.node_status import LETTERS, is_learner
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value, freeze
 
@@ -34,6 +35,9 @@ class Groups:
         self._hosts: dict[str, set[str]] = {}
         self._voters: set[str] = set()
         self._has_named_voters: set[str] = set()
+        self._learners: dict[str, set[str]] = {}
+        self._voted: dict[str, set[str]] = {}
+        """For each group, the nodes that have ever reported the role of a learner, and that of a voter."""
         self._dropped_ns: dict[tuple[str, str], list[int]] = {}
         self._places: dict[str, list[tuple[int, str | None]]] = {}
 
@@ -70,6 +74,13 @@ class Groups:
         if not configurations or configurations[-1].voter_sets != voter_sets:
             configurations.append(Configuration(time_ns, voter_sets))
 
+    def add_status(self, value: JsonObject) -> None:
+        """Take a `status` line."""
+        if is_learner(value.text("role")):
+            self._learners.setdefault(value.text("group"), set()).add(value.text("node"))
+        elif value.text("role") in LETTERS:
+            self._voted.setdefault(value.text("group"), set()).add(value.text("node"))
+
     def add_key(self, time_ns: int, value: JsonObject) -> None:
         """Take a `key-group` line."""
         self._places.setdefault(repr(freeze(value.get("key"))), []).append((time_ns, value.text("name") or None))
@@ -95,7 +106,21 @@ class Groups:
         configurations = self.configurations.get(name, [])
         before = [each for each in configurations if each.since_ns <= start_ns][-1:] or configurations[:1]
         during = [each for each in configurations if start_ns < each.since_ns <= end_ns]
-        return {voters for each in (*before, *during) for voters in each.voter_sets}
+        learners = self._learners.get(name, set())
+        without_vote = [learners - self._voted.get(name, set())]
+        if name not in self._has_named_voters:  # then it is not known when a learner had a vote
+            without_vote.append(learners)
+        return {
+            voters - left_out for each in (*before, *during) for voters in each.voter_sets for left_out in without_vote
+        }
+
+    def guesses_voters(self, group: str | None) -> bool:
+        """Return whether no node has named the voters of this group, or of one that it needs."""
+        return not self.required_by(group) <= self._has_named_voters
+
+    def unknown_needs(self) -> list[str]:
+        """Return the groups that another one needs, but that no node has reported."""
+        return sorted(self.required_by(None) - self.configurations.keys())
 
     def required_by(self, group: str | None) -> set[str]:
         """Return the groups that must work if this one is to serve, with itself. A key of no known group needs all."""

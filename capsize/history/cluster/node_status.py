@@ -8,6 +8,17 @@ from typing import Any
 
 LETTERS = {"leader": "L", "follower": "F", "candidate": "C"}
 """A role as nodes report it -> as traces have it."""
+LEARNERS = frozenset({"learner", "nonvoter", "nonvoting", "observer", "listener"})
+"""What Raft libraries call a replica without a vote."""
+
+
+def is_learner(role: object) -> bool:
+    """Return whether a node with this role has no vote.
+
+    >>> is_learner("Non-Voter"), is_learner("follower"), is_learner(None)
+    (True, False, False)
+    """
+    return "".join(filter(str.isalpha, str(role).lower())) in LEARNERS
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,8 @@ from typing import Any, NamedTuple
 
 from capsize.history.cluster.active_faults import ActiveFault, faults_between
 from capsize.history.cluster.fault_table import Harm
+from capsize.history.cluster.groups import is_majority_of
+from capsize.history.cluster.node_status import LETTERS, is_learner
 from capsize.history.cluster.timeline import RecordedFault, Timeline, names
 from capsize.history.json_object import JsonObject
 
@@ -166,14 +168,17 @@ class Roster:
         Nodes learn of a change at different times, so that must be so for the voters that each of them named last.
         """
         working = frozenset(nodes) - self.excused(time_ns).keys()
-        if groups := self._timeline.groups:
-            return groups.have_quorum(self._timeline.group, working, self._nodes, time_ns)
         last = {node: voters for at_ns, node, voters in self._named if at_ns <= time_ns}
+        if groups := self._timeline.groups:
+            group = self._timeline.group
+            if groups.guesses_voters(group) and not all(is_majority_of(voters, working) for voters in last.values()):
+                return False
+            return groups.have_quorum(group, working, self._nodes, time_ns)
         possible = [voters for node, voters in last.items() if node is None or node in working]
         if not possible and self.moves_votes:  # any three nodes may be the voters
             return len(self._nodes - working) <= (1 if len(self._nodes) >= MIN_VOTERS else 0)
-        possible = possible or list(last.values()) or self._first_and_last or [self._nodes]
-        return all(2 * len(voters & working) > len(voters) for voters in possible)
+        possible = possible or list(last.values()) or self._first_and_last or self._guessed_voters(time_ns)
+        return all(is_majority_of(voters, working) for voters in possible)
 
     def may_be_majority(self, nodes: Collection[str], start_ns: int, end_ns: int, group: str | None = None) -> bool:
         """Return whether these nodes may have held a majority of the votes at some time of the closed interval.
@@ -187,8 +192,49 @@ class Roster:
         possible = [*last.values(), *later]
         if not possible and self.moves_votes:
             return 2 * len(nodes) > min(len(self._nodes), MIN_VOTERS)
-        possible = possible or self._first_and_last or [self._nodes - self._not_joined(start_ns).difference(nodes)]
-        return any(2 * len(voters.intersection(nodes)) > len(voters) for voters in possible)
+        absent = self._not_joined(start_ns).difference(nodes)
+        possible = possible or self._first_and_last or [voters - absent for voters in self._guessed_voters(start_ns)]
+        return any(is_majority_of(voters, nodes) for voters in possible)
+
+    @property
+    def guesses_among_roles(self) -> bool:
+        """Whether the nodes have several roles, and the run does not know which of them vote."""
+        return len(self._roles) > 1 and not (self._timeline.groups or self._named or self._first_and_last)
+
+    def _guessed_voters(self, time_ns: int) -> list[frozenset[str]]:
+        """Return the sets of nodes that may be the voters, if no node names them: each role without its learners."""
+        learners = {node: is_one for at_ns, node, is_one in self._learner_changes if at_ns <= time_ns}
+        voting = frozenset(node for node in self._nodes if not learners.get(node))
+        return [role & voting for role in self._roles if role & voting] or [self._nodes]
+
+    @cached_property
+    def _roles(self) -> list[frozenset[str]]:
+        """The nodes of each role that may vote. If statuses show followers, nodes without a term or role do not.
+
+        A role that is wholly outside Raft stays: its nodes may hold the data.
+        """
+        declared = JsonObject.of(next((line.value for line in self._timeline.lines("liveness")), None))
+        roles = [frozenset(declared.child("roles").texts(name)) for name in declared.child("roles")]
+        without_clients = frozenset(declared.texts("without_clients"))  # all that earlier releases recorded of roles
+        roles = roles or [without_clients, self._nodes - without_clients]
+        statuses = self._timeline.statuses
+        outside = set[str]()
+        if any(status.role == "follower" for status in statuses):
+            in_raft = {status.node for status in statuses if status.role in LETTERS or status.term is not None}
+            outside = {status.node for status in statuses} - in_raft
+        return [role - outside or role for role in roles if role]
+
+    @cached_property
+    def _learner_changes(self) -> list[tuple[int, str, bool]]:
+        """From when on which node reported the role of a learner, or of a voter. Its first one holds from the start."""
+        changes: list[tuple[int, str, bool]] = []
+        last: dict[str, bool] = {}
+        for status in self._timeline.statuses:
+            is_one = is_learner(status.role)
+            if (is_one or status.role in LETTERS) and last.get(status.node) != is_one:
+                changes.append((status.time_ns if status.node in last else 0, status.node, is_one))
+                last[status.node] = is_one
+        return changes
 
     def _not_joined(self, time_ns: int) -> frozenset[str]:
         """Return the nodes that may not have joined by then: others had given a status with a term, and they had not.
@@ -206,6 +252,7 @@ class Roster:
     def changes_ns(self) -> list[int]:
         """The times at which `is_majority` or `excused` may change, in order."""
         moves_ns = self._timeline.groups.changes_ns(self._timeline.group)
+        moves_ns |= {at_ns for at_ns, _, _ in self._learner_changes if at_ns}
         return sorted(
             {*moves_ns, *(at_ns for at_ns, _, _ in self._named), *(excuse.since_ns for _, excuse in self._excuses)}
         )

@@ -128,6 +128,11 @@ class RecordedFault:
         return self.last[phase].detail if phase in self.last else {}
 
     @property
+    def group(self) -> str | None:
+        """The Raft group that it aimed at, if the system has several."""
+        return JsonObject(self.detail("intend")).text("group") or None
+
+    @property
     def start_ns(self) -> int:
         """When the nemesis began to inject it, or skipped it. The line `inject` is written only when that is done."""
         intent = self.last.get("intend")
@@ -182,6 +187,8 @@ class Timeline:
         """Take the next line and return it; None if it is skipped. Without a time, it gets that of the line before."""
         time_ns, word, value = integer(event.get("time_ns")), str(event.get("f", "fault")), event.get("value")
         self.words.add(word)
+        if word == "status" and self._reads_groups:
+            self.groups.add_status(JsonObject.of(value))
         if not isinstance(value, Mapping) or (word in OF_ONE_GROUP and group_of_event(event) != self.group):
             return None
         self._time_ns = self._time_ns if time_ns is None else time_ns
