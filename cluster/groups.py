@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.errors import AdapterError
+from capsize.history.cluster.node_status import is_learner
 
 
 class KnownGroups:
@@ -21,6 +22,8 @@ class KnownGroups:
         """Whether `status` has ever answered with `groups`."""
         self.in_use = frozenset[str]()
         """The groups that hold the keys of the latest requests."""
+        self.written = frozenset[str]()
+        """The groups that the next fault should aim at, because clients are changing their keys."""
         self.members: tuple[str, ...] = tuple(nodes)
         """The voters of a system that names no groups."""
         self._nodes = tuple(nodes)
@@ -44,14 +47,15 @@ class KnownGroups:
             return sorted({name for groups in self._answers.values() for name in groups})
 
     def voters(self, group: str | None) -> tuple[str, ...]:
-        """Return the voters that the group's latest leader names, else another node; else the nodes that have it."""
+        """Return the voters that the group's latest leader names, else another node; else its replicas but learners."""
         if group is None:
             return self.members
         with self._lock:
             replicas = {node: groups[group] for node, groups in reversed(self._answers.items()) if group in groups}
         naming = [status for status in replicas.values() if status.voters]
         latest = max(naming, key=lambda status: (status.term or 0, status.role == "leader"), default=None)
-        return tuple(node for node in self._nodes if node in (replicas if latest is None else latest.voters))
+        voting = [node for node, status in replicas.items() if not is_learner(status.role)]
+        return tuple(node for node in self._nodes if node in (voting if latest is None else latest.voters))
 
     def voter_sets(self) -> set[tuple[str, ...]]:
         """Return the voters of every group."""

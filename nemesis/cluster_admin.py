@@ -15,13 +15,12 @@ from typing import TypeVar
 
 from capsize.checker.cluster.readmission import MIN_REFUSED_S
 from capsize.cluster.client import BoundedClient
-from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
+from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import AdapterError, CapsizeError, DefiniteError, in_words
-from capsize.history.operation import Invocation
 from capsize.nemesis.state.elections import Elections
 from capsize.raft.runtime.client import NotDone
 
@@ -314,14 +313,21 @@ class ClusterAdmin:
         """Return whether some nodes are upgraded, and others are not."""
         return 0 < len(self._cluster.upgraded) < len(self._cluster.nodes)
 
+    def can_write(self) -> bool:
+        """Return whether the workload has a spare object."""
+        return self._cluster.probe_requests.change(1) is not None
+
     def write(self, name: str) -> None:
-        """Write the key `capsize-ready` through a new client of `name`; raises what the client does."""
+        """Change the workload's spare object through a new client of `name`; raises what the client does."""
         number = next(self._writes)
+        change = self._cluster.probe_requests.change(number)
+        if change is None:
+            raise CapsizeError("the workload has no change that its load would not notice")
         node, serving = self.node(name), self._cluster.client_nodes
         client = self.system.client(node if node in serving else serving[0], READY_PROCESS + number)
         with contextlib.closing(BoundedClient(client, WRITE_S)) as bounded:
             bounded.open()
-            bounded.invoke(Invocation("write", READY_KEY, number))
+            bounded.invoke(change)
 
     def force_alone(self, name: str) -> None:
         """Make the next start of the stopped node a cluster of one."""

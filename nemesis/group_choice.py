@@ -20,7 +20,7 @@ class GroupChoice:
     def choose(self, groups: KnownGroups, nodes: Collection[str], min_voters: int, rng: random.Random) -> str | None:
         """Return a group with a voter among `nodes`, if possible with `min_voters` there; None if there is none.
 
-        Groups that clients use come first: a fault in an idle group shows little.
+        Groups that clients are writing come first: a fault in an idle group shows little.
         """
         sizes = {name: len(set(groups.voters(name)).intersection(nodes)) for name in groups.names}
         names = [name for name in sizes if sizes[name] >= min_voters] or [name for name in sizes if sizes[name]]
@@ -28,6 +28,9 @@ class GroupChoice:
             return None
         rng.shuffle(names)
         with self._lock:
-            chosen = min(names, key=lambda name: (self._turns[kind_of(name)], name not in groups.in_use))
+            chosen = min(
+                names,
+                key=lambda name: (self._turns[kind_of(name)], name not in groups.written, name not in groups.in_use),
+            )
             self._turns[kind_of(chosen)] += 1
         return chosen

@@ -17,10 +17,12 @@ from capsize.checker.liveness.duty import BLIND_WRITES, MIN_FAILED, NEED_A_VALUE
 from capsize.checker.liveness.tally import Tally
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Outcome, Value, freeze, keys_of
+from capsize.run.change_kinds import MIN_REFUSALS, ChangeKinds
 from capsize.run.clients.worker import error_text
 
 MAX_KEYS = 1_000
 """Of more keys, the latest are duties."""
+MAX_KINDS_ON_KEYS = 500
 UNCONDITIONAL = (*BLIND_WRITES, "add", "enqueue", "send", "txn")
 """Changes that no key refuses for good. One key may do so with others: a lock stays held, a queue stays empty."""
 _NUMBERED_WORD = re.compile(r"\b\w*\d\w*")
@@ -41,11 +43,18 @@ class Duties:
     """Safe from any thread. `reads` change nothing; the first of them is the final read.
 
     `has_known_model`: a built-in model checks the run, so capsize knows what the operations mean.
+    `answers_refusals`: the workload promises that a healthy server answers every request.
     """
 
-    def __init__(self, reads: Sequence[str], max_pause_ns: int, *, has_known_model: bool) -> None:
+    def __init__(
+        self, reads: Sequence[str], max_pause_ns: int, *, has_known_model: bool, answers_refusals: bool = False
+    ) -> None:
         self.writes, self.reads = Tally(max_pause_ns), Tally(max_pause_ns)
         self._reads, self._has_known_model = reads, has_known_model
+        self._answers_refusals = answers_refusals
+        self._changes = ChangeKinds()
+        self._repeatable: set[str] = set()
+        """The kinds of which an old request has succeeded again after the final reads."""
         self._lock = threading.Lock()
         self._kinds: dict[str, Tally] = defaultdict(lambda: Tally(max_pause_ns))
         self._first_nodes: dict[str, set[str]] = defaultdict(set)
@@ -64,13 +73,19 @@ class Duties:
         """Return the tally of all reads or of all writes, whichever the duty belongs to. Transactions are writes."""
         return self.reads if duty.is_read and duty.f != "txn" else self.writes
 
+    def is_read(self, op: Invocation) -> bool:
+        """Return whether the request changes nothing."""
+        return op.f in self._reads or _only_reads(op)
+
     def add(self, op: Invocation, node: str, outcome: Outcome, now_ns: int, error: str, *, not_leader: bool) -> None:
         """Count a completed request of the workload."""
-        kind, keys = Duty(op.f, is_read=op.f in self._reads or _only_reads(op)), [freeze(key) for key in keys_of(op)]
+        kind, keys = Duty(op.f, is_read=self.is_read(op)), [freeze(key) for key in keys_of(op)]
         duties = [Duty(op.f, at, key, kind.is_read) for key in dict.fromkeys((None, *keys)) for at in (None, node)]
         with self._lock:
             for tally in (self.tally(kind), self._kinds[op.f]):
                 tally.add(node, outcome, now_ns, op, not_leader=not_leader)
+            if not kind.is_read:
+                self._changes.add(op.f, freeze(op.key), node, outcome)
             if outcome == "ok":
                 self._add_success(kind, op, node, keys)
                 for duty in duties:
@@ -96,6 +111,41 @@ class Duties:
         if not self.writes.failed_ns and not self.reads.failed_ns:
             self._first_nodes[op.f].add(node)
 
+    def note_repeated(self, f: str) -> None:
+        """Note that a probe has repeated an old request of this kind with success."""
+        self._repeatable.add(f)
+
+    # -- operations that capsize does not know -----------------------------------------------------------------------
+    def dependable_kinds(self, *, on_new_keys: bool = False) -> list[str]:
+        """Return the kinds of changes that a probe may take from the load."""
+        with self._lock:
+            kinds = self._changes.kinds.items()
+            if self._answers_refusals:
+                return [f for f, kind in kinds if kind.longest_streak]
+            return [f for f, kind in kinds if (kind.suits_new_keys if on_new_keys else kind.is_dependable)]
+
+    def needs_new_key(self, duty: Duty) -> bool:
+        """Return whether only requests for new keys can prove a stall of this duty."""
+        if duty.f is None or duty.key is not None or duty.is_read or self._has_known_model:
+            return False
+        with self._lock:
+            kind = self._changes.kinds[duty.f]
+            return kind.suits_new_keys and kind.is_never_refused and not self._cannot_be_refused(duty)
+
+    def answers_no_change(self, node: str) -> bool:
+        """Return whether the node has left the last request of each of several kinds unanswered."""
+        with self._lock:
+            return self._changes.answers_none(node)
+
+    def _is_always_answered(self, f: str) -> bool:
+        """Return whether the workload promises an answer, and its client has not reported refusals as failures."""
+        return self._answers_refusals and self._changes.kinds[f].passed_refusals_of_key < MIN_REFUSALS
+
+    def _never_waits(self, f: str) -> bool:
+        """Return whether the load has shown that this kind does not wait for the state of its key, as a lock does."""
+        kind = self._changes.kinds[f]
+        return not self._has_known_model and kind.follows_itself and kind.is_never_refused
+
     # -- what is owed ------------------------------------------------------------------------------------------------
     def owed(self, healed_ns: int, *, by_hand: bool) -> list[Duty]:
         """Return the duties, the widest first. `by_hand`: a test chose the requests, and may want them refused."""
@@ -104,11 +154,23 @@ class Duties:
             keys = [key for key in self._examples if key is not None][-MAX_KEYS:]
             for key in keys:
                 duties += [Duty(f, key=key) for f in UNCONDITIONAL if f in self._examples[key]][:1]
+            duties += self._kinds_on_keys(keys)
             duties += [duty for duty in self._failures if self._is_suspect(duty, healed_ns)][-MAX_KEYS:]
             duties = [duty for duty in dict.fromkeys(duties) if self._is_owed(duty)]
             if by_hand:
                 duties = [duty for duty in duties if duty in self._served_ns and self._cannot_be_refused(duty)]
         return sorted(duties, key=lambda duty: (duty.key is not None, duty.node is not None))
+
+    def _kinds_on_keys(self, keys: Sequence[Value]) -> list[Duty]:
+        """Return the workload's own kinds on each key; of too many, a sample from the oldest key to the newest."""
+        duties = [
+            Duty(f, key=key)
+            for key in keys
+            for f in self._examples[key]
+            if self._is_always_answered(f) or (f not in UNCONDITIONAL and self._never_waits(f))
+        ]
+        size = min(len(duties), MAX_KINDS_ON_KEYS)
+        return [duties[number * len(duties) // size] for number in range(size)]
 
     def _is_suspect(self, duty: Duty, healed_ns: int) -> bool:
         """Return whether a combination is worth a request, after its last ones have failed."""
@@ -126,7 +188,7 @@ class Duties:
                 return False
         if duty.key is None:
             return bool(self._keys(duty))
-        return self._cannot_be_refused(duty) or (f in UNCONDITIONAL and f in self._repeated)
+        return self._cannot_be_refused(duty) or (f in UNCONDITIONAL and f in self._repeated) or self._never_waits(f)
 
     # -- how to ask for it -------------------------------------------------------------------------------------------
     def requests(self, duty: Duty, number: int) -> list[Invocation]:
@@ -143,7 +205,7 @@ class Duties:
             if op.f == "cas" and isinstance(op.value, tuple | list):
                 op = replace(op, value=(overwrite.value, op.value[-1]))
             return [overwrite, op]
-        if duty.is_read or op.f in UNCONDITIONAL:
+        if duty.is_read or op.f in UNCONDITIONAL or self._answers_refusals:
             return [op]
         return [*list(examples.values())[:1], op]  # an `acquire` before a `release`, an `enqueue` before a `dequeue`
 
@@ -168,15 +230,24 @@ class Duties:
         return next((op for f, op in examples.items() if f in OVERWRITES and f in self._repeated), None)
 
     # -- what a failure means ----------------------------------------------------------------------------------------
-    def is_certain(self, duty: Duty) -> bool:
+    def is_certain(self, duty: Duty, error: BaseException | None = None) -> bool:
         """Return whether failed requests prove a stall. A node that never served a key may not hold that key."""
         if duty.f is None:
             return True
         with self._lock:
-            return self._cannot_be_refused(duty) and (duty.node is None or duty in self._served_ns)
+            is_owed = self._cannot_be_refused(duty) or (error is not None and self._must_be_answered(duty, error))
+            return is_owed and (duty.node is None or duty in self._served_ns)
+
+    def _must_be_answered(self, duty: Duty, error: BaseException) -> bool:
+        """Return whether a key gave no answer to a kind that other keys have just answered, and that never waits."""
+        if duty.key is None or duty.f in UNCONDITIONAL or isinstance(error, DefiniteError):
+            return False
+        return duty.f in self._repeatable and self._never_waits(str(duty.f))
 
     def _cannot_be_refused(self, duty: Duty) -> bool:
         """Return whether the requests for the duty succeed in any state of their key."""
+        if self._answers_refusals:
+            return self._is_always_answered(str(duty.f))
         if duty.is_read:
             return duty.f in (*self._reads[:1], "txn")
         if self._is_prepared(duty.f):
@@ -189,13 +260,15 @@ class Duties:
         That is assumed unless the workload's last requests failed in the same way. Errors are compared, not read.
         """
         with self._lock:
-            if duty.f is None or self._cannot_be_refused(duty):
+            if duty.f is None or self._cannot_be_refused(duty) or self._must_be_answered(duty, error):
                 return False
             errors = self._failures.get(duty, Failures(0)).errors
             if isinstance(error, TimeoutError):  # its text depends on which timer was first
                 return errors.total() < MIN_FAILED
             if not isinstance(error, DefiniteError):
                 return errors[_signature(error_text(error))] < MIN_FAILED
+            if duty.key is not None and duty.f not in UNCONDITIONAL:  # this one key may be sold out
+                return True
             signature = _signature(str(error))
             is_usual = duty.f not in UNCONDITIONAL and signature in self._passing_errors[duty.f]
             return is_usual or errors[signature] < MIN_FAILED

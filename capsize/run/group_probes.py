@@ -7,8 +7,10 @@ from collections.abc import Callable
 
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
+from capsize.run.group_load import GroupLoad
 from capsize.run.key_groups import KeyGroups
 from capsize.run.write_probes import Probes
+from capsize.workloads.framework.kept_keys import KeptKeys
 
 
 class GroupProbes:
@@ -21,7 +23,11 @@ class GroupProbes:
         self._probes: dict[str, tuple[Probes, set[str]]] = {}
         """For each group its probes, and all voters that it has had since they were made."""
         self._lock = threading.Lock()
+        kept = KeptKeys()
+        self._load = GroupLoad(whole.cluster.groups, recorder, kept)
         if whole.cluster.groups.are_named:
+            if whole.clients is not None:
+                whole.clients.workload.kept_keys = kept
             recorder.listeners.append(self._count)
             self.keys.start()
 
@@ -36,14 +42,16 @@ class GroupProbes:
                 self._forget(group)
                 continue
             earlier_voters.update(voters)
-            probes.key = self.keys.probe_keys.get(group, probes.key)
+            probes.choice.key = self.keys.probe_keys.get(group, probes.choice.key)
             current.append(probes)
         return [*current, self.whole]
 
     def look_up_again(self, probes: Probes) -> None:
         """Have the keys of these probes looked up: they may fail because a key has moved to a group without quorum."""
         if probes.group is not None:
-            self.keys.look_up(probes.key)
+            spare = probes.choice.key
+            if spare is not None and (change := probes.cluster.probe_requests.change(1, spare)):
+                self.keys.look_up(change.key)
             if probes.reads.last_request is not None:
                 self.keys.look_up(probes.reads.last_request.key)
 
@@ -63,6 +71,8 @@ class GroupProbes:
                 self._probes[group][0].numbers = self.whole.numbers
             probes, _ = self._probes[group]
         probes.count(op, node, outcome, error, not_leader)
+        if not probes.duties.is_read(op):
+            self._load.note_change(op.key, group, probes.clock.now_ns())
 
     def _forget(self, group: str) -> None:
         """Begin anew with a group that has lost a key or a voter: it need not serve again what it has served."""

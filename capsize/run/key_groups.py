@@ -33,7 +33,7 @@ class KeyGroups:
 
     def __init__(self, cluster: Cluster, recorder: Recorder, on_move: Callable[[str], object]) -> None:
         self.probe_keys: dict[str, str] = {}
-        """For each group, a key of it that no workload uses."""
+        """For each group, the name of a spare object in it."""
         self.error: str | None = None
         """Why the adapter's hook fails, as long as it has never answered."""
         self._cluster, self._recorder, self._on_move = cluster, recorder, on_move
@@ -99,11 +99,14 @@ class KeyGroups:
             self._searched |= new
             self._tried.clear()
         for key in self._untried_probe_keys():
-            group = self._ask(key)
+            change = self._cluster.probe_requests.change(1, key)
+            if change is None:
+                return
+            group = self._ask(change.key)
             self._tried.add(key)
             if group is not None and self.probe_keys.setdefault(group, key) == key:
-                self._groups.setdefault(repr(key), group)
-                self._note(key, group)
+                self._groups.setdefault(repr(change.key), group)
+                self._note(change.key, group)
             if time.monotonic() >= until:
                 return
 

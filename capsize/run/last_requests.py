@@ -24,7 +24,7 @@ from capsize.errors import DefiniteError, NotLeader
 from capsize.run.attempts import Attempts
 from capsize.run.deadlines import MARGIN_NS, Deadline
 from capsize.run.teardown import is_running
-from capsize.run.write_probes import Probes
+from capsize.run.write_probes import Failure, Probes
 
 POLL_S = 0.03
 RETRY_S = 0.2
@@ -44,7 +44,7 @@ class LastRequests:
         self._node_s = probes.limits.after_heal_s(of_cluster=False)
         self._cluster_s = probes.limits.after_heal_s(of_cluster=not has_stalled)
         self._has_stalled = has_stalled
-        self._has_failed = False
+        self._has_failed = self._has_written = False
         self._living = probes.limits.with_clients(probes.nodes)
         self._excused: set[str] = set()
         """The nodes that owe nothing, or nothing more because they already have a stall."""
@@ -71,10 +71,13 @@ class LastRequests:
 
         The first group that fails ends them: each further one could take as long.
         """
+        for probes in (*groups, self._probes):
+            probes.choice.is_after_final_reads = True
+        at_once = 1 if self._probes.starts_programs else GROUPS_AT_ONCE  # the load has left only a few programs
         lasts = [self._of_group(probes) for probes in groups if probes.group is not None and probes.can_write]
         lasts = [last for last in lasts if not last.is_hopeless()]
-        for first in range(0, len(lasts), GROUPS_AT_ONCE):
-            batch = lasts[first : first + GROUPS_AT_ONCE]
+        for first in range(0, len(lasts), at_once):
+            batch = lasts[first : first + at_once]
             caught_up = [task.result() for task in [in_background("group", last._send) for last in batch]]
             if not all(caught_up) or any(last._has_failed for last in batch) or self._interrupted.is_set():
                 return all(caught_up)
@@ -89,21 +92,23 @@ class LastRequests:
         probes, dead = self._probes, self.dead()
         self._living = [node for node in self._living if node not in dead]
         self._excused = probes.deadlines.excused() | dead
-        if probes.limits.spans_groups:  # a node need not serve every group
+        writes = self._attempts(Duty(), self._cluster_s) if probes.can_write else []
+        if writes and self._insist({Duty(): writes}, self._healed_ns):
+            return True
+        self._has_written = any(each.is_served for each in writes)
+        excused_members = set(self._excused)
+        if not probes.nodes_owe:
             self._excused.update(probes.nodes)
-        if not probes.can_write:
+        if not self._has_written:
             self._ask_for_duties()
             return True
-        writes = self._attempts(Duty(), self._cluster_s)
-        if self._insist({Duty(): writes}, self._healed_ns):
-            return True
-        caught_up = in_background("members", partial(self._wait_for_members, set(self._excused)))
+        caught_up = in_background("members", partial(self._wait_for_members, excused_members))
         followers = [each for each in writes if probes.writes.has_served_as_follower(each.node)]
         of_nodes = {Duty(node=each.node): [each] for each in followers if each.node not in self._excused}
         for each in followers:
             each.limit_s = self._node_s
         for duty in self._insist(of_nodes, self._healed_ns):
-            self._record_unserved(duty, self._healed_ns)
+            self._record_unserved(duty, self._healed_ns, of_nodes[duty])
             self._excused.update(duty.own_nodes)
         self._ask_for_duties()
         return caught_up.result()
@@ -139,18 +144,19 @@ class LastRequests:
             if left[0].node is not None:  # nodes often fail in the same way
                 batch = [duty for duty in left if replace(duty, node=left[0].node) == left[0]]
             left = [duty for duty in left if duty not in batch]
-            unserved = self._insist({duty: self._attempts(duty, self._node_s) for duty in batch}, since_ns)
-            for duty in unserved:
-                self._record_unserved(duty, since_ns)
+            attempts = {duty: self._attempts(duty, self._node_s) for duty in batch}
+            for duty in self._insist(attempts, since_ns):
+                self._record_unserved(duty, since_ns, attempts[duty])
                 left = []
         probes.record(DUTIES, {"owed": len(owed), "left": len(left)})
 
-    def _record_unserved(self, duty: Duty, since_ns: int) -> None:
-        probes = self._probes
+    def _record_unserved(self, duty: Duty, since_ns: int, attempts: Sequence[Attempts]) -> None:
+        probes, errors = self._probes, [each.failure.error for each in attempts if each.failure is not None]
+        must_succeed = probes.choice.uses_new_keys(duty) or any(probes.duties.is_certain(duty, each) for each in errors)
         # Without another write beside it, the stall may be an election, whose limit is longer.
-        is_certain = probes.can_write and probes.duties.is_certain(duty)
+        is_certain = self._has_written and must_succeed
         value: dict[str, Any] = {**duty.to_json(), "since_ns": since_ns, "is_certain": is_certain}
-        if probes.can_write:
+        if self._has_written:
             value["other_ns"] = probes.writes.last_served_ns
         probes.record(UNSERVED, value)
 
@@ -169,10 +175,11 @@ class LastRequests:
                         return
                     try:
                         if duty not in cleared:
-                            probes.ask(client, duty, 2 * number)
+                            probes.ask(client, probes.choice.repetition(duty, 2 * number))
+                            probes.duties.note_repeated(str(duty.f))
                         cleared.update((duty, replace(duty, node=None)))
                     except DefiniteError as error:
-                        if self._is_excuse(duty, node, error):
+                        if self._is_excuse(duty, node, Failure(error, None)):
                             cleared.add(duty)
 
         serving = self._serving()
@@ -194,13 +201,17 @@ class LastRequests:
                 return serving
         return self._living
 
-    def _is_excuse(self, duty: Duty, node: str, error: Exception | None) -> bool:
-        """Return whether an error clears the duty. A node that serves nothing says no to everything."""
-        if isinstance(error, NotLeader):
-            return duty.node is not None
-        if error is None or (duty.node is None and node not in self._serving()):
+    def _is_excuse(self, duty: Duty, node: str, failure: Failure | None) -> bool:
+        """Return whether a failure clears the duty. A node that serves nothing says no to everything."""
+        if failure is None:
             return False
-        return self._probes.duties.is_honest_no(duty, error)
+        if isinstance(failure.error, NotLeader):
+            return duty.node is not None
+        if duty.node is None and node not in self._serving():
+            return False
+        if failure.is_refusal:
+            return True
+        return not self._probes.choice.uses_new_keys(duty) and self._probes.duties.is_honest_no(duty, failure.error)
 
     def _attempts(self, duty: Duty, limit_s: float) -> list[Attempts]:
         """Return attempts through every node that may serve the duty."""
@@ -214,7 +225,7 @@ class LastRequests:
         def advance() -> bool:
             for duty, its in list(left.items()):
                 deadline_ns = max(least_ns, self._duty_end_ns(duty, since_ns))
-                if any(each.is_served or self._is_excuse(duty, each.node, each.error) for each in its):
+                if any(each.is_served or self._is_excuse(duty, each.node, each.failure) for each in its):
                     del left[duty]
                 elif all(each.has_failed(deadline_ns) for each in its):
                     del left[duty]
@@ -232,7 +243,7 @@ class LastRequests:
     def _write_control(self, duty: Duty, since_ns: int) -> None:
         """Show in the second half of the limit that the cluster still takes other writes."""
         probes, half_ns = self._probes, since_ns + ns(self._node_s / 2)
-        if duty != Duty() and probes.can_write and probes.writes.last_served_ns < half_ns <= self._now_ns():
+        if duty != Duty() and self._has_written and probes.writes.last_served_ns < half_ns <= self._now_ns():
             probes.write_beside(self._living)
 
     def _duty_end_ns(self, duty: Duty, since_ns: int) -> int:

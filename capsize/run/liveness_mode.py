@@ -70,7 +70,7 @@ class Experiment:
     @property
     def has_waited(self) -> bool:
         """Whether a probe has failed, or took so long that another one began."""
-        return any(each.error is not None or each.count > 1 for each in self.attempts.values())
+        return any(each.failure is not None or each.count > 1 for each in self.attempts.values())
 
 
 class LivenessMode:
@@ -105,6 +105,8 @@ class LivenessMode:
         self._ending.set()
         if self._thread.ident is not None:
             self._thread.join()
+        if clients := self._groups.whole.clients:
+            clients.end_probes()
 
     # -- the pace of faults ------------------------------------------------------------------------------------------
     def owed(self) -> bool:
@@ -157,7 +159,7 @@ class LivenessMode:
         since_ns = max(start_ns, reads.last_served_by_ns(side))
         if reads.last_request is not None and any(reads.failed_ns.get(node, 0) > since_ns for node in majority):
             yield Suspect(READS_STALLED, tuple(majority), since_ns, limits.node_s)
-        for node in () if limits.spans_groups else majority:  # a node need not serve every group
+        for node in majority if probes.nodes_owe else ():
             if writes.owes(node) and (probes.group is None or writes.is_failing(node)):
                 since_ns = max(start_ns, writes.served_ns[node], writes.not_leader_ns.get(node, 0))
                 yield Suspect(NODE_STALLED, (node,), since_ns, limits.node_s)
@@ -171,8 +173,11 @@ class LivenessMode:
         start_ns = max(start_ns, self._began_ns, self._not_before_ns.get(probes.group, 0))
         duties = self._expected_service(probes, majority, side, start_ns, probes.writes.serving_since_ns)
         suspects = [suspect for suspect in duties if suspect.since_ns <= overdue_ns]
-        if probes.group is not None and (self._experiment is None or not probes.can_write):
+        if probes.group is not None and (self._experiment is None or not probes.choice.has_spare_object):
             suspects = [suspect for suspect in suspects if self._is_awaited(probes, suspect, overdue_ns)]
+        if not probes.choice.has_spare_object and not probes.cluster.probe_requests.answers_refusals:
+            # A client that gets answers must keep its requests: the next one may release a lock.
+            suspects = [each for each in suspects if any(map(probes.duties.tally(each.duty).is_failing, each.nodes))]
         return [suspect for suspect in suspects if suspect.name == MAJORITY_STALLED] or suspects
 
     def _is_awaited(self, probes: Probes, suspect: Suspect, overdue_ns: int) -> bool:
@@ -182,7 +187,7 @@ class LivenessMode:
             return any(map(tally.is_failing, suspect.nodes))
         # Only a probe can end the wait for a group that the clients have left.
         unserved_ns = tally.unserved_since_ns
-        return probes.can_write and unserved_ns is not None and unserved_ns <= overdue_ns
+        return probes.choice.has_spare_object and unserved_ns is not None and unserved_ns <= overdue_ns
 
     # -- the experiment ----------------------------------------------------------------------------------------------
     def _watch(self) -> None:
@@ -265,7 +270,9 @@ class LivenessMode:
             faults = f" with {joined(experiment.period.faults)}" if experiment.period.faults else ""
             self._log(f"liveness  the faults stand still{faults}; waiting for {self.waits_for}")
         is_quiet = now_ns - probes.writes.last_served_ns > ns(self._limits.suspect_s / 3)
-        if is_quiet and experiment.suspects[0].name != MAJORITY_STALLED:  # the workload may have few writes
+        if (
+            is_quiet and probes.can_write and experiment.suspects[0].name != MAJORITY_STALLED
+        ):  # the workload may have few writes
             probes.write_beside(experiment.period.majority)
         if experiment.has_waited or now_ns - experiment.call_ns >= ns(RECENT_S):
             probes.measure(experiment.period.majority)

@@ -14,25 +14,28 @@ import time
 from collections.abc import Callable, Collection, Generator, Sequence
 from concurrent.futures import Future, wait
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from capsize.checker.liveness import limits as limits_line
 from capsize.checker.liveness import vitals
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import CLAIMS, DEFAULT_START_S, ELECTIONS, Limits, ns
-from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
+from capsize.checker.liveness.requests import KEY_PROBE, MAY_BE_REFUSED, MIN_PROBES, READ_PROBE, UNSENT, WRITE_PROBE
 from capsize.checker.models import MODELS, Model
 from capsize.cluster.client import GRACE_S, BoundedClient, Client, in_background
-from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
+from capsize.cluster.cluster import READY_PROCESS, Cluster
+from capsize.cluster.protocols.json_lines import is_answer
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import CapsizeError, DefiniteError, NotLeader, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
+from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.worker import error_text, is_client_bug
 from capsize.run.deadlines import Deadlines
 from capsize.run.duties import Duties
 from capsize.run.machine_watch import note_error
+from capsize.run.probe_choice import ProbeChoice, ProbeRequest
 
 log = logging.getLogger(__name__)
 
@@ -64,10 +67,37 @@ def choose_limits(system: System, recovery_s: float, first_start_s: float) -> Li
     )
 
 
+def _roles(cluster: Cluster) -> dict[str, Any]:
+    """Return the field of the `liveness` line that has the nodes of each role, if there are roles."""
+    roles: dict[str, list[str]] = {}
+    for node in cluster.nodes:
+        if node.role:
+            roles.setdefault(node.role, []).append(node.name)
+    return {"roles": roles} if roles else {}
+
+
 def _log_failure(task: Future[Any]) -> None:
     """Log the error of a background task. No caller reads its result, so only its missing line would show."""
     if error := task.exception():
         log.debug("a probe or a measurement broke", exc_info=error)
+
+
+class Sent(NamedTuple):
+    """How the request of a probe ended."""
+
+    asked_ns: int | None
+    """None if its client did not open."""
+    error: BaseException | None
+
+
+class Failure(NamedTuple):
+    """Why a probe failed."""
+
+    error: BaseException
+    doubt: str | None
+    """Why that proves no stall."""
+    is_refusal: bool = False
+    """Whether the node answered "no", and capsize has no request that it would have to accept."""
 
 
 class Probes:
@@ -87,17 +117,22 @@ class Probes:
         timeout_s: float,
         model: type[Model[Any]] | None = None,
         group: str | None = None,
+        clients: ClientPool | None = None,
     ) -> None:
-        self.group = group
-        self.key = READY_KEY if group is None else None
-        """The key that probes write; None as long as none is known in the group."""
+        self.group, self.clients = group, clients
         self.cluster, self.clock, self.limits = cluster, clock, limits
         self.nodes = tuple(node.name for node in cluster.nodes)
-        self.duties = Duties(reads, ns(limits.suspect_s), has_known_model=model in MODELS.values())
+        self.duties = Duties(
+            reads,
+            ns(limits.suspect_s),
+            has_known_model=model in MODELS.values(),
+            answers_refusals=cluster.probe_requests.answers_refusals,
+        )
+        self.choice = ProbeChoice(cluster.probe_requests, self.duties, clients, group)
         self.writes, self.reads = self.duties.writes, self.duties.reads
         self.deadlines = Deadlines(recorder, clock, self.nodes, limits, self.writes, group)
         self._recorder = recorder
-        self._timeout_s = max(timeout_s, PROBE_TIMEOUT_S)
+        self._load_timeout_s = timeout_s
         self._slowest_s = 0.0
         """The longest time that a probe has needed to succeed after the last heal."""
         self._clients: set[Client] = set()
@@ -108,12 +143,22 @@ class Probes:
         self._is_closed = False
         if group is None:
             recorder.listeners.append(self.count)
-            recorder.nemesis(limits_line.LINE, limits.to_json())
+            recorder.nemesis(limits_line.LINE, limits.to_json() | _roles(cluster))
 
     @property
     def can_write(self) -> bool:
-        """Whether capsize can send writes of its own."""
-        return self.key is not None and "write" not in self.cluster.system.lacks
+        """Whether capsize can send changes of its own."""
+        return self.choice.has_change
+
+    @property
+    def starts_programs(self) -> bool:
+        """Whether a probe may have to start a program, which takes CPU time from the nodes."""
+        return self.clients is not None and self.clients.starts_programs
+
+    @property
+    def nodes_owe(self) -> bool:
+        """Whether single nodes can owe service. A node need not serve every group, and a client may choose another."""
+        return not self.limits.spans_groups and not self.cluster.system.client_routes
 
     def statuses(self) -> dict[str, NodeStatus | None]:
         """Poll the nodes; of a group, its voters. A cluster of several groups has no leader or index of its own."""
@@ -152,7 +197,15 @@ class Probes:
     @property
     def timeout_s(self) -> float:
         """How long an ordinary probe waits; longer once the healed cluster has shown that it is slow."""
-        return max(self._timeout_s, 2 * self._slowest_s)
+        timeout_s = self._usual_timeout_s
+        while timeout_s < 2 * self._slowest_s:  # in few steps, because each timeout needs its own programs
+            timeout_s *= 2
+        return timeout_s
+
+    @property
+    def _usual_timeout_s(self) -> float:
+        """A program is started for one timeout, so only a probe with that of the load can reuse its programs."""
+        return self._load_timeout_s if self.starts_programs else max(self._load_timeout_s, PROBE_TIMEOUT_S)
 
     @contextlib.contextmanager
     def client(self, node: str, timeout_s: float) -> Generator[Client, None, None]:
@@ -166,48 +219,69 @@ class Probes:
             finally:
                 self._clients.discard(client)
 
-    def ask(self, client: Client, duty: Duty, attempt: int) -> None:
-        """Send the request of a duty through an open client; raises what the client raises.
-
-        Requests that change a key of the workload may be sent only after the final reads.
-        """
-        if duty.f is not None:
-            *preparations, op = self.duties.requests(duty, attempt // 2)
-            # Every second attempt finds its key prepared: a rate limit may let only one request through at a time.
-            for preparation in preparations if attempt % 2 == 0 else ():
-                with contextlib.suppress(DefiniteError):
-                    client.invoke(preparation)
-        elif duty.is_read and self.reads.last_request is not None:
-            op = self.reads.last_request
-        else:
-            op = Invocation("write", self.key, 1 + next(self.numbers))
-        client.invoke(op)
+    def ask(self, client: Client, request: ProbeRequest) -> None:
+        """Send a request through an open client; raises what the client raises."""
+        for preparation in request.preparations:
+            with contextlib.suppress(DefiniteError):
+                client.invoke(preparation)
+        client.invoke(request.op)
 
     def probe(
         self, duty: Duty, node: str, *, attempt: int = 0, final: bool = False, patient_s: float | None = None
-    ) -> Exception | None:
-        """Ask a node for a duty through a new client, and record that; return the error, or None after a success.
+    ) -> Failure | None:
+        """Ask a node for a duty through a new client, and record that; return None after a success.
 
         With `patient_s` it waits that long. Ordinary probes run beside it, so a late failure is old news, and dropped.
         """
-        call_ns = asked_ns = self.clock.now_ns()
-        error: Exception | None = None
+        call_ns = self.clock.now_ns()
         try:
-            with self.client(node, max(self.timeout_s, patient_s or 0.0)) as client:
-                asked_ns = self.clock.now_ns()
-                self.ask(client, duty, attempt)
-        except Exception as raised:  # a client may raise anything
-            note_error(raised)
-            error = raised
+            request = self.choice.choose(duty, node, attempt, 1 + next(self.numbers))
+        except Exception:  # the user's workload may raise anything
+            log.exception("the workload gave no request for a probe")
+            request = None
+        send = self._send_recorded if request is not None and request.is_recorded else self._send
+        if request is None or (sent := send(request, node, max(self.timeout_s, patient_s or 0.0))) is None:
+            return Failure(CapsizeError("the workload has no change to send"), UNSENT)
         value: dict[str, Any] = {"node": node, "call_ns": call_ns, "final": final}
-        took_s = (self.clock.now_ns() - asked_ns) / 1e9
-        if took_s > self._timeout_s and error is None:
-            value["slow_s"] = round(took_s, 1)
-            if final:
-                self._slowest_s = max(self._slowest_s, took_s)
-        if error is None or patient_s is None or took_s < self._timeout_s or isinstance(error, NotLeader):
-            self._record_probe(duty, node, value, error)
-        return error
+        took_s = (self.clock.now_ns() - (sent.asked_ns or call_ns)) / 1e9
+        if sent.error is None:
+            if took_s > self._usual_timeout_s:
+                value["slow_s"] = round(took_s, 1)
+                if final:
+                    self._slowest_s = max(self._slowest_s, took_s)
+            self._record_probe(duty, node, value, None)
+            return None
+        doubt = self._doubt(request, node, sent)
+        is_refusal = doubt == MAY_BE_REFUSED and isinstance(sent.error, DefiniteError) and attempt >= MIN_PROBES
+        failure = Failure(sent.error, doubt, is_refusal)
+        if patient_s is None or took_s < self._usual_timeout_s or isinstance(sent.error, NotLeader):
+            self._record_probe(duty, node, value, failure)
+        return failure
+
+    def _send(self, request: ProbeRequest, node: str, timeout_s: float) -> Sent | None:
+        asked_ns = None
+        try:
+            with self.client(node, timeout_s) as client:
+                asked_ns = self.clock.now_ns()
+                self.ask(client, request)
+        except Exception as error:  # a client may raise anything
+            note_error(error)
+            return Sent(asked_ns, error)
+        return Sent(asked_ns, None)
+
+    def _send_recorded(self, request: ProbeRequest, node: str, timeout_s: float) -> Sent | None:
+        call_ns = self.clock.now_ns()
+        worker = None if self.clients is None else self.clients.send_probe(request.op, node, timeout_s)
+        return None if worker is None else Sent(call_ns + worker.open_ns if worker.was_sent else None, worker.raised)
+
+    def _doubt(self, request: ProbeRequest, node: str, sent: Sent) -> str | None:
+        """Return why a failed probe proves nothing; None if it counts."""
+        if sent.asked_ns is None:
+            return UNSENT if self.starts_programs and not is_answer(sent.error) else None
+        if not request.may_be_refused or isinstance(sent.error, NotLeader):
+            return None
+        is_silent = not isinstance(sent.error, DefiniteError) and self.duties.answers_no_change(node)
+        return None if is_silent else MAY_BE_REFUSED
 
     def write_beside(self, nodes: Collection[str]) -> None:
         """Begin a write through each node, unless one is under way: it shows whether the cluster serves at all."""
@@ -219,8 +293,11 @@ class Probes:
         for node in self.limits.with_clients(nodes) or self.limits.with_clients(self.nodes):
             self.begin(f"write-{node}", partial(write, node))
 
-    def _record_probe(self, duty: Duty, node: str, value: dict[str, Any], error: Exception | None) -> None:
+    def _record_probe(self, duty: Duty, node: str, value: dict[str, Any], failure: Failure | None) -> None:
         outcome: Outcome = "ok"
+        error, is_refusal = (None, False) if failure is None else (failure.error, failure.is_refusal)
+        if failure is not None and failure.doubt is not None:
+            value["doubt"] = failure.doubt
         if isinstance(error, DefiniteError):
             outcome = "fail"
             value |= {"error": str(error), "not_leader": isinstance(error, NotLeader)}
@@ -235,9 +312,9 @@ class Probes:
             return
         tally = self.duties.tally(duty)
         if error is not None:
-            value["served_as_follower"] = tally.has_served_as_follower(node) and not self.limits.spans_groups
+            value["served_as_follower"] = self.nodes_owe and tally.has_served_as_follower(node) and not is_refusal
         self.record(READ_PROBE if duty.is_read else WRITE_PROBE, value)
-        tally.add(node, outcome, self.clock.now_ns(), None, not_leader=isinstance(error, NotLeader))
+        tally.add(node, outcome, self.clock.now_ns(), None, not_leader=is_refusal or isinstance(error, NotLeader))
 
     # -- measurements ------------------------------------------------------------------------------------------------
     def measure(self, names: Collection[str]) -> None:

@@ -12,16 +12,13 @@ from capsize.checker.cluster.replica_digests import STILL_S
 from capsize.checker.liveness.duty import DUTIES, UNSERVED, Duty
 from capsize.checker.liveness.limits import LAST_TRY_S, ns
 from capsize.checker.liveness.requests import Probe, tried_until_ns
-from capsize.checker.liveness.service import STALLED, CheckedStall, Service
+from capsize.checker.liveness.service import MAY_BE_HONEST, STALLED, CheckedStall, Service
 from capsize.checker.liveness.stall import DID_NOT_RECOVER, LEFT_BEHIND, Stall, frequent_errors
 from capsize.checker.liveness.unprobed import KEY_WRITES, find_unprobed
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.json_object import JsonObject
 
 CATCH_UP = "catch-up"
-MAY_BE_HONEST = (
-    "capsize cannot tell whether the system may refuse that; if it may, let the client answer ok with a result"
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +49,7 @@ class LastChecks:
         """Yield every stall; none if the run did not end as planned."""
         if not self._ended_as_planned():
             return
-        if self._last_writes and self._served_ns is None:
+        if self._last_writes and self._served_ns is None and not self.had_no_change:
             yield self._check_cluster(self._healed_ns, self._last_writes)
             return
         for unserved in self._unserved() if self._timeline.lines(DUTIES) else self._unserved_in_earlier_run():
@@ -60,6 +57,11 @@ class LastChecks:
         yield from self._left_behind()
         if self._timeline.group is None:  # the duties of the whole cluster cover the keys of every group
             yield from find_unprobed(self._service)
+
+    @property
+    def had_no_change(self) -> bool:
+        """Whether the run went on to its duties without a last write: it had none that the system must accept."""
+        return self._served_ns is None and bool(self._timeline.lines(DUTIES))
 
     def untried(self) -> int:
         """Return the number of duties for which no time was left."""

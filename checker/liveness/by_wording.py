@@ -17,6 +17,8 @@ MIN_WRITES = 20
 """The number of writes that show that."""
 SERVING_NS = 200_000_000
 """The cluster serves if a request succeeded within this time."""
+NOT_STARTED = "the client program did not answer `open`"
+"""In a probe of an earlier release, only this text shows that the request was never sent."""
 
 
 def is_excused(followers: str, outcome: str, error: str) -> bool:

@@ -28,6 +28,7 @@ from capsize.checker.liveness.after_heal import LastChecks
 from capsize.checker.liveness.during_load import Gaps
 from capsize.checker.liveness.service import MODE, STALLED, CheckedStall, Service
 from capsize.checker.liveness.stall import READS_STALLED, Stall
+from capsize.checker.liveness.unchecked import find_unchecked
 from capsize.history.cluster.by_group import by_group
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -76,7 +77,7 @@ def check_progress(
         "limit_s": service.limits.cluster_s,
         "stalls": [{**stall.to_json(), "note": as_note(stall, service.limits.claims)} for stall in allowed],
     }
-    if unchecked := _unchecked(service):
+    if unchecked := find_unchecked(services, lasts[0]):
         figures["unchecked"] = unchecked
     probes = [probe for each in services for probe in (*each.writes.probes, *each.reads.probes, *each.key_probes)]
     if slow_s := [probe.slow_s for probe in probes if probe.slow_s is not None]:
@@ -89,18 +90,6 @@ def _with_group(checked: CheckedStall, timeline: Timeline) -> CheckedStall:
     return replace(
         checked, stall=replace(stall, group=timeline.group or timeline.groups.group_of(stall.key, stall.end_ns))
     )
-
-
-def _unchecked(service: Service) -> dict[str, str]:
-    """Return what a run with several groups could not demand, with the reason."""
-    if not service.limits.spans_groups:
-        return {}
-    keys, groups = service.history.keys(), service.timeline.groups
-    unknown = sum(all(name is None for _, name in groups.places(key)) for key in keys)
-    if not unknown:
-        return {}
-    which = "the keys" if unknown == len(keys) else f"{unknown} of {len(keys)} keys"
-    return {"service by single nodes, or while any group had no quorum": f"group_of named no group for {which}"}
 
 
 def _joined(stalls: Sequence[Stall]) -> Iterator[Stall]:

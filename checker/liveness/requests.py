@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from capsize.checker.liveness.by_wording import is_excused
+from capsize.checker.liveness.by_wording import NOT_STARTED, is_excused
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.stall import frequent_errors
 from capsize.history.cluster.timeline import Line, Timeline
@@ -19,6 +19,8 @@ from capsize.history.json_object import JsonObject
 WRITE_PROBE, READ_PROBE, KEY_PROBE = "write-probe", "read-probe", "key-probe"
 MIN_PROBES = 2
 """A node has been tried if so many probes failed."""
+UNSENT, MAY_BE_REFUSED = "unsent", "may-be-refused"
+"""Why a failed probe proves nothing: its client program did not start, or its object may have had a reason."""
 Mask = np.ndarray[Any, np.dtype[np.bool_]]
 
 
@@ -40,6 +42,8 @@ class Probe:
     """What it asked for after the last heal."""
     slow_s: float | None
     """How long its answer took, if the workload's clients would have given up by then."""
+    doubt: str | None = None
+    """`UNSENT` or `MAY_BE_REFUSED`."""
 
     @classmethod
     def of(cls, line: Line) -> Probe:
@@ -54,7 +58,8 @@ class Probe:
         final, broke = value.get("final") is True, value.get("broke") is True
         node, slow_s = value.text("node"), value.number("slow_s")
         duty = Duty.of(value.child("duty")) if "duty" in value else Duty(node=node)
-        return cls(node, call_ns, line.time_ns, ok, error, final, owed and not ok, broke, duty, slow_s)
+        doubt = UNSENT if NOT_STARTED in error else value.text("doubt") or None
+        return cls(node, call_ns, line.time_ns, ok, error, final, owed and not ok, broke, duty, slow_s, doubt)
 
 
 def tried_until_ns(probes: Sequence[Probe], nodes: Collection[str]) -> int | None:
@@ -94,6 +99,11 @@ class Requests:
                 break
             since_ns = time_ns
         return since_ns
+
+    def was_asked(self, start_ns: int, end_ns: int) -> bool:
+        """Return whether a request of the workload began in this time."""
+        calls_ns = self._history.columns.call_ns[self._rows]
+        return bool(((start_ns <= calls_ns) & (calls_ns <= end_ns)).any())
 
     def failed_probes(self, nodes: Collection[str], start_ns: int, end_ns: int) -> list[Probe]:
         """Return the probes of these nodes that began and failed in this time."""

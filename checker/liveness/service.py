@@ -9,7 +9,15 @@ from typing import Literal
 from capsize.checker.cluster.trouble import trouble_between
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.checker.liveness.majorities import Majorities
-from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE, Probe, Requests
+from capsize.checker.liveness.requests import (
+    KEY_PROBE,
+    READ_PROBE,
+    UNSENT,
+    WRITE_PROBE,
+    Probe,
+    Requests,
+    tried_until_ns,
+)
 from capsize.checker.liveness.stall import DID_NOT_RECOVER, KEY_STALLED, LEFT_BEHIND, READS_STALLED, Stall
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.cluster.timeline import Timeline
@@ -18,6 +26,9 @@ from capsize.history.columns import History
 MODE = "liveness-mode"
 SERVED, STALLED, UNDECIDED = "served", "stalled", "undecided"
 """The line at the end of liveness mode, and its outcomes."""
+MAY_BE_HONEST = (
+    "capsize cannot tell whether the system may refuse that; if it may, let the client answer ok with a result"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +66,7 @@ class Service:
             return CheckedStall(self.with_facts(stall), "open", self._why_open(stall, deadline_ns))
         stall = self.with_facts(replace(stall, end_ns=tried_ns))
         stall = replace(stall, setting=_setting(stall))
-        doubt = self._doubt(stall, probes)
+        doubt = self._doubt(stall, probes) or _doubt_of_probes(stall.nodes, probes, deadline_ns)
         return CheckedStall(stall, "open" if doubt else "proved", doubt)
 
     def with_facts(self, stall: Stall) -> Stall:
@@ -74,7 +85,7 @@ class Service:
         if trouble := trouble_between(self.timeline, stall.start_ns, stall.end_ns):
             return trouble.reason
         if stall.end_ns >= deadline_ns:
-            return "only probes with new clients prove a stall, and this run has too few; they need the operation write"
+            return "only probes with new clients prove a stall, and this run has too few"
         option = "raise --recovery-timeout" if stall.final else "repeat the run, which holds its faults until the limit"
         if not self.limits.is_declared:
             option += ", or declare election_s"
@@ -91,12 +102,29 @@ class Service:
         if down and (stall.name != DID_NOT_RECOVER or 2 * len(running) <= len(self.nodes)):
             return f"the process of {down[0]} was not running"
         up = set(self.nodes) - vitals.down
-        if stall.final and self.timeline.groups and not self.majorities.roster.is_majority(up, stall.end_ns):
+        roster = self.majorities.roster
+        if stall.final and (down or self.timeline.groups) and not roster.is_majority(up, stall.end_ns):
             return "a group that it may need had no majority of voters that ran and were undamaged"
-        excuse = self.majorities.roster.excused(stall.start_ns).get(stall.nodes[0])
+        excuse = roster.excused(stall.start_ns).get(stall.nodes[0])
         if excuse is not None and len(stall.nodes) == 1:
             return excuse.reason
         return vitals.doubt(self.limits.usual_s)
+
+
+def _doubt_of_probes(nodes: Collection[str], probes: Sequence[Probe], deadline_ns: int) -> str | None:
+    """Return why one of the nodes was not really tried until the deadline; None if all were."""
+    proving = [probe for probe in probes if probe.doubt is None]
+    for probe in reversed(probes):
+        if (
+            probe.doubt is not None
+            and probe.node in nodes
+            and (tried_until_ns(proving, [probe.node]) or 0) < deadline_ns
+        ):
+            if probe.doubt == UNSENT:
+                advice = "if it starts slowly, set reconnects = true under [client]"
+                return f"the client program did not start for the probes of {probe.node} ({probe.error}); {advice}"
+            return f"{MAY_BE_HONEST}, and set answers_refusals in the workload; it got: {probe.error}"
+    return None
 
 
 def _setting(stall: Stall) -> str:

@@ -52,6 +52,11 @@ class NotKnown(Exception):
     """The outcome is unknown: the answer was `info`, or not valid."""
 
 
+def is_answer(error: BaseException | None) -> bool:
+    """Return whether a client program gave this error as its answer, which shows that the program has started."""
+    return isinstance(error, DefiniteError | NotKnown)
+
+
 def request_line(number: int, op: Invocation) -> bytes:
     """Return the request line for `op`.
 

@@ -125,7 +125,10 @@ def groups(cluster, recorder, monkeypatch):
     for _ in range(2):
         recorder.complete(0, Invocation("read", 7), "n3", "ok")
         groups.keys.poll()
-    assert [(each.group, each.key) for each in groups.current()] == [("g7", "capsize-ready-7"), (None, "capsize-ready")]
+    assert [(each.group, each.choice.key) for each in groups.current()] == [
+        ("g7", "capsize-ready-7"),
+        (None, "capsize-ready"),
+    ]
     return groups
 
 

@@ -34,6 +34,7 @@ class OnMap(Client):
         self.workload = workload
         self.of_map = of_map
         self.process = process
+        self.start_s = of_map.start_s
 
     def open(self) -> None:
         self.of_map.timeout_s = self.timeout_s

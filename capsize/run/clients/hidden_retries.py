@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 
 from capsize.cluster.client import BoundedClient
-from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
+from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.node import Node
 from capsize.history.operation import Invocation
 from capsize.run.clients.interception import InterceptedNode
@@ -26,15 +26,17 @@ def retries_writes(cluster: Cluster) -> bool:
 
     Returns False if no node accepts a write, or if the client does not connect to the address from `node.reach`.
     """
+    write = cluster.probe_requests.change(1)
+    if write is None:
+        return False
     for node in cluster.client_nodes:
         with contextlib.suppress(Exception):  # this node does not accept writes: perhaps only the leader does
-            return _repeats(cluster, node)
+            return _repeats(cluster, node, write)
     return False
 
 
-def _repeats(cluster: Cluster, node: Node) -> bool:
+def _repeats(cluster: Cluster, node: Node, write: Invocation) -> bool:
     """Return whether a client of `node` repeats a write. Raises anything if the node does not accept one."""
-    write = Invocation("write", READY_KEY, 1)
     between = InterceptedNode(node)
     client = BoundedClient(cluster.system.client(between.node, READY_PROCESS), CLIENT_TIMEOUT_S)
     try:

@@ -5,15 +5,16 @@ A client that exceeds every timeout is abandoned together with its thread, and a
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import logging
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
 from capsize.cluster.client import GRACE_S
 from capsize.errors import CapsizeError, StoreError, in_words
 from capsize.history.clock import Clock
-from capsize.history.operation import Invocation, Value
+from capsize.history.operation import Invocation, Value, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.clients.final_reads import FinalReads
 from capsize.run.clients.pace import Pace
@@ -70,14 +71,14 @@ class Load:
             )
             for thread in range(workload.threads)
         ]
-        self._requests = requests or [workload.requests(thread) for thread in range(workload.threads)]
+        self._requests = requests or [workload.load_requests(thread) for thread in range(workload.threads)]
         self._pace = Pace(workload.seed, workload.threads, rate, clock.now_ns())
         self._running: dict[int, threading.Thread] = {}
         self._timeout_s = timeout_s
         self.first_write = threading.Event()
         """Set when a write has been acknowledged."""
         self.failure: CapsizeError | None = None
-        """Set if the workload itself broke, which ends its thread."""
+        """Set if the workload itself broke."""
 
     @property
     def _join_s(self) -> float:
@@ -149,7 +150,9 @@ class Load:
             in_turns=self._group_of is not None,
         )
         without_worker = [node for node in self.nodes if all(worker.node != node for worker in self._workers)]
-        return reads.run(self._join_s, on_poll, dead) + len(requests) * len(without_worker)
+        missing = reads.run(self._join_s, on_poll, dead)
+        close_clients(self._workers)  # so that the probes can use their programs
+        return missing + len(requests) * len(without_worker)
 
     def close(self) -> None:
         """Disconnect every client. Those that do not return in time are left behind."""
@@ -167,6 +170,14 @@ class Load:
             return None
         return self._group_of(request.key) or repr(request.key), request.f in worker.reads
 
+    @contextlib.contextmanager
+    def _guarding_workload(self) -> Generator[None, None, None]:
+        try:
+            yield
+        except Exception as error:  # the user's workload may raise anything; the runner then ends the run
+            log.exception("the workload %s broke", self.workload.name)
+            self.failure = CapsizeError(f"the workload {self.workload.name} broke: {in_words(error)}")
+
     def _ask(self, number: int) -> None:
         worker, requests = self._workers[number], self._requests[number]
         epoch, failures = worker.epoch, 0
@@ -181,13 +192,10 @@ class Load:
                 self._ending.wait((due_ns - now_ns) / 1e9)
             if self._ending.is_set():
                 return
-            try:
-                request = next(itertools.islice(requests, missed, None) if missed else requests)
-            except StopIteration:
-                return
-            except Exception as error:  # the user's workload may raise anything; the runner then ends the run
-                log.exception("the workload %s broke", self.workload.name)
-                self.failure = CapsizeError(f"the workload {self.workload.name} broke: {in_words(error)}")
+            request = None
+            with self._guarding_workload():
+                request = next(itertools.islice(requests, missed, None), None)
+            if request is None:
                 return
             route, call_ns = self._route(worker, request), self._clock.now_ns()
             if route is not None and not self._silent[worker.node].admit(number, route):
@@ -200,6 +208,8 @@ class Load:
                 self._silent[worker.node].note(number, route, self._clock.now_ns() - call_ns, is_ok=outcome == "ok")
             if outcome is None:
                 return
+            with self._guarding_workload():
+                self.workload.on_answer(number, request, outcome, thaw(worker.reply.result) if worker.reply else None)
             failures = 0 if outcome == "ok" else failures + 1
             if outcome == "ok" and not self.first_write.is_set() and request.f not in worker.reads:
                 self.first_write.set()

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
+import threading
 
-from capsize.cluster.client import Client, GuardedClient
+from capsize.cluster.client import BoundedClient, Client, GuardedClient
 from capsize.cluster.cluster import Cluster
-from capsize.errors import CapsizeError, DefiniteError
+from capsize.errors import CapsizeError, DefiniteError, StoreError
 from capsize.history.clock import MonotonicClock
-from capsize.history.operation import Invocation, Reply
+from capsize.history.operation import Invocation, Reply, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.clients.load import GroupOf, Load
-from capsize.run.clients.worker import Worker, close_clients
+from capsize.run.clients.request_streams import RequestStreams
+from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
 
 
@@ -21,14 +24,20 @@ class ClientPool:
     def __init__(
         self, plan: RunPlan, cluster: Cluster, recorder: Recorder, clock: MonotonicClock, group_of: GroupOf
     ) -> None:
-        self._group_of = group_of
+        self.group_of = group_of
+        self.workload = plan.workload
+        self.streams = RequestStreams(plan.workload, [node.name for node in cluster.client_nodes], recorder.keys)
+        self.starts_programs = False
+        """Whether a new client may have to start a program."""
         self.loads: list[Load] = []
         self._plan = plan
         self._cluster = cluster
         self._recorder = recorder
         self._clock = clock
         self._processes = itertools.count()
-        self._requests = [plan.workload.requests(thread) for thread in range(plan.workload.threads)]
+        self._probes: set[Worker] | None = set()
+        """The recorded probes that wait for an answer; None once they have been ended."""
+        self._lock = threading.Lock()
         self._workers: list[Worker] = []
 
     def new_load(self, rate: float | None = None) -> Load:
@@ -43,26 +52,59 @@ class ClientPool:
             rate=rate or plan.config.rate,
             timeout_s=plan.config.timeout_s,
             processes=self._processes,
-            requests=self._requests,
+            requests=self.streams.threads,
             election_s=plan.system.election_s,
-            group_of=self._group_of if self._cluster.groups.are_named else None,
+            group_of=self.group_of if self._cluster.groups.are_named else None,
         )
         self.loads.append(load)
         return load
 
     def new_client(self, node: str) -> Worker:
         """Return an additional client, pinned to `node`, for the operations of a test."""
-        worker = Worker(
-            node,
-            processes=self._processes,
-            make=self._connect,
-            recorder=self._recorder,
-            reads=self._plan.workload.reads,
-            timeout_s=self._plan.config.timeout_s,
-            clock=self._clock,
-        )
+        worker = self._new_worker(node, self._connect, self._plan.config.timeout_s)
         self._workers.append(worker)
         return worker
+
+    def send_probe(self, op: Invocation, node: str, timeout_s: float) -> Worker | None:
+        """Send and record one operation with a new client; return that client, or None after `end_probes`."""
+        worker = self._new_worker(
+            node, lambda node, process: BoundedClient(self._connect(node, process), timeout_s), timeout_s
+        )
+        with self._lock:
+            waiting = self._probes
+            if waiting is None:
+                return None
+            waiting.add(worker)
+        try:
+            outcome = worker.perform(op)
+        finally:
+            worker.close()
+            with self._lock:
+                waiting.discard(worker)
+        if outcome is None:
+            return None
+        self.workload.on_answer(-1, op, outcome, thaw(worker.reply.result) if worker.reply else None)
+        return worker
+
+    def end_probes(self) -> None:
+        """Give the recorded probes that still wait an unknown outcome, and record no further ones."""
+        with self._lock:
+            waiting, self._probes = list(self._probes or ()), None
+        for worker in waiting:
+            with contextlib.suppress(StoreError):  # kept in the recorder
+                worker.retire()
+        close_clients(waiting)
+
+    def _new_worker(self, node: str, make: MakeClient, timeout_s: float) -> Worker:
+        return Worker(
+            node,
+            processes=self._processes,
+            make=make,
+            recorder=self._recorder,
+            reads=self.workload.reads,
+            timeout_s=timeout_s,
+            clock=self._clock,
+        )
 
     @property
     def failure(self) -> CapsizeError | None:
@@ -77,6 +119,7 @@ class ClientPool:
 
     def _connect(self, node: str, process: int) -> Client:
         client = GuardedClient(self._plan.system.client(self._cluster.node(node), process))
+        self.starts_programs = client.start_s > 0
         return HeldBackClient(client, self._cluster) if self._plan.system.restores_online else client
 
 

@@ -13,6 +13,7 @@ import pytest
 
 from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.probe_requests import ProbeRequests
 from capsize.history.operation import Invocation, Reply
 from capsize.run.clients.hidden_retries import retries_writes
 
@@ -74,4 +75,14 @@ def test_a_write_that_is_sent_again_without_an_answer_is_noticed(
     monkeypatch.setattr("capsize.run.clients.hidden_retries.CLIENT_TIMEOUT_S", WAIT_S)
     node = SimpleNamespace(name="n1", reach=lambda port, frm=None: address)
     system = SimpleNamespace(client=lambda node, process: client(node))
-    assert retries_writes(cast(Cluster, SimpleNamespace(client_nodes=[node], system=system))) is retries
+    assert (
+        retries_writes(
+            cast(
+                Cluster,
+                SimpleNamespace(
+                    client_nodes=[node], system=system, probe_requests=ProbeRequests(SimpleNamespace(lacks=()))
+                ),
+            )
+        )
+        is retries
+    )
