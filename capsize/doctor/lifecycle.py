@@ -54,7 +54,7 @@ def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield bad(
             "kill",
             f"{', '.join(serving)} still serves after every process was killed: command() must start the server "
-            "itself, not a program that starts it in the background",
+            "itself, not hand it to a service manager or to Docker",
         )
     else:
         outlived = {node.name: found for node in cluster.nodes if (found := survivors(node))[0]}

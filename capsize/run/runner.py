@@ -18,7 +18,7 @@ from capsize.run.load_time import LATE_S, late_allowance_s
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
-from capsize.run.results import check_run, write_reports
+from capsize.run.results import write_reports
 from capsize.run.session import ClusterSession
 from capsize.text.formatting import count
 
@@ -96,9 +96,9 @@ def run(
                 _follow_schedule(session)
                 if plan.default_faults is not None:
                     _make_unstarted_faults_optional(session)
-            session.finish(remove=True)
+            session.finish()
             with session.advise_on_errors():
-                verdict = check_run(record.folder, plan.workload, session.log)
+                verdict = session.check(remove=True)
             report = write_reports(record.folder, session.log)
             finished = Finished(
                 plan.config,

@@ -19,9 +19,10 @@ from functools import partial
 from pathlib import Path
 
 from capsize.checker.cluster.trouble import find_troubles
-from capsize.checker.liveness.limits import ELECTIONS
+from capsize.checker.liveness.limits import ELECTIONS, MIN_LIMIT_S
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.probe_requests import ProbeRequests
 from capsize.cluster.system import open_ports
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, BackendError, CapsizeError, NotReady, StoreError
@@ -29,6 +30,7 @@ from capsize.history import store
 from capsize.history.clock import MonotonicClock
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.recorder import Recorder
+from capsize.history.verdict import Verdict
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
@@ -41,11 +43,13 @@ from capsize.run.last_requests import LastRequests
 from capsize.run.library_process import LibrarySimulation
 from capsize.run.liveness_mode import LivenessMode
 from capsize.run.machine_watch import MachineWatch, raise_file_limit
+from capsize.run.node_data import keep_data
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import ClusterFactory, RunPlan, create_cluster, plan_for_backend, plan_for_ready_cluster
 from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.record import RunRecord
-from capsize.run.results import preload
+from capsize.run.results import check_run, preload, proves_stall
+from capsize.run.stacks import collect_at_end, collect_under_faults
 from capsize.run.status_poller import StatusPoller
 from capsize.run.teardown import (
     collect_logs_for_error,
@@ -68,7 +72,7 @@ SHOW_REMOVAL_AFTER_S = 1.0
 
 
 class ClusterSession:
-    """Call `open`, then run load and faults, then call `finish`. `close` removes the cluster at any time."""
+    """Call `open`, then run load and faults, then `finish` and `check`. `close` removes the cluster at any time."""
 
     cluster: Cluster
     clock: MonotonicClock
@@ -142,6 +146,7 @@ class ClusterSession:
     def _start_cluster(self) -> None:
         cluster = self.cluster
         cluster.prepare(self.plan.needs)
+        cluster.probe_requests = ProbeRequests(self.plan.system, self.plan.workload)
         try:
             cluster.start()
             self._ready_s = self._wait_ready()
@@ -285,6 +290,8 @@ class ClusterSession:
         self.liveness.stop()
         for load in self.clients.loads:
             load.end()
+        if self.liveness.has_stalled and not self.interruption.is_set():
+            self._collect_stacks_under_faults()
         self.nemesis.stop()
         record_refused_members(self._active, self.recorder)
         for problem in self.cluster.heal():
@@ -292,6 +299,17 @@ class ClusterSession:
         for load in self.clients.loads:
             load.stop()
         self._is_quiesced = True
+
+    def _collect_stacks_under_faults(self) -> None:
+        if ended := collect_under_faults(self.cluster, self.record, self._active):
+            self._cut_short_by = f"the command for stacks, which ended {', '.join(ended)}"
+            self.interruption.set()  # whatever failed from now on would not be the server's bug
+
+    def _has_proved_stall(self) -> bool:
+        """Return whether the closed history has a stall. A run that never had to wait needs no check for that."""
+        ending_s = (self.clock.now_ns() - (Timeline(self.recorder.nemesis_lines).began_ns("recover") or 0)) / 1e9
+        has_waited = self.liveness.has_stalled or ending_s >= MIN_LIMIT_S
+        return has_waited and proves_stall(self.record.folder, self.plan.workload)
 
     def end_within(self, seconds: float, why: str) -> None:
         """Limit recovery and final reads: after this time they end as after a signal, but only for this run."""
@@ -305,10 +323,9 @@ class ClusterSession:
         self._stack.callback(timer.cancel)
         timer.start()
 
-    def finish(self, *, remove: bool = False) -> None:
+    def finish(self) -> None:
         """Heal, wait for recovery, read every key on every node, and collect the logs. Then the run can be checked.
 
-        With `remove`, the removal of the cluster begins in the background: the checkers need only the collected files.
         After a signal, recovery and final reads are skipped. Raises CapsizeError if the history is incomplete.
         """
         with self.advise_on_errors():
@@ -338,12 +355,26 @@ class ClusterSession:
             for trouble in find_troubles(Timeline(self.recorder.nemesis_lines)):
                 self._warn(trouble.reason)
             library_ended = in_background("library", self._finish_library)
+            if not self.interruption.by and self._has_proved_stall():
+                collect_at_end(self.cluster, self.record)
             for problem in self.record.collect(self.plan, self.cluster):
                 self.log(f"warning   {problem}")
-        if remove:
-            self._removal = in_background("removal", lambda: remove_cluster(self.cluster))
         library_ended.result()
         self._show_only("checking")
+
+    def check(self, *, remove: bool = False) -> Verdict:
+        """Check the finished run, and keep the nodes' data if it is invalid.
+
+        With `remove`, the cluster is then removed in the background, while the verdict is explained.
+        """
+
+        def on_verdict(verdict: Verdict) -> None:
+            if verdict.valid is False:
+                keep_data(self.cluster, self.record)
+            if remove:
+                self._removal = in_background("removal", lambda: remove_cluster(self.cluster))
+
+        return check_run(self.record.folder, self.plan.workload, self.log, on_verdict)
 
     @contextlib.contextmanager
     def advise_on_errors(self) -> Generator[None, None, None]:
