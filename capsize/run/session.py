@@ -200,8 +200,18 @@ class ClusterSession:
         limits = choose_limits(self.plan.system, self.config.recovery_timeout_s, self._ready_s)
         limits = replace(limits, without_clients=frozenset(active.names) - {node.name for node in cluster.client_nodes})
         workload, timeout_s = self.plan.workload, self.config.timeout_s
+        self.clients = ClientPool(
+            self.plan, cluster, self.recorder, self.clock, lambda key: self._groups.keys.group_of(key)
+        )
         new_probes = partial(
-            Probes, cluster, self.recorder, self.clock, reads=workload.reads, timeout_s=timeout_s, model=workload.model
+            Probes,
+            cluster,
+            self.recorder,
+            self.clock,
+            reads=workload.reads,
+            timeout_s=timeout_s,
+            model=workload.model,
+            clients=self.clients,
         )
         self.probes = new_probes(replace(limits, spans_groups=cluster.groups.are_named))
         self._groups = GroupProbes(self.probes, self.recorder, lambda group: new_probes(limits, group=group))
@@ -217,7 +227,6 @@ class ClusterSession:
         )
         self.liveness = LivenessMode(self._groups, active, self.nemesis.clock, self.log)
         self.poller = StatusPoller(cluster, active, self.recorder, origin_ns=self.clock.origin_ns)
-        self.clients = ClientPool(self.plan, cluster, self.recorder, self.clock, self._groups.keys.group_of)
         self._stack.callback(self.clients.close)
         self._stack.callback(self.poller.stop)
         self._stack.callback(self.quiesce)
