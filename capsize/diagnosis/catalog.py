@@ -89,6 +89,9 @@ ROWS = (
         meaning="After a restore or a forced recovery, a key is in a state that it never had."),
     # what nodes reported when they were polled, or held on disk
     Row("diverged-replicas", DIVERGED, "Nodes that applied the same entries hold different data.", stage=Stage.DATA),
+    Row("state-diverged", DIVERGED, "Idle nodes keep giving different answers to the same query.", stage=Stage.DATA),
+    Row("state-changed", "", stage=Stage.DATA,
+        meaning="A change of leader, a restart, a snapshot or an upgrade changed the answer of an idle cluster."),
     Row("replica-left-behind", LOST, stage=Stage.DATA,
         meaning="A node never received changes that the others hold, although all faults had been healed."),
     Row("term-fell-in-log", LOST, stage=Stage.LOGS,

@@ -1,0 +1,31 @@
+"""What a run that passed says about the state of its cluster: what it survived, and which fields were left out."""
+
+from __future__ import annotations
+
+from capsize.checker.survival.surveys import STEP_NAMES, Step
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Verdict
+from capsize.text.formatting import count, visible
+from capsize.text.joining import joined
+
+MAX_TEXT = 1000
+
+
+def survival_notes(verdict: Verdict) -> list[str]:
+    """Return a note on what was compared, and one on the ignored fields; none if the run had no such check."""
+    figures = JsonObject.of(verdict.figures.get("survival"))
+    survived, nodes = figures.texts("survived"), figures.whole("nodes") or 0
+    where = [f"on {nodes} nodes"] if Step.LOAD in survived and nodes > 1 else []
+    if steps := [name for step, name in STEP_NAMES.items() if step in survived and step is not Step.LOAD]:
+        where.append(f"after {joined(steps)}")
+    notes: list[str] = []
+    if where:
+        queries = count(figures.whole("queries") or 0, "query", "queries")
+        notes.append(f"{queries} got the same answer {', and '.join(where)}")
+    by_reason: dict[str, list[str]] = {}
+    for field, why in figures.child("ignored").items():
+        by_reason.setdefault(str(why), []).append(field)
+    if by_reason:
+        ignored = "; ".join(f"{', '.join(fields)} ({why})" for why, fields in by_reason.items())
+        notes.append(visible(f"ignored fields: {ignored}", MAX_TEXT))
+    return notes
