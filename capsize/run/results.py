@@ -39,7 +39,10 @@ def proves_stall(folder: Path, workload: Workload) -> bool:
 
 
 def check_run(
-    folder: Path, workload: Workload, log: Callable[[str], object], on_verdict: Callable[[Verdict], object] = bool
+    folder: Path,
+    workload: Workload,
+    log: Callable[[str], object],
+    on_verdict: Callable[[Verdict], object] = lambda verdict: None,
 ) -> Verdict:
     """Check the run and write verdict.json: first without explanations, because explaining may fail.
 
