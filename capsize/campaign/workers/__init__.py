@@ -11,10 +11,10 @@ from contextlib import ExitStack, closing, contextmanager
 
 from capsize.campaign.workers.code_digest import digest
 from capsize.campaign.workers.interface import InProcess, Task, Workers, in_order
-from capsize.campaign.workers.machine import Machine
 from capsize.campaign.workers.processes import WORKER_BYTES, Processes
 from capsize.config import RunConfig
 from capsize.errors import UsageError
+from capsize.machine import Machine
 from capsize.run import interrupts
 
 __all__ = ["AUTO", "InProcess", "Task", "Workers", "digest", "in_order", "open_workers"]

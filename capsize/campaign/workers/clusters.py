@@ -18,13 +18,13 @@ from statistics import fmean
 from typing import Any
 
 from capsize.campaign.workers.interface import RESULT, InProcess, Task
-from capsize.campaign.workers.machine import Machine
 from capsize.campaign.workers.processes import WORKER_BYTES, Processes
 from capsize.campaign.workers.shared_resources import declared_resource, foreign_resources
 from capsize.cluster.backends.run_manifest import RunManifest, run_manifests
 from capsize.cluster.loading.find import load
 from capsize.config import RunConfig
 from capsize.errors import in_words
+from capsize.machine import Machine
 from capsize.run.interrupts import EndedEarly
 from capsize.text.formatting import count
 

@@ -298,7 +298,8 @@ def test_what_would_not_fit_into_memory_is_refused_in_time(tmp_path: Path, monke
     monkeypatch.setattr("capsize.history.formats.blocks.LARGE_BYTES", 1 << 20)
     assert len(read_history(path)) == 20_000
     limit = tmp_path / "memory.max"
-    monkeypatch.setattr("capsize.history.formats.blocks.CONTAINER_LIMITS", (limit,))
+    (tmp_path / "memory.current").write_text("4096\n")
+    monkeypatch.setattr("capsize.machine.Machine._groups", lambda *_: [tmp_path])
     limit.write_text("max\n")
     assert len(read_history(path)) == 20_000
     for small in (lambda: limit.write_text("1048576\n"), lambda: monkeypatch.setattr("psutil.virtual_memory", one_mib)):

@@ -43,7 +43,7 @@ class Machine:
             limit = _numbers(group / "memory.max", group / "memory.limit_in_bytes")
             used = _numbers(group / "memory.current", group / "memory.usage_in_bytes")
             if limit and used:
-                free.append(limit[0] - used[0] + (_statistic(group / "memory.stat", "inactive_file") or 0))
+                free.append(limit[0] - used[0] + _cached_bytes(group / "memory.stat"))
         return max(0, min(free))
 
     def _groups(self, controller: str) -> list[Path]:
@@ -55,6 +55,12 @@ class Machine:
                 mount, own = self._root / "sys/fs/cgroup" / controllers, Path(path.lstrip("/"))
                 groups += [mount / folder for folder in (own, *own.parents)]
         return groups
+
+
+def _cached_bytes(statistics: Path) -> int:
+    """Return the cached files of a group and its children. Version 1 has their sum under names with "total_"."""
+    names = ("inactive_file", "active_file")
+    return sum(_statistic(statistics, f"total_{name}") or _statistic(statistics, name) or 0 for name in names)
 
 
 def _numbers(*files: Path) -> list[int]:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.workers.machine import Machine
+from capsize.machine import Machine
 
 VERSION_2 = {
     "pod/job/cpu.max": "max 100000",
@@ -22,7 +22,8 @@ VERSION_1 = {  # a container sees its own group as the root
     "cpu,cpuacct/cpu.cfs_period_us": "100000",
     "cpu,cpuacct/cpuacct.usage": "3000000000",
     "memory/memory.limit_in_bytes": "1000",
-    "memory/memory.usage_in_bytes": "600",
+    "memory/memory.usage_in_bytes": "900",
+    "memory/memory.stat": "inactive_file 10\nactive_file 0\ntotal_inactive_file 200\ntotal_active_file 100",
 }
 
 
