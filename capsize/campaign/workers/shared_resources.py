@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
+import re
+import socket
 import stat
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 
 import psutil
@@ -14,10 +17,15 @@ import psutil
 from capsize.cluster.backends.run_manifest import RunManifest
 from capsize.cluster.loading.find import load
 from capsize.config import RunConfig
+from capsize.history.store import LATEST
 
 NOT_FILES = ("/dev/", "/proc/", "/sys/", "/memfd:")
 REMOTE_CONTROLS = ("docker", "podman", "kubectl", "ssh")
 """A node's command that runs one of these has its server where capsize cannot see it."""
+ABSOLUTE_PATH = re.compile(r"(?<![\w./}])(?:/[\w.+@-]+){2,}")
+MAX_TEXT_BYTES = 1 << 16
+MAX_ENTRIES = 500
+"""How much of a folder is searched for changed files."""
 
 
 def declared_resource(config: RunConfig) -> str | None:
@@ -30,7 +38,7 @@ def declared_resource(config: RunConfig) -> str | None:
 
 
 def foreign_resources(run: RunManifest) -> set[str]:
-    """Return what a running cluster uses now, although capsize did not assign it: ports, and files for writing."""
+    """Return what a running cluster uses now, although capsize did not assign it: ports, sockets, written files."""
     if run.all("container") or run.all("network"):  # containers have their own ports and files
         is_here = sys.platform == "linux" and os.environ.get("DOCKER_HOST", "unix:").startswith("unix:")
         return set() if is_here else {"an engine whose load capsize cannot measure"}
@@ -39,11 +47,17 @@ def foreign_resources(run: RunManifest) -> set[str]:
     resources: set[str] = set()
     for process in _processes_of_nodes(run):
         with suppress(psutil.Error, OSError):
-            listening = {each.laddr[1] for each in process.net_connections("tcp") if each.status == psutil.CONN_LISTEN}
-            resources.update(f"port {port}" for port in listening - ports)
+            for each in process.net_connections("inet"):
+                is_bound = each.status == psutil.CONN_LISTEN or (each.type == socket.SOCK_DGRAM and not each.raddr)
+                if is_bound and each.laddr and each.laddr[1] not in ports:
+                    resources.add(f"port {each.laddr[1]}")
             if process.name() in REMOTE_CONTROLS:
                 resources.add(f"servers behind `{process.name()}`")
-            resources.update(path for path in _written_files(process.pid) if not path.startswith(folders + NOT_FILES))
+            sockets = [
+                name for each in process.net_connections("unix") if (name := str(each.laddr)).startswith(("/", "@"))
+            ]
+            paths = [*sockets, *_written_files(process.pid), *_changed_files(process, folders)]
+            resources.update(path for path in paths if not path.startswith(folders + NOT_FILES))
     return resources
 
 
@@ -52,6 +66,50 @@ def _processes_of_nodes(run: RunManifest) -> Iterator[psutil.Process]:
     for thing in run.all("process"):
         with suppress(psutil.Error):
             yield from psutil.Process(thing["pid"]).children(recursive=True)
+
+
+def _changed_files(process: psutil.Process, folders: tuple[str, ...]) -> Iterator[str]:
+    """Yield the files that have changed since a server started, at the paths that it is told about.
+
+    No sample sees a file open that is only written for a moment, or replaced by a rename.
+    """
+    own = set(_written_files(os.getpid()))
+    for named in _named_paths(process, folders):
+        if not f"{named}/".startswith(folders + NOT_FILES):
+            for path in islice(_files_at(Path(named), folders), MAX_ENTRIES):
+                with suppress(OSError):
+                    status = path.lstat()
+                    if (
+                        stat.S_ISREG(status.st_mode)
+                        and status.st_mtime > process.create_time()
+                        and str(path) not in own
+                    ):
+                        yield str(path)
+
+
+def _named_paths(process: psutil.Process, folders: tuple[str, ...]) -> set[str]:
+    """Return a server's working directory, and the paths in its arguments, own variables, script and configuration."""
+    environment = process.environ()
+    if "CAPSIZE_SYSTEM" not in environment:  # a helper of the agent
+        return set()
+    words = [*process.cmdline(), *(value for name, value in environment.items() if os.environ.get(name) != value)]
+    paths = set(ABSOLUTE_PATH.findall(" ".join(words)))
+    for installed in [path for path in paths if path.startswith(folders) and "/install/" in path]:
+        with suppress(OSError), Path(installed).open("rb") as file:
+            if b"\0" not in (text := file.read(MAX_TEXT_BYTES)):
+                paths.update(ABSOLUTE_PATH.findall(text.decode(errors="replace")))
+    return {*paths, process.cwd()}
+
+
+def _files_at(path: Path, folders: tuple[str, ...]) -> Iterator[Path]:
+    """Yield a path and the files below it, without those of capsize's runs. Of "/", only its own files count."""
+    yield path
+    for parent, children, names in os.walk(path):
+        if parent.startswith(folders) or LATEST in children:
+            children.clear()
+            continue
+        children[:] = [name for name in children if parent != "/" and not name.startswith((".", "capsize-"))]
+        yield from (Path(parent, name) for name in (*names, *children))
 
 
 def _written_files(pid: int) -> Iterator[str]:

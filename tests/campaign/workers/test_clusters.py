@@ -115,3 +115,35 @@ def test_ports_and_files_are_foreign_unless_capsize_assigned_them(tmp_path: Path
         run.things += [{"kind": "port", "number": port}, {"kind": "folder", "path": str(tmp_path)}]
         assert used.isdisjoint(foreign_resources(run))
         server.communicate(b"\n")
+
+
+HIDDEN_USES = """
+import os, socket, sys
+udp, unix = socket.socket(type=socket.SOCK_DGRAM), socket.socket(socket.AF_UNIX)
+udp.bind(("127.0.0.1", 0))
+unix.bind(f"\\0server-{os.getpid()}")
+for path in (sys.argv[1] + "/state", sys.argv[1] + "/store/index.html", "IN_SCRIPT"):
+    open(path + ".new", "w").close()
+    os.utime(path + ".new", (2**32, 2**32))  # the start of a process is known only to the second
+    os.rename(path + ".new", path)
+print(udp.getsockname()[1], flush=True)
+input()
+"""
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="open files are read from /proc")
+def test_renamed_files_and_other_kinds_of_sockets_are_foreign(tmp_path):
+    home, script = tmp_path / "home", tmp_path / "run" / "install" / "server.py"
+    (home / "store" / "latest").mkdir(parents=True)
+    (home / "only-read").touch()
+    os.utime(home / "only-read", (0, 0))
+    script.parent.mkdir(parents=True)
+    script.write_text(HIDDEN_USES.replace("IN_SCRIPT", str(tmp_path / "votes")))
+    things = [{"kind": "process", "pid": os.getpid()}, {"kind": "folder", "path": str(tmp_path / "run")}]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen([sys.executable, script, home], cwd=home, env={"CAPSIZE_SYSTEM": ""}, **pipes) as server:
+        port = int(server.stdout.readline())
+        used = foreign_resources(RunManifest("test", ProcessIdentity.this(), things, folder=tmp_path))
+        server.communicate(b"\n")
+    assert {f"port {port}", f"@server-{server.pid}"} <= used
+    assert {path for path in used if path.startswith(str(tmp_path))} == {str(home / "state"), str(tmp_path / "votes")}
