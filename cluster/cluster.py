@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from capsize.cluster.agent.no_proxy import no_proxy_for
+from capsize.cluster.agent.process_table import boot_id
 from capsize.cluster.agent.startable import NOEXEC, is_noexec
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client, in_background
@@ -486,6 +487,10 @@ class Cluster:
     def crash_output(self, node: Node) -> str:
         """Return the line of the node's log that explains why its process ended; "" if there is none."""
         return last_error(self._end_of_log(node))
+
+    def is_on_this_machine(self, node: Node) -> bool:
+        """Return whether the node shares its kernel, and so its memory, with capsize."""
+        return node.boot == boot_id()
 
     def last_lines(self, node: Node) -> str:
         """Return the end of the node's log from that line on, with the stack trace."""

@@ -6,7 +6,8 @@ Nodes with the same crash output are one anomaly. These ends prove no bug: a fau
 on it (its disk was full, it was removed from the members); a signal came from outside (SIGKILL: from the kernel because
 memory ran out, or from a person); the machine was in trouble (`trouble.py`); or it exited with code 0, as if asked to.
 A process that was started after the last heal, and ends with the same words as the one before, has failed to start,
-whatever its code.
+whatever its code. One that ran out of files or memory has crashed if it does so again, or if capsize `watched` its
+machine and saw no shortage.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.checker import safety_verdict
-from capsize.checker.cluster.trouble import LACKED_RESOURCE, trouble_before_crash
+from capsize.checker.cluster.trouble import trouble_before_crash
 from capsize.checker.explain.anomalies.phrases import action, sentence
 from capsize.checker.explain.effects import READS
 from capsize.history.cluster.active_faults import ActiveFault, faults_between
@@ -32,6 +33,12 @@ from capsize.text.joining import joined
 NAME = "crashes"
 FROM_OUTSIDE = frozenset({1, 2, 9, 15})
 """SIGHUP, SIGINT, SIGKILL, SIGTERM: a process does not send itself these signals."""
+HOST_LACKED = re.compile(
+    r"address already in use|EADDRINUSE|no space left|disk quota exceeded|open files in system|native thread", re.I
+)
+"""Errors about what a server shares with other programs, or what capsize has limited."""
+USED_UP = re.compile(r"too many open files|out ?of ?memory|cannot allocate", re.I)
+"""Errors about what either the host lacked, or the server has used up itself."""
 RECENT_NS = 5_000_000_000
 """Requests this long before the end was noticed may have caused it."""
 MAX_ASKED = 4
@@ -102,7 +109,8 @@ def _doubt(line: Line, faults: Sequence[ActiveFault], timeline: Timeline) -> tup
             Axis.HARNESS,
             f"by signal {signal}, which came from outside: from a person, or from a kernel short of memory",
         )
-    if LACKED_RESOURCE.search(words):
+    is_own_doing = ends_again or crash.get("watched") is True
+    if HOST_LACKED.search(words) or (USED_UP.search(words) and not is_own_doing):
         return Axis.HARNESS, f"because its host lacked a resource: {words}"
     return None
 
@@ -161,8 +169,8 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
         active = "; ".join(dict.fromkeys(map(str, around)))
         because.append(f"Active faults, none of which ends a process: {active}.")
     shown = [
-        {"node": name, "ev": f"ended by itself at {time}", "at_s": line.time_ns / 1e9}
-        for (name, time), line in zip(ends, crashes, strict=True)
+        {"node": name, "ev": "ended by itself", "at_s": line.time_ns / 1e9}
+        for (name, _), line in zip(ends, crashes, strict=True)
     ]
     crashed = sorted({name for name, _ in ends})
     lines = str(crash.get("last_lines") or crash.get("last_words", ""))

@@ -70,7 +70,7 @@ def _build_anomaly(name: str, reason: str, observation: JsonObject, status: Stat
     return Anomaly(
         name,
         (f"{reason} That was seen at {when}.",),
-        events=({"node": status.node, "ev": f"was polled at {when}", "at_s": status.time_ns / 1e9},),
+        events=({"node": status.node, "ev": "was polled", "at_s": status.time_ns / 1e9},),
         details={"observation": dict(observation)},
         facts=Facts(nodes=(status.node,), time_ns=status.time_ns, summary=reason),
     )

@@ -106,7 +106,7 @@ def _event(status: Status) -> Mapping[str, Any]:
     known = {word: value for word, value in state.items() if value is not None}
     return {
         "node": status.node,
-        "ev": f"was polled at {seconds(status.time_ns)}",
+        "ev": "was polled",
         "at_s": status.time_ns / 1e9,
         "st": known,
     }

@@ -7,7 +7,6 @@ A stall or a crash at such a time proves nothing about the system, so each check
 
 from __future__ import annotations
 
-import re
 import statistics
 from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass
@@ -27,12 +26,6 @@ AFTERMATH_NS = 15_000_000_000
 """Trouble may end a server this much later: its watchdog fires, it shuts down, and a poll finds that."""
 STARVED_CPUS = 0.1
 """Share of a CPU below which a process is starved. Five busy servers on two CPUs leave others more than this."""
-LACKED_RESOURCE = re.compile(
-    r"address already in use|EADDRINUSE|no space left|disk quota exceeded|too many open files|out ?of ?memory"
-    r"|cannot allocate",
-    re.IGNORECASE,
-)
-"""The last words of a server that its host has failed. capsize cannot watch other hosts than its own."""
 
 
 class Kind(StrEnum):

@@ -60,8 +60,5 @@ def _anomaly(broken: Sequence[tuple[Unsynced, str]]) -> Anomaly:
     ]
     if others := [change.node for change, _ in broken[1:]]:
         because.append(f"The same holds for {', '.join(others)}.")
-    events = [
-        {"node": change.node, "ev": f"wrote {what} at {seconds(change.written_ns)}", "at_s": change.written_ns / 1e9}
-        for change, what in broken
-    ]
+    events = [{"node": change.node, "ev": f"wrote {what}", "at_s": change.written_ns / 1e9} for change, what in broken]
     return Anomaly("promised-before-durable", tuple(because), events=tuple(events), details={"file": first.file})

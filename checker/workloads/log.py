@@ -11,6 +11,7 @@ from capsize.errors import HistoryError
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
+from capsize.text.formatting import count
 
 
 def nothing_is_skipped(history: History) -> Iterator[Anomaly]:
@@ -64,10 +65,10 @@ def _one_log(log: Sequence[Operation]) -> Iterator[Anomaly]:
                 "duplicate-element", (f"{message!r} is at offset {first_offset} and at offset {offset}.",), (first, op)
             )
         if message not in sent:
-            yield Anomaly("garbage-read", (f"{op.node} shows {message!r}, but no client ever sent it.",), (op,))
+            yield Anomaly("garbage-read", (f"{_where(op)} shows {message!r}, but no client ever sent it.",), (op,))
         elif sent[message].outcome == "fail":
             yield Anomaly(
-                "dirty-read", (f"{op.node} shows {message!r}, but sending it had failed.",), (sent[message], op)
+                "dirty-read", (f"{_where(op)} shows {message!r}, but sending it had failed.",), (sent[message], op)
             )
     in_order = sorted(known)
     for op, pairs in polls:
@@ -75,7 +76,9 @@ def _one_log(log: Sequence[Operation]) -> Iterator[Anomaly]:
         asked: Any = op.meta.get("from")
         start: int = asked or 0
         if any(after <= before for before, after in zip([start - 1, *shown], shown, strict=False)):
-            yield Anomaly("out-of-order", (f"{op.node} was read from offset {start}, but showed {shown[:20]}.",), (op,))
+            yield Anomaly(
+                "out-of-order", (f"{_where(op)} was read from offset {start}, but showed {shown[:20]}.",), (op,)
+            )
             continue
         whole = op.f == "read" and op.meta.get("final")
         if whole and in_order:
@@ -88,9 +91,10 @@ def _one_log(log: Sequence[Operation]) -> Iterator[Anomaly]:
             yield Anomaly(
                 "lost-element",
                 (
-                    f"{op.node} was read from offset {start} to {until}, but {len(lacks):,} messages were missing: the "
+                    f"{_where(op)} was read from offset {start} to {until}, but "
+                    f"{count(len(lacks), 'message was', 'messages were')} missing: the "
                     f"first is {message!r} at {lacks[0]}.",
-                    f"{first.node} {'acknowledged' if first.f == 'send' else 'showed'} it "
+                    f"{_where(first)} {'acknowledged' if first.f == 'send' else 'showed'} it "
                     f"at {(first.return_ns or 0) / 1e9:.3f} s.",
                 ),
                 (first, op),
@@ -100,9 +104,14 @@ def _one_log(log: Sequence[Operation]) -> Iterator[Anomaly]:
         if op.f == "assign" and op.outcome == "ok" and isinstance(op.result, int) and op.result > furthest + 1:
             yield Anomaly(
                 "garbage-read",
-                (f"{op.node} reports offset {op.result} as committed, but no message has an offset that high.",),
+                (f"{_where(op)} reports offset {op.result} as committed, but no message has an offset that high.",),
                 (op,),
             )
+
+
+def _where(op: Operation) -> str:
+    """Return the subject of a sentence about an answer. Some histories name no nodes."""
+    return op.node or "The log"
 
 
 def _pairs(op: Operation) -> tuple[tuple[Any, Value], ...]:

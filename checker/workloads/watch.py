@@ -72,7 +72,8 @@ class _Log:
                 (
                     f"Client {client(watch)} had all changes before revision {start}, and watched "
                     f"until {_until(watch)}.",
-                    f"But {watch.node} ended the watch, because changes before revision {ended} are compacted.",
+                    f"But {watch.node or 'the server'} ended the watch, because changes "
+                    f"before revision {ended} are compacted.",
                 ),
                 (watch,),
             )

@@ -50,6 +50,15 @@ def test_a_cause_needs_fewer_mistakes_or_a_fault_that_speaks_for_it(words: str, 
     assert (fit and fit.family) == family
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("words", ["x=1 x=2 x:2 x:1@n2", "kill[n1 x=1 ] x=2 x:2 x:1$@n2 x:1$", "x=1 x~1>2 x~1>3@n2"])
+def test_a_late_repeat_of_a_write_fits_any_old_value_and_so_is_no_cause(words):
+    history, model = story("cas-register", words)
+    attempt = try_assumptions(history, model, check_linearizable(history, model))
+    assert "applied-twice" in attempt.names
+    assert attempt.cause is None or attempt.cause.assumption != "applied-twice"
+
+
 @pytest.mark.parametrize(
     ("anomaly", "assumption"),
     [("stale-read", "old-reads"), ("diverged-replicas", "own-state"), ("acknowledged-before-durable", None)],

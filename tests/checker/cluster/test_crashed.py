@@ -246,3 +246,23 @@ def test_a_crash_names_the_recent_writes_that_its_node_left_unanswered():
     sentence = judged(*events, ended("n1", 10)).anomalies[0].because[1]
     assert [at for at, *_ in requests if mentions(sentence, f"p{at}")] == [10]
     assert not mentions(sentence, "more")
+
+
+@pytest.mark.parametrize(
+    ("error", "verdict"),
+    [
+        ("fatal error: [Errno 24] Too many open files", False),
+        ("java.lang.OutOfMemoryError: Java heap space", False),
+        ("fatal error: runtime: out of memory", False),
+        ("accept: too many open files in system", "unknown"),
+        ("write: no space left on device", "unknown"),
+        ("bind: address already in use", "unknown"),
+    ],
+)
+def test_a_server_that_uses_up_files_or_memory_itself_has_crashed(error, verdict):
+    unwatched = ended("n1", 2, 1, error)
+    watched = line("crash", 2, unwatched["value"] | {"watched": True})
+    assert judged(watched).valid == verdict
+    assert judged(unwatched, line("phase", 3, {"phase": "recover"}), ended("n1", 4, 1, error)).valid == verdict
+    assert judged(unwatched).valid == "unknown"
+    assert judged(line("shortage", 1, {"of": "memory"}), watched).valid == "unknown"
