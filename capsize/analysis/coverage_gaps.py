@@ -76,7 +76,12 @@ class Note:
         if self.library_command:
             missing.append(LIBRARY)
             commands.append({"label": LIBRARY, "command": self.library_command})
-        return {"note": str(self), "summary": f"not tested: {'; '.join(missing)}", "commands": commands}
+        return {
+            "note": str(self),
+            "summary": f"not tested: {'; '.join(missing)}",
+            "missing": missing,
+            "commands": commands,
+        }
 
 
 def find_untested(

@@ -10,7 +10,7 @@ from dataclasses import replace
 from string import ascii_uppercase
 from typing import Any
 
-from capsize.diagnosis.legacy_times import with_parsed_times
+from capsize.diagnosis.legacy_times import with_parsed_times, without_repeated_times
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Facts, Verdict, facts_of
 
@@ -37,7 +37,17 @@ WITHDRAWN = ("cause-facts", "in-common", "no-client-impact")
 
 def read_verdict(data: object) -> Verdict:
     """Return the verdict in the content of a verdict.json, in today's form whichever release wrote it."""
-    verdict = Verdict.from_json(data)
+    verdict = _converted(Verdict.from_json(data))
+    return replace(verdict, anomalies=tuple(map(without_repeated_times, verdict.anomalies)))
+
+
+def missing_in(untested: JsonObject) -> list[str]:
+    """Return what a run did not test, from its figure `untested`. Old ones have that only as a sentence."""
+    sentence = untested.text("summary") or untested.text("note")
+    return list(untested.texts("missing") or filter(None, [sentence.removeprefix("not tested: ")]))
+
+
+def _converted(verdict: Verdict) -> Verdict:
     if verdict.diagnosis is not None:  # releases that diagnose also record facts
         return replace(verdict, diagnosis=tuple(line for line in verdict.diagnosis if line.kind not in WITHDRAWN))
     anomalies = tuple(_with_details(_with_facts(with_parsed_times(anomaly))) for anomaly in verdict.anomalies)

@@ -32,6 +32,16 @@ def with_parsed_times(anomaly: Anomaly) -> Anomaly:
     return replace(anomaly, because=because, events=tuple(map(_with_time, anomaly.events)), details=details)
 
 
+def without_repeated_times(anomaly: Anomaly) -> Anomaly:
+    """Return the anomaly without the time at the end of its events' texts, where it only repeats `at_s`."""
+    events: list[Mapping[str, Any]] = []
+    for event in anomaly.events:
+        text, at_s = JsonObject(event).text("ev"), JsonObject(event).number("at_s")
+        shorter = text if at_s is None else text.removesuffix(f" at {at_s:.3f} s")
+        events.append(event if shorter == text else {**event, "ev": shorter})
+    return replace(anomaly, events=tuple(events))
+
+
 def _with_time(event: Mapping[str, Any]) -> Mapping[str, Any]:
     times = [] if "at_s" in event else _parsed_times(_AT, [JsonObject(event).text("ev")])
     return {**event, "at_s": times[0]} if times else event

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum, auto
-from itertools import pairwise
 from typing import Literal
 
 from capsize.diagnosis.recorded import row_of
@@ -22,7 +21,9 @@ from capsize.report.operation_text import banking_text, describe
 from capsize.text.formatting import seconds, size
 from capsize.trace.events import ROLES
 from capsize.trace.nearby_events import SECOND_NS, Trail
+from capsize.trace.node_timeline import polled_timeline
 from capsize.trace.outages import natural
+from capsize.trace.polled_roles import DOWN, DOWN_AT_TIMES, UNKNOWN
 from capsize.trace.seeking_reader import Traces
 from capsize.trace.single_event import read_event
 
@@ -138,12 +139,13 @@ def _operation_rows(anomaly: Anomaly, traces: Traces) -> Iterator[Row]:
 
 def _operation_text(op: Operation) -> str:
     """Return an operation with its outcome."""
-    text = describe(op.f, op.value, op.result, op.outcome)
+    request = describe(op.f, op.value, None, "fail")
     if op.outcome == "fail":
-        return f"{text} → failed: {op.error}" if op.error else f"{text} → failed"
+        return f"{request} → failed: {op.error}" if op.error else f"{request} → failed"
     if op.outcome == "info":
-        return f"{text.removesuffix(' ?').removesuffix(' →')} → outcome unknown"
-    return text if " → " in text or op.f == "txn" else f"{text} → ok"
+        return f"{request} → outcome unknown"
+    text = describe(op.f, op.value, op.result, op.outcome)
+    return text if text != request or op.f == "txn" else f"{text} → ok"
 
 
 def _event_rows(anomaly: Anomaly, traces: Traces) -> list[Row]:
@@ -166,6 +168,8 @@ def _steps(anomaly: Anomaly, traces: Traces) -> Iterator[Step]:
             yield Step(cut.text("node"), round((cut.number("at_s") or 0) * 1e9), "context", "truncates its log")
     if stall := JsonObject(anomaly.details).child("stall"):
         yield from _stall_steps(stall)
+    elif worded := [event for event in anomaly.events if "shown_as" in event]:  # the checker chose and worded them
+        yield from (Step(each["node"], round(each["at_s"] * 1e9), each["shown_as"], each["ev"]) for each in worded)
     elif events := traces.on_run_clock(anomaly.events):
         shown = events if anomaly.name == "violation" else events[-MAX_EVENTS:]  # a core chose each of its own
         yield from violation_steps(anomaly, shown, Trail(traces))
@@ -176,7 +180,7 @@ def _steps(anomaly: Anomaly, traces: Traces) -> Iterator[Step]:
             state = ", ".join(
                 f"{name} {value}" for name, value in JsonObject(event).child("st").items() if name != "role"
             )
-            text = f"reports {state}" if state else step.text.removesuffix(f" at {seconds(step.at_ns)}")
+            text = f"reports {state}" if state else step.text
             yield replace(step, text=text, kind="violation" if is_crash or event is polled[-1] else "proof")
     elif anomaly.name == "crashed":
         yield from crash_steps(anomaly, Trail(traces))
@@ -207,15 +211,13 @@ def _role_of(row: Row, traces: Traces) -> str | None:
         events = (Trail(traces).until(row.node, at_ns, bool, SECOND_NS) for at_ns in {_start_ns(row), row.time_ns})
         roles = {ROLES.get(event.state.role or "") if event else None for event in events}
     else:
-        polls = [status for status in Timeline.of(traces.history).statuses if status.node == row.node]
-        before = [status for status in polls if status.time_ns <= _start_ns(row)][-1:]
-        after = [status for status in polls if status.time_ns >= row.time_ns][:1]
-        if not before or not after:
+        node = polled_timeline(row.node, traces.history)
+        start_us, end_us = _start_ns(row) // 1000, row.time_ns // 1000
+        spans = [span for span in node.spans if span.start_us <= end_us and start_us < span.end_us]
+        is_covered = bool(spans) and spans[0].start_us <= start_us and end_us <= spans[-1].end_us
+        if not is_covered or any(since < end_us and start_us < until for since, until in node.unconfirmed):
             return None
-        if after[0].last_call_ns >= row.time_ns:  # of equal answers, only the time of the last one is recorded
-            after = []
-        during = [status for status in polls if _start_ns(row) < status.time_ns < row.time_ns]
-        roles = {status.role for status in (*before, *during, *after)}
+        roles = {None if span.role in (UNKNOWN, DOWN, DOWN_AT_TIMES) else span.role for span in spans}
     return roles.pop() if len(roles) == 1 else None
 
 
@@ -242,7 +244,8 @@ def _fault_rows(
             rank = Rank.CONTEXT if is_involved or fault.facts.state == "cut" else Rank.SAME_NODES
         else:
             rank = Rank.SAME_NODES if is_involved else Rank.OTHER
-        role = "leader" if fault.targets == (fault.detail("intend").get("leader"),) else None
+        is_leader = fault.targets == (fault.detail("intend").get("leader"),) and fault.group == traces.history.group
+        role = "leader" if is_leader else None
         nodes = tuple(sorted(fault.targets, key=natural))
         # Nodes still answer while capsize prepares to end them.
         time_ns = (fault.time_ns("inject") or fault.start_ns) if fault.facts.state == "down" else fault.start_ns
@@ -277,8 +280,7 @@ def _leader_rows(proof: Sequence[Row], traces: Traces, start_ns: int, end_ns: in
         events = [event for event in traces.between(start_ns, end_ns, ["become_leader"]) if event.ev == "become_leader"]
         leaders = [Leader(event.at_ns, event.node, traces.term_of(event)) for event in events]
     else:
-        polled = [leader for leader in Timeline.of(traces.history).leaders if leader.node]
-        leaders = [new for old, new in pairwise(polled) if (old.node, old.term) != (new.node, new.term)]
+        leaders = _polled_leaders(traces)[1:]
     shown = {(row.time_ns, row.node) for row in proof}
     involved = {row.node for row in proof}
     leaders = [
@@ -293,3 +295,16 @@ def _leader_rows(proof: Sequence[Row], traces: Traces, start_ns: int, end_ns: in
             text += f" of term {leader.term}"
         rank = Rank.CONTEXT if leader is leaders[-1] else Rank.OTHER
         yield Row(leader.time_ns, "leader", text, (str(leader.node),), rank)
+
+
+def _polled_leaders(traces: Traces) -> list[Leader]:
+    """Return when each leader first appears on the lanes. One that only answers again in its old term is not new."""
+    nodes = {*traces.nodes, *(leader.node for leader in Timeline.of(traces.history).leaders if leader.node)}
+    spans = sorted((span, node) for node in nodes for span in polled_timeline(node, traces.history).spans)
+    leaders: list[Leader] = []
+    for span, node in spans:
+        term = span.term if span.term >= 0 else None
+        earlier = leaders[-1:] if term is None else leaders
+        if span.role == "leader" and all((old.node, old.term) != (node, term) for old in earlier):
+            leaders.append(Leader(span.start_us * 1000, node, term))
+    return leaders

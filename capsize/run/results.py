@@ -42,7 +42,7 @@ def check_run(
     folder: Path,
     workload: Workload,
     log: Callable[[str], object],
-    on_verdict: Callable[[Verdict], object] = lambda verdict: None,
+    on_verdict: Callable[[Verdict], object],
 ) -> Verdict:
     """Check the run and write verdict.json: first without explanations, because explaining may fail.
 

@@ -22,7 +22,7 @@ from capsize.nemesis.schedule import Schedule
 from capsize.run.clients.load import Load
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.record import RunRecord
-from capsize.run.results import check_run, write_reports
+from capsize.run.results import write_reports
 from capsize.run.session import ClusterSession
 from capsize.testing.manual_nemesis import ManualNemesis
 from capsize.testing.recorded_client import RecordedClient
@@ -151,7 +151,7 @@ class ClusterUnderTest:
         self.nemesis.close()
         self.session.recorder.phase("by-hand")  # the test chose when clients sent requests
         self.session.finish()
-        verdict = check_run(self.folder, self.session.plan.workload, self.session.log)
+        verdict = self.session.check()
         self.report = write_reports(self.folder, self.session.log)
         return verdict
 

@@ -78,8 +78,7 @@ def node_timelines(traces: Traces, notes: list[str]) -> list[NodeTimeline]:
             else:
                 _read_trace(paths, timelines[name], origin, last_us, notes, _stops_us(history, name))
     if not any(node.source == "trace" for node in timelines.values()):
-        for node in timelines.values():
-            _from_timeline(node, Timeline.of(history), last_us)
+        return [polled_timeline(name, history) for name in timelines]
     return list(timelines.values())
 
 
@@ -171,8 +170,11 @@ def _term(term: int) -> str:
     return f", term {term}" if term >= 0 else ""
 
 
-def _from_timeline(node: NodeTimeline, timeline: Timeline, last_us: int) -> None:
-    """Fill in downtimes from the faults that ended the process, and roles from the polls or else from the leaders."""
+def polled_timeline(name: str, history: History) -> NodeTimeline:
+    """Return a node's downtimes from the faults that ended it, and its roles from the polls or else the leaders."""
+    node, timeline, last_us = NodeTimeline(name), Timeline.of(history), history.last_ns // 1000
+    if (survival_ns := timeline.began_ns("survival")) is not None:  # then polls end, and all nodes are restarted
+        last_us = survival_ns // 1000
     down = downtimes(node.name, timeline, last_us)
     statuses = [status for status in timeline.statuses if status.node == node.name]
     if statuses:
@@ -182,11 +184,12 @@ def _from_timeline(node: NodeTimeline, timeline: Timeline, last_us: int) -> None
         leaders = [(at_ns // 1000, leader, _number(term)) for at_ns, leader, term in timeline.leaders]
         for (start, leader, term), (end, _, _) in pairwise([*leaders, (last_us, None, 0)]):
             if leader == node.name:
-                node.spans.append(Span(start, end, "leader", term))
+                node.spans.append(Span(start, max(end, start + 1), "leader", term))
                 node.marks.append((start, "become_leader", f"seen as the leader{_term(term)}"))
         node.spans = layered(node.spans, down)
     if node.spans:
         node.source = "recording"
+    return node
 
 
 def _mark_polls(node: NodeTimeline, statuses: list[Status]) -> None:

@@ -70,7 +70,7 @@ def polled_spans(statuses: Sequence[Status], down: Sequence[Span], last_us: int)
             end_us = max(seen_us, min([next_us, *killed_us]))
             if end_us > seen_us:
                 unconfirmed.append((seen_us, end_us))
-        roles.append(Span(start_us, end_us, *state_of(status)))
+        roles.append(Span(start_us, max(end_us, start_us + 1), *state_of(status)))  # a single answer counts, too
     unknown = [Span(roles[0].start_us, last_us, UNKNOWN, -1)]
     return layered(unknown, _only(down, DOWN_AT_TIMES), roles, _only(down, DOWN)), unconfirmed
 

@@ -62,3 +62,9 @@ def test_only_an_old_loss_has_its_truncations_in_sentences() -> None:
 def test_an_old_event_gets_the_time_in_its_text_but_a_quoted_log_line_does_not() -> None:
     events = ({"ev": "was polled at 9.161 s"}, {"ev": "logged: lease ended at 3.000 s", "at_s": None})
     assert [event["at_s"] for event in read(Anomaly("mine", ("?",), events=events)).events] == [9.161, None]
+
+
+def test_an_old_event_does_not_repeat_its_time():
+    events = ({"ev": "was polled at 9.161 s", "at_s": 9.1612}, {"ev": "logged: ended at 3.000 s", "at_s": None})
+    texts = [event["ev"] for event in read(Anomaly("mine", ("?",), events=events)).events]
+    assert texts == ["was polled", "logged: ended at 3.000 s"]

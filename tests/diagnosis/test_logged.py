@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from capsize.diagnosis.logged import unusual_lines
+from capsize.diagnosis.logged import Logged, unusual_lines, with_leaders_lines
+from capsize.trace.logs.levels import Level
 from capsize.trace.logs.reader import NodeLog, RunClock
 
 SECOND = 10**9
@@ -41,3 +42,22 @@ def test_without_errors_what_is_new_in_the_period_is_quoted(tmp_path: Path) -> N
 def test_a_line_of_json_keeps_its_message(tmp_path: Path) -> None:
     ((_, text),) = quoted(tmp_path, ['{"level":"error","msg":"no entry","ts":"1970-01-01T00:00:12Z"}'], [])
     assert "no entry" in text
+
+
+def test_the_terminal_gets_the_message_without_thread_and_package(tmp_path):
+    lines = [f"00:00:12 [{thread}] ERROR org.example.raft.Replicator - no connection" for thread in ("timer", "io #6")]
+    ((times, text),) = quoted(tmp_path, lines, [])
+    assert str(Logged("n1", 0, text, Level.ERROR, times)) == "n1  2 × ERROR Replicator - no connection"
+
+
+@pytest.mark.parametrize(("line", "is_crash"), [("java.io.IOException: reset", False), ("panic: reset", True)])
+def test_an_exception_below_a_logged_error_was_caught(line, is_crash, tmp_path):
+    lines = ["00:00:12 ERROR send failed", line]
+    assert bool(quoted(tmp_path, lines, lines)) is is_crash
+
+
+def test_what_the_leader_keeps_logging_comes_before_a_harmless_line_of_the_follower(tmp_path):
+    (tmp_path / "n2").write_text("\n".join([*NOISE, "00:00:12 [ERROR] once", *["00:00:12 [INFO] tick"] * 300]))
+    logs = [NodeLog("n2", tmp_path / "n2", RunClock(60 * SECOND, 0, 0))]
+    lines = with_leaders_lines([Logged("n1", 0, "started", Level.INFO)], logs, "n2", 10 * SECOND, 30 * SECOND)
+    assert [(each.node, each.times) for each in lines] == [("n2", 200), ("n1", 1)]

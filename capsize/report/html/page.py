@@ -31,13 +31,14 @@ from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOME_CODES
-from capsize.history.store import HISTORY, REPORT, SCHEDULE
+from capsize.history.store import HISTORY, REPORT, SCHEDULE, STACKS
 from capsize.history.verdict import Anomaly
 from capsize.report.html.anomaly.drawings import Drawings, draw, tried
 from capsize.report.html.anomaly.witness import MAX_DRAWN, shown_anomalies, with_code
 from capsize.report.html.data import chosen, page_data
 from capsize.report.html.file_terms import in_file_times
 from capsize.report.html.imported import time_text
+from capsize.report.html.kept_files import kept_data, kept_stacks
 from capsize.report.html.key_orders import key_orders
 from capsize.report.html.logs import shown_logs
 from capsize.report.html.sources import TEMPLATES, joined_sources
@@ -49,6 +50,7 @@ from capsize.report.issue import issue_of_page
 from capsize.report.logs import focus_of
 from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
 from capsize.report.summary import summarize
+from capsize.report.survival_text import survival_notes
 from capsize.report.templates import templates
 from capsize.report.text import ShownAxis, axes_of, remarks, suspect_client, unchecked
 from capsize.text.formatting import command_line, count, name_text, several_lines, value_text, visible
@@ -102,7 +104,7 @@ def template() -> Template:
 def render(folder: Path, files: Files | None = None, history: History | None = None, *, in_folder: bool = False) -> str:
     """Return the page for the store folder `folder`; `files` and `history` stand in for those in the folder.
 
-    A page that is written `in_folder` links to the nodes' logs.
+    A page that is written `in_folder` links to the nodes' logs, stacks and data.
     """
     files = files or files_in(folder)
     run = StoredRun.of(files)
@@ -115,9 +117,6 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         )
     history = _history(folder / HISTORY, notes) if history is None else history
     history = focused(history, run.root_cause.order)
-    if history.group is not None:
-        notes.append(f"Roles, terms and leaders on this page are those of the Raft group {visible(history.group)}.")
-    faults = fault_rows(history)
     traces = open_traces(folder, run.facts, history)
     nodes = node_timelines(traces, notes)
     diagnosis = verdict.diagnosis
@@ -127,6 +126,13 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     if run.word == "invalid":
         summary = tried(partial(summarize, run, history, folder, traces=traces), notes, "The failure is not summarized")
     example = summary.example if summary else None
+    if summary is not None and summary.history.group != history.group and example is not None:
+        history = summary.history  # the lanes must show the same group as the rows
+        traces = open_traces(folder, run.facts, history)
+        nodes = node_timelines(traces, notes)
+    if history.group is not None:
+        notes.append(f"Roles, terms and leaders in the drawings are those of the Raft group {visible(history.group)}.")
+    faults = fault_rows(history)
     order = sorted(run.root_cause.order, key=lambda anomaly: anomaly is not example)
     anomalies = shown_anomalies(order, history, traces)
     if anomalies:
@@ -164,12 +170,16 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         summary=summary,
         known_bugs=matches(order),
         diagnosis=[(visible(label, 80), shown(text)) for label, text in clues if text],
-        unchecked=unchecked(verdict),
+        unchecked=[*survival_notes(verdict), *unchecked(verdict)],
         repeat=command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
         remarks=tried(partial(remarks, verdict, run.facts), notes, "No remarks are shown"),
         logs=logs,
         log_data=Markup(embedded(logs.data if logs else [])),
         in_folder=in_folder,
+        stacks=tried(partial(kept_stacks, folder, run.facts), notes, "No stacks are shown")
+        if STACKS in run.facts
+        else None,
+        node_data=tried(partial(kept_data, folder, run.facts), notes, "The nodes' data is not listed"),
         scenes=scenes or (None, None),
         parts_of=partial(parts_of, operations=operations),
         with_code=partial(with_code, operations=operations),

@@ -31,7 +31,7 @@ from starlette.routing import Route
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from capsize.errors import StoreError
-from capsize.history.store import REPORT
+from capsize.history.store import DATA, REPORT, STACKS
 from capsize.report.html.page import render
 from capsize.report.serve import logs
 from capsize.report.serve.compare import compare
@@ -90,6 +90,7 @@ def application(root: Path, *, hosts: list[str] | None = None) -> Starlette:
         "/run/{name}/{run_id}/events": _events,
         "/run/{name}/{run_id}/files/{path:path}": _files,
         "/run/{name}/{run_id}/report.html": _report,
+        **{f"/run/{{name}}/{{run_id}}/{folder}/{{path:path}}": _linked_file for folder in ("nodes", STACKS, DATA)},
         "/static/{name}": _static,
     }
     routes = [Route(path, _guarded(page, served), methods=["GET"]) for path, page in pages.items()]
@@ -312,6 +313,13 @@ def _report(request: Request, served: Served) -> Response:
             page = render(folder).encode("utf-8", "backslashreplace")
     bar = html("bar.html.j2", row=row).encode()
     return HTMLResponse(page.replace(b"<body>", b"<body>" + bar, 1), headers={"content-security-policy": REPORT_POLICY})
+
+
+def _linked_file(request: Request, served: Served) -> Response:
+    """Lead a relative link of the stored report to the page of that file."""
+    row, path = _chosen(request, served), _parts(request)[3:]
+    served.store.open(*row.path, *path).close()
+    return RedirectResponse(url_of(row, "files", *path), 302)
 
 
 def _files(request: Request, served: Served) -> Response:

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 
+from capsize.diagnosis.legacy import missing_in
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.report.html.imported import length_text
 from capsize.report.html.timeline.faults import RECORDED, FaultRow
 from capsize.report.stored_run import StoredRun
 from capsize.report.summary import Summary
-from capsize.report.text import not_tested, reasons_of, upgrade_text
+from capsize.report.text import reasons_of, upgrade_text
 from capsize.text.formatting import count, name_text, visible
 
 FEW_ROWS = 6
@@ -62,7 +63,7 @@ def _lines(run: StoredRun, summary: Summary | None) -> dict[str, str | None]:
     return {
         "Seen": run.root_cause.sentence if run.root_cause.problems else None,
         "Why": next((reason for axis in doubtful for reason in reasons_of(verdict, axis)), None),
-        "Not tested": (_untested(run).text("summary") or not_tested(verdict)).removeprefix("not tested: "),
+        "Not tested": "; ".join(missing_in(_untested(run))),
     }
 
 

@@ -8,13 +8,14 @@ and writes are counted apart, because a cluster that commits nothing may still a
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from typing import Any, NamedTuple
 
 import numpy as np
 
 from capsize.diagnosis.fault_elections import elections_by_fault
+from capsize.history.cluster.by_group import by_group
 from capsize.history.cluster.fault_table import FaultFacts
 from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.columns import OK, History
@@ -54,17 +55,33 @@ class FaultRow:
     target_recovery_us: int | None = None
     leader_after_us: int | None = None
     """The time until a new leader was seen, if this fault led to the election."""
+    group: str | None = None
+    """The Raft group that it was aimed at. `leader_after_us` is about that group."""
+    group_writes: Share | None = None
 
 
 def fault_rows(history: History) -> list[FaultRow]:
     """Return the faults that the nemesis recorded, in order of their start."""
     rows = sorted(map(_row, Timeline.of(history).faults.values()), key=lambda row: row.start_us)
     measure_effects(rows, history)
+    _add_elections([row for row in rows if row.group is None], history)
+    _, *parts = by_group(history)
+    are_keys_placed = any(map(len, parts))
+    for part in parts:
+        aimed = [row for row in rows if row.group == part.group and row.landed]
+        _add_elections(aimed, part)
+        in_group = [replace(row) for row in aimed if are_keys_placed]
+        measure_effects(in_group, part)
+        for row, measured in zip(aimed, in_group, strict=False):
+            row.group_writes = measured.writes
+    return rows
+
+
+def _add_elections(rows: list[FaultRow], history: History) -> None:
     elections = {(fault.name, fault.start_ns // 1000): at_ns for fault, at_ns in elections_by_fault(history).items()}
     for row in rows:
         if (elected_ns := elections.get((row.name, row.start_us))) is not None:
             row.leader_after_us = elected_ns // 1000 - row.start_us
-    return rows
 
 
 def _row(fault: RecordedFault) -> FaultRow:
@@ -80,6 +97,7 @@ def _row(fault: RecordedFault) -> FaultRow:
         fault.plan,
         details,
         fault.facts,
+        group=fault.group,
     )
 
 

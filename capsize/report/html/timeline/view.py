@@ -11,6 +11,7 @@ from capsize.report.html.imported import time_text
 from capsize.report.html.timeline.bands import bands, grouped
 from capsize.report.html.timeline.experiments import Experiment, experiments_of
 from capsize.report.html.timeline.faults import RECORDED, FaultRow, measure_effects
+from capsize.report.html.timeline.groups import GroupRow, group_rows
 from capsize.text.formatting import name_text, visible
 
 FEWEST_PLOTTED = 30
@@ -53,6 +54,7 @@ class ShownTimeline:
     plots: bool
     rows: list[BandRow]
     experiments: list[Experiment]
+    groups: list[GroupRow]
 
 
 def shown_timeline(history: History, faults: list[FaultRow]) -> ShownTimeline:
@@ -63,7 +65,9 @@ def shown_timeline(history: History, faults: list[FaultRow]) -> ShownTimeline:
     known = [name for name in EFFECTS if measured and any(getattr(row.whole, name) is not None for row in rows)]
     effects = {name: EFFECTS[name] for name in known}
     has_plots = measured and len(history) >= FEWEST_PLOTTED
-    return ShownTimeline(effects, history.timed, has_plots, rows, experiments_of(Timeline.of(history)))
+    return ShownTimeline(
+        effects, history.timed, has_plots, rows, experiments_of(Timeline.of(history)), group_rows(history, faults)
+    )
 
 
 def _row(band: dict[str, Any], group: list[FaultRow], history: History) -> BandRow:
@@ -73,6 +77,7 @@ def _row(band: dict[str, Any], group: list[FaultRow], history: History) -> BandR
         # One heal that is missing or not proven counts for the whole band.
         state = next((fault.state for fault in group if fault.state != "healed"), "healed")
         whole = replace(whole, targets=band["targets"], state=state, healed_us=band["end"] if healed else None)
+        whole.group = whole.group_writes = None
         measure_effects([whole], history)
         name = name if whole.landed else f"{len(group)} faults"
     start, until = ("–" if us is None else time_text(history, us * 1000) for us in (whole.start_us, whole.healed_us))

@@ -72,7 +72,7 @@ def lanes(folder: Path) -> dict[str, list[str]]:
 def test_a_role_that_no_later_poll_confirms_says_when_it_was_polled(tmp_path: Path) -> None:
     polls = [poll(5.6, "n2", "leader", 3, last_s=4.9), poll(5.6, "n3", "follower", 2, last_s=4.9)]
     shown = lanes_of(figures_of(render(store(tmp_path, polls)))[0])
-    assert [shown[node][-1][2] for node in ("n2", "n3")] == ["follower, term 2; last polled at 4.900 s", "follower"]
+    assert [shown[node][0][2] for node in ("n2", "n3")] == ["follower, term 2; last polled at 4.900 s", "follower"]
 
 
 @pytest.mark.parametrize(("name", "text"), [("kill", "down"), ("kill-again", "down at times")])
@@ -177,3 +177,39 @@ def test_no_marker_covers_the_label_of_a_role(tmp_path: Path, open_page: Callabl
     for ((start, end),), markers in rows:
         assert markers
         assert all(right <= start or end <= left for left, right in markers)
+
+
+def test_a_leader_that_answered_only_one_poll_is_the_leader_on_its_lane_too(tmp_path):
+    lines = [poll(5.2, "n3", "leader", 3, last_s=4.95), poll(9, "n3", "follower", 4, last_s=5.19)]
+    lines += [nemesis(1, "leader", leader="n1", term=2), nemesis(5.3, "leader", leader="n3", term=3)]
+    assert "new leader of term 3" in figures_of(render(store(tmp_path, lines)))[0]
+    assert lanes(tmp_path)["n3"] == ["leader, term 3"]
+
+
+def test_the_leader_of_another_group_is_no_leader_on_these_lanes(tmp_path):
+    lines = fault("slow-disk", "n3", 3, 3.1, 8, intended={"leader": "n3", "group": "other"})
+    assert lanes(store(tmp_path, lines))["n3"] == ["follower"]
+
+
+def table(page, name):
+    rows = re.findall(r"<tr>.*?</tr>", page.partition(f'id="{name}"')[2].partition("</table>")[0], re.S)
+    titles, *cells = (re.findall(r">([^<\n]+)<", row) for row in rows)
+    return [dict(zip(titles, row, strict=True)) for row in cells]
+
+
+def test_each_group_has_its_own_writes_elections_and_faults(tmp_path):
+    lines = [
+        nemesis(0.5, "groups", node="n1", groups={name: {"voters": NODES} for name in ("busy", "idle")}),
+        nemesis(0.5, "key-group", key=0, name="busy"),
+        nemesis(1, "leader", leader="n1", term=2, group="busy"),
+        nemesis(1, "leader", leader="n3", term=1, group="idle"),
+        *fault("kill", "n3", 3, 3.1, 8, intended={"leader": "n3", "group": "idle"}),
+        nemesis(3.2, "leader", leader=None, term=None, group="idle"),
+        nemesis(5, "leader", leader="n2", term=2, group="idle"),
+    ]
+    page = render(store(tmp_path, lines))
+    groups = [[row[title] for title in ("group", "writes ok", "elections", "faults")] for row in table(page, "groups")]
+    assert groups == [["busy", "1 of 1", "0", "0"], ["idle", "none sent", "1", "1"]]
+    (kill,) = table(page, "faults")
+    assert (kill["group"], kill["writes ok"], kill["… in its group"]) == ("idle", "1 of 1", "none sent")
+    assert kill["new leader after"].startswith("2")
