@@ -80,13 +80,17 @@ def _load_evidence(
 ) -> Evidence:
     """Return the evidence of a real run, with the code that checks its operations."""
     from capsize.analysis.evidence import Evidence
+    from capsize.class_loader import same_class
     from capsize.config import RunConfig
     from capsize.workloads.framework import loading
 
     name = RunConfig.from_json(run.get("config", {})).workload
-    if workload is None and (":" not in name or name == checker):
+    is_named = same_class(name, checker)
+    if workload is None and is_named:
+        workload = loading.of_run(run, flag="--checker", name=checker)
+    elif workload is None and ":" not in name:
         workload = loading.of_run(run, flag=str(folder / RUN))
-    user_checkers = [] if checker in ("", name) else loading.judges(checker, flag="--checker")
+    user_checkers = [] if is_named or not checker else loading.judges(checker, flag="--checker")
     return Evidence(folder, run, workload, user_checkers, budget)
 
 

@@ -278,9 +278,15 @@ def _path(history: History) -> str:
 def _load_model(word: str) -> Model[Any]:
     if ":" not in word.partition("=")[0]:
         return model_named(word)
+    from capsize.checker.spec.definition import Definition, Spec
+    from capsize.checker.spec.model import model_of
     from capsize.class_loader import load_class
 
     cls = load_class(word, flag="--model", what="model")
+    if isinstance(cls, type) and issubclass(cls, Spec):
+        if not Definition.of(cls).has_model:
+            raise UsageError(f"--model: the methods of {word} have no bodies, so it cannot check a history")
+        return model_of(cls)()
     if not (isinstance(cls, type) and issubclass(cls, Model | NondeterministicModel)):
         raise UsageError(f"--model: {word} is neither a Model nor a NondeterministicModel (docs/reference/models.md)")
     model: Model[Any] | NondeterministicModel[Any] = cls()

@@ -5,6 +5,7 @@
   then a search that tracks only the open operations (`kernels.frontier`)
 - `set`, `queue`, `fenced-lock` …: if the answers determine the order of all operations; linear time (`objects`)
 - `general`: any model, in plain Python (`general`)
+- `best-first`: the class of a `Spec` (`best_first`)
 
 Keys are checked independently (locality: Herlihy & Wing 1990, theorem 1).
 """
@@ -14,14 +15,14 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import rollbacks_in
 from capsize.checker.linearizability.engines import check_keys
 from capsize.checker.linearizability.one_by_one import KeyOutcome
-from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal
+from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Suspect
 from capsize.checker.models.model import Model, plain
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
@@ -60,7 +61,7 @@ def check_linearizable(
     model.refuse_unknown(history)
     if rollbacks := rollbacks_in(history):
         return _across_rollbacks(history, model, rollbacks, budget or Budget())
-    return _verdict(history, check_keys(history, model, budget or Budget(), progress=progress))
+    return _verdict(history, model, check_keys(history, model, budget or Budget(), progress=progress))
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +82,7 @@ def _across_rollbacks(history: History, model: Model[Any], rollbacks: list[Rollb
     from capsize.checker.rollbacks.objects import check_across_rollbacks  # few histories need it
 
     outcomes = check_across_rollbacks(history, model, rollbacks, budget)
-    verdict = _verdict(history, outcomes.keys)
+    verdict = _verdict(history, model, outcomes.keys)
     safety = verdict.axes[Axis.SAFETY]
     valid = most_severe([safety.valid, not outcomes.anomalies, "unknown" if outcomes.undecided else True])
     named = (f"{anomaly.name}: {anomaly.because[0]}" for anomaly in outcomes.anomalies)
@@ -93,7 +94,7 @@ def _across_rollbacks(history: History, model: Model[Any], rollbacks: list[Rollb
     )
 
 
-def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
+def _verdict(history: History, model: Model[Any], outcomes: list[KeyOutcome]) -> Verdict:
     validity: Validity = most_severe(_validity(item) for item in outcomes) if outcomes else True
     anomalies: list[Anomaly] = []
     because: list[str] = []
@@ -115,6 +116,8 @@ def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
             )
         elif isinstance(outcome, Exhausted):
             first, last = outcome.window
+            if outcome.suspect is not None:
+                because.append(f"{_of(item.key)}{_suspicion(outcome.suspect, history, model)}")
             because.append(
                 f"{_of(item.key)}the budget of {outcome.what} ran out between positions {first} and {last}, with "
                 f"{outcome.open} operations open and {outcome.pending} that never returned; try {outcome.hint}"
@@ -128,6 +131,7 @@ def _verdict(history: History, outcomes: list[KeyOutcome]) -> Verdict:
                     "open": outcome.open,
                     "pending": outcome.pending,
                     "hint": outcome.hint,
+                    **({} if outcome.suspect is None else {"suspect": asdict(outcome.suspect)}),
                 }
             )
     stats: dict[str, Any] = {
@@ -152,6 +156,14 @@ def _first_misfit(outcome: Illegal, operations: tuple[Operation, ...]) -> tuple[
 
     (op,) = operations
     return (f"That is the answer to the {op.f} of {client(op)}, at {seconds(op.return_ns or 0)}.",)
+
+
+def _suspicion(suspect: Suspect, history: History, model: Model[Any]) -> str:
+    from capsize.checker.explain.anomalies.phrases import client
+
+    op = history[_index(history, suspect.row)]
+    when = f" at {seconds(op.return_ns)}" if history.timed else ""
+    return f"suspect answer, not proven wrong: {model.describe(op)} (#{suspect.row}, {client(op)}{when}); {suspect.why}"
 
 
 def _index(history: History, row: int) -> int:

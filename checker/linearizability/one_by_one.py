@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from capsize.checker.budget import STEPS_DEFAULT, STEPS_DEFAULT_IN_PYTHON, Budget
 from capsize.checker.linearizability.general import decide_general
@@ -13,6 +13,9 @@ from capsize.checker.models import CasRegister, Counter, KeyValue, Model, Regist
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 from capsize.history.operation import Value
+
+if TYPE_CHECKING:
+    from capsize.checker.spec.model import SpecModel
 
 REGISTERS: tuple[type[Model[Any]], ...] = (Register, CasRegister, KeyValue)
 """The models built into the fast engines. A subclass may behave differently, so the general engine checks it."""
@@ -23,7 +26,7 @@ HARD_KEYS = 4
 MIN_STEPS = 50_000
 """Steps that the general engine may always spend on a key, whatever the others cost: about a second."""
 
-GENERAL = "general"
+GENERAL, BEST_FIRST = "general", "best-first"
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +46,10 @@ def check_apart(
 ) -> list[KeyOutcome]:
     """Check objects other than registers, in linear time if possible, else with the general engine."""
     from capsize.checker.linearizability.objects.deciders import decide_object, is_decided
+    from capsize.checker.spec.model import SpecModel
 
+    if isinstance(model, SpecModel):
+        return _check_spec(parts, model, budget, progress)
     done: list[KeyOutcome] = []
     spent = 0
     for key, part in parts:
@@ -71,3 +77,23 @@ def check_apart(
         if progress is not None:
             progress(len(done), len(parts))
     return done
+
+
+def _check_spec(
+    parts: list[tuple[Value, History]], model: SpecModel, budget: Budget, progress: Callable[[int, int], None] | None
+) -> list[KeyOutcome]:
+    """Check the objects of a `Spec`. With the default budget, hard ones get it only if no easy one is illegal."""
+    from capsize.checker.linearizability.best_first import decide_spec
+
+    is_shared = budget.steps == STEPS_DEFAULT and len(parts) > 1
+    outcomes: list[Outcome] = []
+    for _, part in parts:
+        outcomes.append(decide_spec(part, model, replace(budget, steps=MIN_STEPS) if is_shared else budget))
+        if progress is not None:
+            progress(len(outcomes), len(parts))
+    undecided = 0
+    for index, (_, part) in enumerate(parts if is_shared else ()):
+        if isinstance(outcomes[index], Exhausted) and undecided < HARD_KEYS and Illegal not in map(type, outcomes):
+            outcomes[index] = decide_spec(part, model, budget)
+            undecided += isinstance(outcomes[index], Exhausted)
+    return [KeyOutcome(key, BEST_FIRST, outcome) for (key, _), outcome in zip(parts, outcomes, strict=True)]

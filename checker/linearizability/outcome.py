@@ -52,6 +52,15 @@ class Illegal:
 
 
 @dataclass(frozen=True, slots=True)
+class Suspect:
+    """An answer for which an unfinished search has found no order, and `why` it is impossible in the likeliest state."""
+
+    row: int
+    state: str
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
 class Exhausted:
     """The budget ran out in the positions `window`, with `open` operations in flight and `pending` that never returned.
 
@@ -65,6 +74,7 @@ class Exhausted:
     hint: str = ""
     steps: int = 0
     bytes: int = 0
+    suspect: Suspect | None = None
 
 
 Outcome = Legal | Illegal | Exhausted

@@ -27,6 +27,10 @@ class Inconsistent:
     reason: str
 
 
+class TooManyStates(Exception):
+    """One step of a model has more results than a search can follow, so the check is undecided."""
+
+
 class Model(ABC, Generic[S]):
     """A deterministic object. States must be hashable and must not be changed in place.
 

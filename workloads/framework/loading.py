@@ -1,4 +1,4 @@
-"""Find a workload by name: a built-in one, or the user's `module:Class`.
+"""Find a workload by name: a built-in one, or the user's `module:Class` or `file.py:Class`.
 
 A user's class is tried out before the run starts, so that its errors show as one-line errors.
 """
@@ -13,8 +13,10 @@ from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker, as_checker
-from capsize.class_loader import load_object, unknown_name
+from capsize.checker.spec.definition import Spec
+from capsize.class_loader import file_of, load_object, unknown_name
 from capsize.cluster.client import Client
+from capsize.cluster.system import System
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, DefiniteError, UsageError, in_words, line_of
 from capsize.history.columns import History
@@ -22,6 +24,7 @@ from capsize.history.operation import Invocation, Operation, Outcome, Reply, Val
 from capsize.history.verdict import Axis
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework.on_map import OnMap
+from capsize.workloads.framework.spec_workload import workload_of
 
 MAELSTROMS = {"lin-kv": "register", "txn-list-append": "txn-append", "txn-rw-register": "txn-register"}
 """Maelstrom's name of a workload -> capsize's name."""
@@ -37,15 +40,25 @@ def make(name: str, seed: int, threads: int, *, flag: str = "--workload") -> Wor
     if ":" not in name:
         raise unknown_name("workload", name, WORKLOADS, flag=flag, listing="workloads")
     cls: Any = load_object(name, flag=flag, what="workload")
+    if isinstance(cls, type) and issubclass(cls, Spec):
+        return workload_of(cls)(seed, threads)
     if problem := _problem(cls):
         raise UsageError(f"{flag}: {name}: {problem} (docs/how-to/extend.md)")
     return _try_out(cls, f"{flag}: {name}", seed, threads)
 
 
-def of_run(run: Mapping[str, Any], *, flag: str) -> Workload:
-    """Return the workload of a stored run, given its run.json, with the isolation level that the system claimed."""
+def default_workload(system: System | type[System]) -> str | None:
+    """Return the workload to use if the user names none: the first of the system's, if that is a class in a file."""
+    return next((name for name in system.workloads[:1] if file_of(name) is not None), None)
+
+
+def of_run(run: Mapping[str, Any], *, flag: str, name: str | None = None) -> Workload:
+    """Return the workload of a stored run, given its run.json, with the isolation level that the system claimed.
+
+    `name` says where its class is now.
+    """
     config = RunConfig.from_json(run.get("config", {}))
-    made = make(config.workload, config.seed, config.nodes * config.concurrency, flag=flag)
+    made = make(name or config.workload, config.seed, config.nodes * config.concurrency, flag=flag)
     made.isolation = str(run.get("isolation") or "")
     return made
 
@@ -58,7 +71,7 @@ def check_named(name: str, *, flag: str) -> Workload | Checker:
     if ":" not in name:
         return make(name, 0, 1, flag=flag)
     found = load_object(name, flag=flag, what="checker")
-    if isinstance(found, type) and issubclass(found, Workload):
+    if isinstance(found, type) and issubclass(found, Workload | Spec):
         return make(name, 0, 1, flag=flag)
     try:
         return as_checker(found)
@@ -75,7 +88,7 @@ def judges(name: str, *, flag: str) -> list[Checker]:
 def _problem(cls: Any) -> str:
     """Return what is wrong with the class attributes of a user's workload, or ""."""
     if not (isinstance(cls, type) and issubclass(cls, Workload)):
-        return "it is not a Workload; expected class …(Workload) with requests(self, thread)"
+        return "it is not a Workload; expected class …(Spec), or class …(Workload) with requests(self, thread)"
     if inspect.isabstract(cls):
         return "requests(self, thread) is missing"
     reads, checkers = cls.reads, cls.checkers

@@ -94,6 +94,10 @@ class Workload(ABC):
         `result` has ordinary lists and dicts. It is None unless the outcome is `ok`.
         """
 
+    def skip_operations(self, names: str) -> None:
+        """Leave the kinds of operations in a comma-separated list out of the load."""
+        self.skipped_operations = frozenset(names.replace(",", " ").split())
+
     def load_requests(self, thread: int) -> Iterator[Invocation]:
         """Return the requests of one thread without the skipped kinds. They end if only such kinds follow."""
         requests = self.requests(thread)
@@ -106,6 +110,10 @@ class Workload(ABC):
         Probes then take their changes from `requests`, and the history records them.
         """
         return Invocation("write", key, number)
+
+    def recorded_change(self) -> Invocation | None:
+        """Return the change for probes that the history records; None to take the next one from `requests`."""
+        return None
 
     def probe_query(self, key: Value) -> Invocation | None:
         """Return a request that reads the object `key` and changes nothing; None if there is none."""

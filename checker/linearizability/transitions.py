@@ -1,0 +1,127 @@
+"""A model as the best-first search sees it: numbered states, and the states that may follow an operation."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Hashable, Sequence
+from typing import Any
+
+from capsize.checker.models.model import Inconsistent, Model, typed
+from capsize.checker.spec.machine import Machine, Request, State
+from capsize.checker.spec.model import SpecModel
+from capsize.history.operation import Operation
+
+LEAVES_PER_STEP = 40
+"""A step of the budget stands for copying this many values of a state."""
+BYTES_PER_LEAF, BYTES_PER_STATE, BYTES_PER_TRANSITION = 30, 700, 150
+
+
+class Transitions(ABC):
+    """Remembers every transition. State 0 is the first, and operations of one `kind` have the same transitions."""
+
+    def __init__(self, start: Hashable) -> None:
+        self.steps = self.bytes = 0
+        self._states: list[Any] = [start]
+        self._numbers = {start: 0}
+        self._kinds: dict[Hashable, int] = {}
+        self._examples: list[Operation] = []
+        self._known: list[dict[int, Sequence[int]]] = []
+
+    def kind(self, op: Operation) -> int:
+        """Return the same number for operations that the model treats alike."""
+        result = typed(op.result) if op.outcome == "ok" else None
+        kind = self._kinds.setdefault((self._owner(op), op.f, typed(op.value), op.outcome, result), len(self._kinds))
+        if kind == len(self._examples):
+            self._examples.append(op)
+            self._known.append({})
+        return kind
+
+    def follow(self, state: int, kind: int) -> Sequence[int]:
+        """Return the states after an operation; none if its answer is impossible."""
+        known = self._known[kind].get(state)
+        if known is None:
+            before = self._states[state]
+            numbers = [state if after is before else self._number(after) for after in self._compute(before, kind)]
+            known = self._known[kind][state] = tuple(dict.fromkeys(numbers))
+            self.bytes += BYTES_PER_TRANSITION
+        return known
+
+    def _number(self, state: Hashable) -> int:
+        number = self._numbers.setdefault(state, len(self._states))
+        if number == len(self._states):
+            self._states.append(state)
+            self.bytes += BYTES_PER_STATE + (BYTES_PER_LEAF * state.size if isinstance(state, State) else 0)
+        return number
+
+    def _owner(self, op: Operation) -> Hashable:
+        """Return what distinguishes `op` from an operation with the same request and answer."""
+        return None
+
+    @abstractmethod
+    def _compute(self, state: Any, kind: int) -> Sequence[Hashable]: ...
+
+    @abstractmethod
+    def checks(self, op: Operation) -> bool:
+        """Return whether `op` can make a difference."""
+
+    @abstractmethod
+    def is_query(self, op: Operation) -> bool:
+        """Return whether an order stays legal without `op`."""
+
+    @abstractmethod
+    def refusal(self, state: int, op: Operation) -> tuple[str, str]:
+        """Return a state in which `op` is impossible, and the reason, both as text."""
+
+
+class ModelTransitions(Transitions):
+    """The transitions of any model."""
+
+    def __init__(self, model: Model[Any]) -> None:
+        super().__init__(model.init())
+        self._model = model
+
+    def _owner(self, op: Operation) -> Hashable:
+        return None if self._model.anonymous else op.identity
+
+    def _compute(self, state: Any, kind: int) -> Sequence[Hashable]:
+        self.steps += 1
+        after = self._model.step(state, self._examples[kind])
+        return () if isinstance(after, Inconsistent) else (after,)
+
+    def checks(self, op: Operation) -> bool:
+        return op.outcome == "ok" or not self._model.observes(op)
+
+    def is_query(self, op: Operation) -> bool:
+        return self._model.observes(op)
+
+    def refusal(self, state: int, op: Operation) -> tuple[str, str]:
+        refused = self._model.step(self._states[state], op)
+        assert isinstance(refused, Inconsistent)
+        return self._model.describe_state(self._states[state]), refused.reason
+
+
+class SpecTransitions(Transitions):
+    """The transitions of a `Spec`. Each choice of the server leads to a state of its own, so the search can try one."""
+
+    def __init__(self, model: SpecModel, machine: Machine) -> None:
+        super().__init__(machine.start())
+        self._model, self._machine = model, machine
+        self._calls: dict[int, tuple[Request, Any]] = {}
+
+    def _compute(self, state: State, kind: int) -> Sequence[State]:
+        if kind not in self._calls:
+            self._calls[kind] = self._model.request(self._examples[kind]), self._model.actual(self._examples[kind])
+        cost = self._machine.cost
+        states = self._machine.successors(state, *self._calls[kind])
+        self.steps += (self._machine.cost - cost) // LEAVES_PER_STEP
+        return states
+
+    def checks(self, op: Operation) -> bool:
+        return self._model.checks(op)
+
+    def is_query(self, op: Operation) -> bool:
+        return self._model.is_query(op)
+
+    def refusal(self, state: int, op: Operation) -> tuple[str, str]:
+        states = frozenset({self._states[state]})
+        return self._model.describe_state(states), f"expected {self._model.expected(self._machine, states, op)}"

@@ -1,0 +1,108 @@
+"""The answers that a `Spec` expects: JSON values, with ids and with parts that do not matter."""
+
+from __future__ import annotations
+
+import json
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set, ValuesView
+from dataclasses import fields, is_dataclass
+from enum import Enum
+from typing import Any
+
+from capsize.checker.spec.ids import Id, KnownId, UnknownId
+
+SCALARS = frozenset({type(None), bool, int, float, str})
+EACH = "*"
+"""In a path: any item of an array, or any field."""
+
+
+class _Any(Enum):
+    ANY = "ANY"
+
+    def __repr__(self) -> str:
+        return "ANY"
+
+
+ANY: Any = _Any.ANY
+"""An answer, or a part of one, that may be any value."""
+_LEAVES = SCALARS | {KnownId, UnknownId, _Any}
+
+
+class AnyOrder(list[Any]):
+    """An array whose order does not matter."""
+
+
+class Including(dict[Any, Any]):
+    """An object that may have further fields."""
+
+
+def any_order(items: Iterable[Any]) -> list[Any]:
+    """Expect an array of these items in any order."""
+    return AnyOrder(items)
+
+
+def including(fields: Mapping[Any, Any]) -> dict[Any, Any]:
+    """Expect an object with these fields, and perhaps others."""
+    return Including(fields)
+
+
+def as_answer(value: Any) -> Any:
+    """Return a copy of what a method returned, made of lists, dicts and single values. Raises TypeError."""
+    if type(value) in _LEAVES:
+        return value
+    if isinstance(value, dict):
+        # `dict.items` tells a watched dict nothing: the order of an answer's fields never matters.
+        entries = {_as_name(name): as_answer(item) for name, item in dict[Any, Any].items(value)}
+        return Including(entries) if isinstance(value, Including) else entries
+    if isinstance(value, AnyOrder | Set):
+        return AnyOrder(map(as_answer, value))
+    if isinstance(value, list | tuple | deque | range | ValuesView):
+        return list(map(as_answer, value))
+    if isinstance(value, Enum):
+        return as_answer(value.value)
+    if is_dataclass(value):
+        return {field.name: as_answer(getattr(value, field.name)) for field in fields(value)}
+    raise TypeError(f"its answer has a {type(value).__name__}; expected JSON values")
+
+
+def _as_name(name: Any) -> str | Id:
+    name = as_answer(name)
+    if isinstance(name, str | Id):
+        return name
+    if type(name) in SCALARS:
+        return json.dumps(name)
+    raise TypeError(f"its answer has the key {name!r}; the keys of a JSON object are texts")
+
+
+def without_fields(answer: Any, ignored: Sequence[Sequence[str]], path: tuple[Any, ...] = ()) -> Any:
+    """Return `answer` without the fields whose path ends as one of `ignored` does. A path may leave out arrays.
+
+    >>> without_fields({"age": 1, "jobs": [{"age": 2, "id": 3}]}, [("jobs", "age")])
+    {'age': 1, 'jobs': [{'id': 3}]}
+    """
+    if isinstance(answer, list):
+        return type(answer)(without_fields(item, ignored, (*path, None)) for item in answer)
+    if isinstance(answer, dict):
+        kept = [name for name in answer if not any(_ends_with((*path, name), end) for end in ignored)]
+        return type(answer)({name: without_fields(answer[name], ignored, (*path, name)) for name in kept})
+    return answer
+
+
+def _ends_with(path: Sequence[Any], end: Sequence[str]) -> bool:
+    if not path or not end:
+        return not end
+    if end[-1] in (EACH, path[-1]):
+        return _ends_with(path[:-1], end[:-1])
+    return path[-1] is None and _ends_with(path[:-1], end)
+
+
+def leaves(answer: Any) -> Iterator[Any]:
+    """Yield the single values in an answer, and the keys of its objects."""
+    if isinstance(answer, dict):
+        yield from answer
+        answer = list(answer.values())
+    if isinstance(answer, list):
+        for item in answer:
+            yield from leaves(item)
+    else:
+        yield answer

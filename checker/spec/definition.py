@@ -1,0 +1,219 @@
+"""The base class `Spec`, its decorators, and what they declare."""
+
+from __future__ import annotations
+
+import dis
+import inspect
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any, ClassVar, Protocol, TypeVar, overload
+
+from capsize.checker.spec.answers import without_fields
+from capsize.checker.spec.arguments import Arguments, Generator, Supply, as_generator
+from capsize.errors import UsageError, in_words, line_of
+
+T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Any])
+
+LEFT_OUT_SHARE = 0.4
+"""How often a request leaves out an argument that has a default."""
+RESERVED = {"new_id": "a method of Spec", "choose": "a method of Spec", "open": "the request that connects a client"}
+
+
+class SpecError(UsageError):
+    """An error in the user's class. It says nothing about the server."""
+
+
+class Server(Protocol):
+    """Makes the decisions that a class leaves to the server."""
+
+    def new_id(self, kind: str) -> Any: ...
+
+    def choose(self, options: Iterable[T]) -> T: ...
+
+
+class Spec:
+    """A state machine, written as if it ran in one process for one client (docs/reference/spec.md).
+
+    An instance stands for one of the server's independent objects. With `class Users(Spec, one_state=True)`, it stands
+    for the whole server.
+    """
+
+    __slots__ = ("__dict__", "__server__")
+    __server__: Server
+    __one_state__: ClassVar[bool] = False
+
+    def __init_subclass__(cls, *, one_state: bool | None = None) -> None:
+        if one_state is not None:
+            cls.__one_state__ = one_state
+
+    def new_id(self, kind: str = "id") -> Any:
+        """Return an id that the server chooses. It must differ from all earlier ids of this kind in this object."""
+        return self.__server__.new_id(kind)
+
+    def choose(self, options: Iterable[T]) -> T:
+        """Return the option that the server chooses. Each of them is correct."""
+        return self.__server__.choose(options)
+
+
+@overload
+def command(function: F, /) -> F: ...
+@overload
+def command(**keywords: Any) -> Callable[[F], F]: ...
+def command(function: Any = None, /, **keywords: Any) -> Any:
+    """Declare an operation that may change the state.
+
+    Give one keyword for each parameter, with the values to send. The options are `weight` and `ignore`.
+    """
+    return _declare(function, keywords, is_query=False)
+
+
+@overload
+def query(function: F, /) -> F: ...
+@overload
+def query(**keywords: Any) -> Callable[[F], F]: ...
+def query(function: Any = None, /, **keywords: Any) -> Any:
+    """Declare an operation that changes nothing. It takes the keywords of `command`, and `local` and `ordered`."""
+    return _declare(function, keywords, is_query=True)
+
+
+def _declare(function: Any, keywords: Mapping[str, Any], *, is_query: bool) -> Any:
+    def mark(method: Any) -> Any:
+        if not inspect.isfunction(method):
+            raise TypeError('expected a method; give arguments by name, as in @command(job=seen("job"))')
+        vars(method)["__operation__"] = is_query, keywords
+        return method
+
+    return mark if function is None else mark(function)
+
+
+@dataclass(frozen=True, eq=False)
+class Method:
+    """A command or a query. `optional` are the arguments that have a default."""
+
+    name: str
+    function: Callable[..., Any]
+    is_query: bool
+    has_body: bool
+    arguments: Mapping[str, Generator]
+    optional: frozenset[str]
+    weight: float
+    ignore: tuple[str, ...]
+    is_local: bool
+    is_ordered: bool
+
+    def is_ready(self, supply: Supply) -> bool:
+        """Return whether every required argument has a value."""
+        return all(name in self.optional or each.is_ready(supply) for name, each in self.arguments.items())
+
+    def generate(self, supply: Supply) -> Arguments:
+        """Return the arguments for one request. Raises SpecError."""
+        try:
+            return Arguments(
+                (name, each.generate(supply))
+                for name, each in self.arguments.items()
+                if name not in self.optional or (each.is_ready(supply) and supply.rng.random() >= LEFT_OUT_SHARE)
+            )
+        except Exception as error:  # a generator may be the user's function
+            raise raised_in(self.function, f"an argument of {self.name}", error) from error
+
+    def without_ignored(self, answer: Any) -> Any:
+        """Return an answer without the ignored fields."""
+        return without_fields(answer, [name.split(".") for name in self.ignore]) if self.ignore else answer
+
+
+@dataclass(frozen=True, eq=False)
+class Definition:
+    """A user's class with its operations."""
+
+    cls: type[Spec]
+    methods: Mapping[str, Method]
+
+    @staticmethod
+    def of(spec: type[Spec]) -> Definition:
+        """Return the definition of a class. Raises SpecError."""
+        return _read_class(spec)
+
+    @property
+    def one_state(self) -> bool:
+        """Whether one instance stands for the whole server."""
+        return self.cls.__one_state__
+
+    @property
+    def has_model(self) -> bool:
+        """Whether any answer is checked."""
+        return any(method.has_body for method in self.methods.values())
+
+
+def error_in(function: Callable[..., Any], problem: str) -> SpecError:
+    """Return an error that begins with the file and the first line of a method."""
+    code = inspect.unwrap(function).__code__
+    return SpecError(f"{Path(code.co_filename).name}:{code.co_firstlineno}: {problem}")
+
+
+def raised_in(function: Callable[..., Any], call: str, error: BaseException) -> SpecError:
+    """Return the error for an exception in a method, with the innermost line in the user's file."""
+    problem = f"{call} raised {in_words(error)}"
+    line = line_of(error, inspect.unwrap(function).__code__.co_filename)
+    return SpecError(f"{line.strip(' ()')}: {problem.removesuffix(line)}") if line else error_in(function, problem)
+
+
+@cache
+def _read_class(cls: type[Spec]) -> Definition:
+    methods: dict[str, Method] = {}
+    for base in reversed(cls.__mro__):
+        for name, member in vars(base).items():
+            if hasattr(member, "__operation__"):  # an overriding method keeps the declaration
+                try:
+                    methods[name] = _read_method(name, getattr(cls, name), *member.__operation__)
+                except TypeError as error:
+                    raise error_in(member, f"{name}: {error}") from None
+    for is_query, decorator in ((False, "@command"), (True, "@query")):
+        if not any(method.is_query == is_query for method in methods.values()):
+            raise SpecError(f"{cls.__name__} needs at least one {decorator} (docs/reference/spec.md)")
+    if hasattr(cls, "one_state"):
+        raise SpecError(f"{cls.__name__}: one_state is no attribute; write class {cls.__name__}(Spec, one_state=True)")
+    if cls.__slots__ is not Spec.__slots__:
+        raise SpecError(f"{cls.__name__} has __slots__; keep its state in ordinary attributes")
+    return Definition(cls, methods)
+
+
+def _read_method(name: str, function: Callable[..., Any], is_query: bool, keywords: Mapping[str, Any]) -> Method:
+    if name in RESERVED:
+        raise TypeError(f"this is the name of {RESERVED[name]}; choose another")
+    parameters = list(inspect.signature(function).parameters.values())[1:]
+    optional = frozenset(each.name for each in parameters if each.default is not each.empty)
+    options = dict(keywords)
+    arguments = {each.name: as_generator(options.pop(each.name)) for each in parameters if each.name in keywords}
+    known = ("weight", "ignore", "local", "ordered") if is_query else ("weight", "ignore")
+    if unknown := sorted(options.keys() - known):
+        raise TypeError(f"{unknown[0]} is neither one of its parameters nor an option ({', '.join(known)})")
+    for each in parameters:
+        if each.name not in arguments and each.name not in optional:
+            decorator = "query" if is_query else "command"
+            raise TypeError(f"{each.name} has no values; name them, as in @{decorator}({each.name}=[1, 2])")
+    weight, ignore = options.get("weight", 1), options.get("ignore", ())
+    if not isinstance(weight, int | float) or not 0 < weight < float("inf"):
+        raise TypeError(f"weight is {weight!r}; expected a number above 0")
+    return Method(
+        name,
+        function,
+        is_query=is_query,
+        has_body=_has_body(inspect.unwrap(function)),
+        arguments=arguments,
+        optional=optional,
+        weight=weight,
+        ignore=(ignore,) if isinstance(ignore, str) else tuple(map(str, ignore)),
+        is_local=bool(options.get("local")),
+        is_ordered=bool(options.get("ordered")),
+    )
+
+
+def _has_body(function: Callable[..., Any]) -> bool:
+    """Return whether a function does more than return None, as one with `...` or only a docstring does."""
+    return any(
+        each.opname not in ("RESUME", "NOP", "RETURN_VALUE") and not ("CONST" in each.opname and each.argval is None)
+        for each in dis.get_instructions(function)
+    )

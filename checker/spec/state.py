@@ -1,0 +1,222 @@
+"""Hashable snapshots of the mutable attributes of a `Spec`. Instances with equal snapshots behave alike.
+
+A snapshot is a tree. Its leaves are values that cannot change, and its nodes are `(type, content, is_flat)`. Pickles
+would not do: equal states get different pickles, so the search would not see that two orders lead to one state.
+
+A dict remembers the order of its keys, so two insertions that commute still give two states. A snapshot can leave that
+order out of its comparisons for as long as the class never looks at it: see `Watched`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Container, Iterable
+from enum import Enum
+from types import BuiltinFunctionType, FunctionType
+from typing import Any
+
+from capsize.checker.spec.definition import Spec
+from capsize.checker.spec.ids import Bindings, KnownId, UnknownId
+
+_LEAVES = frozenset({type(None), int, float, str, bytes, KnownId})
+"""Without bool, because True equals 1."""
+_SHARED, _AGAIN = "shared", "again"
+"""Nodes for the first and for each later reference to one mutable object."""
+NODE_COST = 12
+"""A container takes about as long to copy as this many leaves."""
+
+Snapshot = tuple[tuple[str, Any], ...]
+
+
+class OrderMatters(BaseException):
+    """The class looked at the order of a dict in the attribute `args[0]`. Its own `except Exception` lets this pass."""
+
+
+def _watch(method: Callable[..., Any]) -> Any:
+    def watched(self: Watched, *arguments: Any) -> Any:
+        if len(self) > 1 or method in (dict.keys, dict.values, dict.items):  # a view also shows later changes
+            raise OrderMatters(self.attribute)
+        return method(self, *arguments)
+
+    return watched
+
+
+class Watched(dict[Any, Any]):
+    """A dict whose order may be that of another, otherwise equal state. It raises OrderMatters instead of showing it."""
+
+    __slots__ = ("attribute",)
+    attribute: str
+
+
+for _name in (
+    "__iter__",
+    "__reversed__",
+    "__repr__",
+    "__or__",
+    "__ror__",
+    "copy",
+    "items",
+    "keys",
+    "popitem",
+    "values",
+):
+    setattr(Watched, _name, _watch(getattr(dict, _name)))
+
+
+class _Entries(frozenset[Any]):
+    """The entries of a dict, which compare without their order."""
+
+    __slots__ = ("in_order",)
+    in_order: tuple[Any, ...]
+
+
+class Saver:
+    """Takes one snapshot, and replaces the ids in `bindings`. Dicts keep their order, except in `unordered` attributes.
+
+    Afterwards, `unknown` has the unknown ids that remain, and `size` measures the snapshot in leaves.
+    """
+
+    def __init__(self, bindings: Bindings, unordered: Container[str]) -> None:
+        self.unknown: set[UnknownId] = set()
+        self.size = 0
+        self._bindings, self._unordered = bindings, unordered
+        self._keeps_order = True
+        self._visited: dict[int, Any] = {}
+        self._shared: dict[int, int] = {}
+
+    def save(self, instance: Spec) -> Snapshot:
+        """Return the snapshot. Raises TypeError for a value that cannot be copied."""
+        snapshot = self._attributes(instance)
+        if self._shared:  # only now is it known which first references need a label
+            self._visited = {}
+            snapshot = self._attributes(instance)
+        return snapshot
+
+    def _attributes(self, instance: Spec) -> Snapshot:
+        saved: list[tuple[str, Any]] = []
+        for name, value in sorted(vars(instance).items()):
+            self._keeps_order = name not in self._unordered
+            saved.append((name, self._save(value)))
+        return tuple(saved)
+
+    def _save(self, value: Any) -> Any:
+        kind: type = type(value)
+        if kind in _LEAVES:
+            return value
+        if kind is UnknownId:
+            if value not in self._bindings:
+                self.unknown.add(value)
+            return self._bindings.get(value, value)
+        if kind is tuple or kind is frozenset:
+            return self._collection(kind, value)
+        if isinstance(value, bool | Enum | type | FunctionType | BuiltinFunctionType) or kind is object:
+            if any(isinstance(cell.cell_contents, Spec) for cell in getattr(value, "__closure__", None) or ()):
+                raise TypeError("the state holds a function that uses self")
+            return None, value, True
+        address = id(value)
+        if address in self._visited:
+            return _AGAIN, self._shared.setdefault(address, len(self._shared)), True
+        self._visited[address] = value
+        if kind is dict or kind is Watched:
+            node = self._dict(value)
+        elif kind is list or kind is set:
+            node = self._collection(kind, value)
+        else:
+            node = self._object(value)
+        return (_SHARED, (self._shared[address], node), False) if address in self._shared else node
+
+    def _items(self, items: Collection[Any]) -> Collection[Any]:
+        """Return the snapshots of `items`; `items` itself if all are leaves."""
+        self.size += len(items)
+        if _LEAVES.issuperset(map(type, items)):
+            return items
+        return [item if type(item) in _LEAVES else self._save(item) for item in items]
+
+    def _collection(self, kind: type, value: Collection[Any]) -> Any:
+        self.size += NODE_COST
+        items = self._items(value)
+        content = tuple(items) if kind is list or kind is tuple else frozenset(items)
+        return kind, content, items is value or tuple not in map(type, items)
+
+    def _dict(self, value: Any) -> Any:
+        self.size += NODE_COST
+        names, items = self._items(dict.keys(value)), self._items(dict.values(value))
+        is_flat = tuple not in map(type, names) and tuple not in map(type, items)
+        entries = tuple(zip(names, items, strict=True))
+        if self._keeps_order:
+            if type(value) is Watched:  # it has moved here from another attribute
+                raise OrderMatters(value.attribute)
+            return dict, entries, is_flat
+        content = _Entries(entries)
+        content.in_order = entries
+        return Watched, content, is_flat
+
+    def _object(self, value: Any) -> Any:
+        """Take any other object apart as `copy` and `pickle` do."""
+        if isinstance(value, Spec):
+            raise TypeError("the state refers to self, or to another Spec")
+        make, arguments, state, items, entries = (*value.__reduce_ex__(4), None, None, None)[:5]
+        if isinstance(value, dict):  # a Counter passes its entries as a dict, which must keep their order
+            arguments = tuple(_Pairs(each.items()) if type(each) is dict else each for each in arguments)
+        if not hasattr(value, "__setstate__"):
+            parts = state if isinstance(state, tuple) else (state,)  # attributes, and perhaps slots
+            state = tuple(each for part in parts if part for entry in part.items() for each in entry)
+        flat_entries = tuple(each for entry in entries or () for each in entry)
+        return object, (make, self._save(arguments), self._save((state, tuple(items or ()), flat_entries))), False
+
+
+class _Pairs(dict[Any, Any]):
+    """A dict that is never watched."""
+
+
+def restore(cls: type[Spec], snapshot: Snapshot) -> Spec:
+    """Return a new instance with the attributes of a snapshot."""
+    instance = object.__new__(cls)
+    shared: dict[int | None, Any] = {}
+    for name, node in snapshot:
+        vars(instance)[name] = _restore(node, name, shared)
+    return instance
+
+
+def _restore(node: Any, attribute: str, shared: dict[int | None, Any], label: int | None = None) -> Any:
+    """Return the value of a node. A container is in `shared` before it is filled, as its items may refer to it."""
+    if type(node) is not tuple:
+        return node
+    kind, content, is_flat = node
+    if kind is None:
+        return content
+    if kind is _AGAIN:
+        return shared[content]
+    if kind is _SHARED:
+        return _restore(content[1], attribute, shared, content[0])
+    if kind is object:
+        make, arguments, parts = content
+        value = shared[label] = make(*_restore(arguments, attribute, shared))
+        _fill(value, *_restore(parts, attribute, shared))
+        return value
+    if kind is dict or kind is Watched:
+        value = shared[label] = kind()
+        if kind is Watched:
+            value.attribute, content = attribute, content.in_order
+        if not is_flat:
+            content = [(_restore(name, attribute, shared), _restore(item, attribute, shared)) for name, item in content]
+        value.update(content)
+        return value
+    items = content if is_flat else (_restore(item, attribute, shared) for item in content)
+    if kind is list:
+        value = shared[label] = []
+        value.extend(items)
+    else:
+        value = shared[label] = kind(items)
+    return value
+
+
+def _fill(value: Any, state: Any, items: Iterable[Any], entries: tuple[Any, ...]) -> None:
+    if not hasattr(value, "__setstate__"):
+        for name, item in zip(state[::2], state[1::2], strict=True):
+            object.__setattr__(value, name, item)
+    elif state is not None:
+        value.__setstate__(state)
+    for item in items:
+        value.append(item)
+    for name, item in zip(entries[::2], entries[1::2], strict=True):
+        value[name] = item

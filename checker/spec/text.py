@@ -1,0 +1,74 @@
+"""Requests and answers of a `Spec` as text."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from capsize.checker.spec.answers import SCALARS, AnyOrder, Including
+from capsize.checker.spec.ids import UnknownId
+from capsize.checker.spec.matching import Matcher
+from capsize.history.operation import Invocation, Operation, thaw
+from capsize.text.formatting import middle_out
+
+LONGEST = 80
+"""Of a longer answer, only the part that differs is shown."""
+
+
+def json_text(value: Any) -> str:
+    """Return an expected or an actual answer as JSON."""
+    if isinstance(value, tuple):
+        value = thaw(value)
+    if isinstance(value, dict):
+        fields = sorted(f"{json_text(name)}: {json_text(item)}" for name, item in value.items())
+        return "{" + ", ".join([*fields, "…"] if isinstance(value, Including) else fields) + "}"
+    if isinstance(value, list):
+        items = map(json_text, value)
+        return "[" + ", ".join(sorted(items) if isinstance(value, AnyOrder) else items) + "]"
+    return json.dumps(value, ensure_ascii=False) if type(value) in SCALARS else repr(value)
+
+
+def call_text(op: Invocation | Operation) -> str:
+    """Return a request as the call of a method.
+
+    >>> call_text(Invocation("finish", 3, {"job": "j1"}))
+    'finish(job="j1")'
+    """
+    arguments = {} if op.value in (None, ()) else thaw(op.value)
+    if not isinstance(arguments, dict):
+        return f"{op.f}({brief(arguments)})"
+    return f"{op.f}({', '.join(f'{name}={brief(value)}' for name, value in arguments.items())})"
+
+
+def brief(value: Any) -> str:
+    """Return a value as JSON, without the middle of a long one."""
+    return middle_out(json_text(value), LONGEST)
+
+
+def expectation(expected: Any, actual: Any, matcher: Matcher, path: str = "") -> str:
+    """Return the words after "expected": all of a short answer, or the first part of a long one that differs."""
+    where = f" in {path.removeprefix('.')}" if path else ""
+    is_long = max(len(json_text(expected)), len(json_text(actual))) > LONGEST
+    if is_long and isinstance(expected, dict) and isinstance(actual, dict):
+        named = {str(name): item for name, item in expected.items() if not isinstance(name, UnknownId)}
+        for name in sorted(named):
+            if name not in actual:
+                return f"the field {brief(name)}{where}"
+            if not matcher.match(named[name], actual[name], {}):
+                return expectation(named[name], actual[name], matcher, f"{path}.{name}")
+        if len(named) == len(expected) < len(actual):
+            return f"no field {brief(min(actual.keys() - named.keys()))}{where}"
+    if is_long and isinstance(expected, list) and isinstance(actual, list):
+        if len(expected) == len(actual) and not isinstance(expected, AnyOrder):
+            for index, (wanted, item) in enumerate(zip(expected, actual, strict=True)):
+                if not matcher.match(wanted, item, {}):
+                    return expectation(wanted, item, matcher, f"{path}[{index}]")
+        left = list(actual)
+        for wanted in sorted(expected, key=json_text):
+            partner = next((index for index, item in enumerate(left) if matcher.match(wanted, item, {})), None)
+            if partner is None:
+                return f"the item {brief(wanted)}{where}"
+            del left[partner]
+        if left:
+            return f"no further item {brief(left[0])}{where}"
+    return f"{brief(expected)}{where}, not {brief(actual)}" if path else brief(expected)

@@ -1,0 +1,70 @@
+"""The objects of a `Spec`'s load, and how many commands each can take while its history stays decidable.
+
+To prove an answer wrong, the checker must try every order. Queries add none. But each command with an unknown outcome
+can double the orders for the rest of the object's life, and so can two commands that add to the state at the same time.
+So most objects are soon replaced, and a lasting one gets fewer commands as it ages.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+from typing import Any
+
+COMMAND_SHARE = 0.6
+MAX_UNKNOWN = 4
+"""After this many unknown outcomes an object is replaced. For a lasting one, each further one halves the commands."""
+MAX_OPEN, MAX_OPEN_LASTING = 3, 2
+"""Commands that may be under way at once."""
+MAX_RACES = 3
+"""How often accumulating commands may overlap in an object that does not last."""
+HALF_SHARE_AFTER = 50
+"""After this many commands, a lasting object gets half its share of them; after twice as many a third, and so on."""
+MIN_SHARE = 0.003
+TROUBLED, TROUBLED_LASTING = 0.25, 0.02
+"""Factors for the share of commands through a node whose last request did not succeed."""
+FULL_WEIGHT_UNTIL = 30
+"""After this many accumulating commands, a lasting object gets them more rarely, so that its state stays small."""
+
+
+@dataclass(eq=False)
+class ServerObject:
+    """One object on the server, with counts of the requests that it got."""
+
+    key: int
+    is_lasting: bool = False
+    seen: dict[str, list[Any]] = field(default_factory=dict[str, list[Any]])
+    """The values for `seen` arguments, by source, oldest first."""
+    open: dict[int, bool] = field(default_factory=dict[int, bool])
+    """The threads with a command under way, and whether that accumulates."""
+    answers: int = 0
+    commands: int = 0
+    accumulated: int = 0
+    unknown: int = 0
+    races: int = 0
+    _texts: set[tuple[str, str]] = field(default_factory=set[tuple[str, str]])
+
+    def remember(self, source: str, value: Any) -> None:
+        """Add a value for `seen`. A number that came as the key of a JSON object becomes a number again."""
+        if (source, str(value)) in self._texts:
+            return
+        self._texts.add((source, str(value)))
+        values = self.seen.setdefault(source, [])
+        if isinstance(value, str) and values and type(values[0]) is int and re.fullmatch(r"-?[1-9][0-9]{0,30}", value):
+            value = int(value)
+        values.append(value)
+
+    def command_share(self, *, is_troubled: bool) -> float:
+        """Return the probability that the next request is a command."""
+        if len(self.open) >= (MAX_OPEN_LASTING if self.is_lasting else MAX_OPEN):
+            return 0.0
+        if not self.is_lasting:
+            return COMMAND_SHARE * (TROUBLED if is_troubled else 1)
+        share = COMMAND_SHARE / (1 + self.commands / HALF_SHARE_AFTER) * 0.5 ** max(0, self.unknown - MAX_UNKNOWN)
+        return max(MIN_SHARE, share) * (TROUBLED_LASTING if is_troubled else 1)
+
+    def accumulating_weight(self) -> float:
+        """Return the factor for the weight of an accumulating command."""
+        if any(self.open.values()) and (self.is_lasting or self.races >= MAX_RACES):
+            return 0.0
+        return min(1.0, FULL_WEIGHT_UNTIL / (1 + self.accumulated)) if self.is_lasting else 1.0

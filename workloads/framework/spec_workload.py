@@ -1,0 +1,238 @@
+"""The workload for a user's `Spec` class."""
+
+from __future__ import annotations
+
+import itertools
+import math
+import threading
+import zlib
+from collections.abc import Iterable, Iterator, Sequence
+from random import Random
+from typing import Any, ClassVar
+
+from capsize.checker.spec.arguments import Arguments, Supply
+from capsize.checker.spec.definition import Definition, Method, Spec
+from capsize.checker.spec.model import model_of
+from capsize.checker.spec.rehearsal import rehearse
+from capsize.checker.survival.rules import QueryRule
+from capsize.errors import no_such
+from capsize.history.operation import Invocation, Outcome, Value, thaw
+from capsize.seed import stream
+from capsize.workloads.framework.spec_objects import COMMAND_SHARE, MAX_UNKNOWN, ServerObject
+from capsize.workloads.framework.workload import LIVE_KEYS, Workload
+
+OLD_SHARE = 0.1
+"""The share of requests that query an object which has been replaced."""
+LASTING_COMMANDS, LASTING_UNKNOWN = 200, 6
+"""Among independent objects, even the lasting one is replaced after this many commands or unknown outcomes."""
+MAX_STATE_QUERIES, MAX_FINAL_READS = 64, 4
+"""The most combinations of arguments for one query about one object."""
+SPARE_KEYS = 1 << 30
+"""The keys of probes start here."""
+
+
+class SpecWorkload(Workload):
+    """Generates the requests of a class. `workload_of` makes the subclass for one class."""
+
+    definition: ClassVar[Definition]
+    answers_refusals = True
+
+    def __init__(self, seed: int, threads: int) -> None:
+        super().__init__(seed, threads)
+        self._rehearsal = rehearse(self.definition)
+        methods = self.definition.methods.values()
+        self._commands = [method for method in methods if not method.is_query]
+        self._queries = [method for method in methods if method.is_query]
+        self._load_queries = [method for method in self._queries if not method.is_local] or self._queries
+        self.query_rules = {
+            method.name: QueryRule(
+                local=method.is_local,
+                ignore=(*method.ignore, *self._rehearsal.free_fields(method.name)),
+                ordered=method.is_ordered,
+                modelled=method.has_body and not method.is_local,
+            )
+            for method in self._queries
+        }
+        self._lock = threading.Lock()
+        self._numbers = itertools.count(1)
+        live = 1 if self.definition.one_state else LIVE_KEYS
+        self._live = [ServerObject(key, is_lasting=key == 0) for key in range(live)]
+        self._old: list[ServerObject] = []
+        self._objects: dict[Value, ServerObject] = {each.key: each for each in self._live}
+        self._troubled: set[int] = set()
+        """The nodes whose last request did not succeed."""
+
+    def requests(self, thread: int) -> Iterator[Invocation]:
+        rng = stream(self.seed, "workload", self.name, thread)
+        while True:
+            with self._lock:
+                op = self._next_request(thread, rng)
+            if op is None:
+                return
+            yield op
+
+    def on_answer(self, thread: int, op: Invocation, outcome: Outcome, result: Any) -> None:
+        with self._lock:
+            if thread >= 0 and outcome == "ok":
+                self._troubled.discard(self._node_of(thread))
+            elif thread >= 0:
+                self._troubled.add(self._node_of(thread))
+            if (target := self._objects.get(op.key)) is None:
+                return
+            target.open.pop(thread, None)
+            if outcome == "fail":
+                return
+            target.answers += 1
+            target.commands += op.f not in self.reads
+            target.accumulated += op.f in self._rehearsal.accumulating
+            target.unknown += outcome == "info" and self.definition.methods[op.f].has_body
+            target.races += op.f in self._rehearsal.accumulating and any(target.open.values())
+            for source, value in self._rehearsal.seen_in(op.f, result):
+                target.remember(source, value)
+            if target in self._live and self._is_worn(target):
+                new = ServerObject(len(self._objects), target.is_lasting)
+                self._objects[new.key] = self._live[self._live.index(target)] = new
+                self._old.append(target)
+
+    def skip_operations(self, names: str) -> None:
+        super().skip_operations(names)
+        if unknown := self.skipped_operations - self.definition.methods.keys():
+            raise no_such("operation", min(unknown), self.definition.methods, flag="--skip-operations")
+
+    def final_reads(self, keys: Iterable[Value]) -> list[Invocation]:
+        return [
+            op
+            for key in keys
+            for method in self._load_queries
+            for op in self._examples(method, key, MAX_STATE_QUERIES if key == 0 else MAX_FINAL_READS)
+        ]
+
+    def state_queries(self, keys: Iterable[Value]) -> list[Invocation]:
+        keys = [0] if self.definition.one_state else keys
+        return [op for key in keys for each in self._queries for op in self._examples(each, key, MAX_STATE_QUERIES)]
+
+    def probe_change(self, key: str, number: int) -> Invocation | None:
+        if self.definition.one_state:
+            return None
+        changes = self._first_changes(self._spare(key), number)
+        return max(changes, key=changes.__getitem__)
+
+    def recorded_change(self) -> Invocation | None:
+        """Return always the same command, if possible an idempotent one: many unknown outcomes then count as one."""
+        if not self.definition.one_state:
+            return None
+        changes = self._first_changes(0, 0)
+        return min(changes, key=lambda op: (changes[op][1], not changes[op][0]))
+
+    def probe_query(self, key: Value) -> Invocation | None:
+        key = 0 if self.definition.one_state else self._spare(key)
+        return next((op for method in self._load_queries for op in self._examples(method, key, 1)), None)
+
+    def renamed(self, op: Invocation, key: Value, earlier: Sequence[tuple[str, Any, Any]]) -> Invocation | None:
+        """Return `op` for another object, whose ids differ; None if it needs an answer that is not in `earlier`.
+
+        `earlier` has the operations so far, each with its result in the old object and in the new one.
+        """
+        new_values: dict[tuple[str, Any], Any] = {}
+        for f, *results in earlier:
+            old, new = (self._rehearsal.seen_in(f, thaw(result)) for result in results)
+            for seen, (_, value) in zip(old, new, strict=False):
+                new_values.setdefault(seen, value)
+        arguments: Any = Arguments(thaw(op.value))
+        for name, value in arguments.items():
+            generator = self.definition.methods[op.f].arguments[name]
+            fitting = [
+                new for (source, old), new in new_values.items() if source in generator.sources() and old == value
+            ]
+            if fitting:
+                arguments[name] = fitting[0]
+            elif not generator.is_ready(Supply(Random(0), self._numbers, {})):
+                return None
+        return Invocation(op.f, key, arguments)
+
+    def _next_request(self, thread: int, rng: Random) -> Invocation | None:
+        for each in self._live:  # the last request may never have been sent
+            each.open.pop(thread, None)
+        if (
+            self._old
+            and rng.random() < OLD_SHARE
+            and (op := self._generate(self._load_queries, rng.choice(self._old), rng))
+        ):
+            return op
+        target = rng.choice(self._live)
+        share = 0.0 if self.only_reads(thread) else COMMAND_SHARE
+        if share and self.definition.has_model and self.threads > 1:
+            share = target.command_share(is_troubled=self._node_of(thread) in self._troubled)
+        op = self._generate(self._commands, target, rng, target.accumulating_weight()) if rng.random() < share else None
+        op = op or self._generate(self._load_queries, target, rng) or self._generate(self._commands, target, rng)
+        if op is not None and op.f not in self.reads:
+            target.open[thread] = op.f in self._rehearsal.accumulating
+        return op
+
+    def _generate(
+        self, methods: Sequence[Method], target: ServerObject, rng: Random, accumulating_weight: float = 1.0
+    ) -> Invocation | None:
+        """Return a request for one of `methods`; None if none of them can be sent now."""
+        supply = Supply(rng, self._numbers, target.seen)
+        ready = [each for each in methods if each.name not in self.skipped_operations and each.is_ready(supply)]
+        accumulating = self._rehearsal.accumulating
+        weights = [each.weight * (accumulating_weight if each.name in accumulating else 1) for each in ready]
+        if not any(weights):
+            return None
+        (method,) = rng.choices(ready, weights)
+        return _invocation(method, target.key, method.generate(supply))
+
+    def _is_worn(self, target: ServerObject) -> bool:
+        if not target.is_lasting:
+            return target.answers >= self.ops_per_key or target.unknown >= MAX_UNKNOWN
+        if self.definition.one_state or not self.definition.has_model:
+            return False
+        return target.commands >= LASTING_COMMANDS or target.unknown >= LASTING_UNKNOWN
+
+    def _node_of(self, thread: int) -> int:
+        return thread % max(1, self.threads // self.clients_per_node)
+
+    def _examples(self, method: Method, key: Value, most: int) -> list[Invocation]:
+        """Return a query with each combination of its arguments, or with a repeatable sample of `most` of them."""
+        rng = stream(self.seed, "examples", method.name, str(key))
+        supply = Supply(rng, itertools.count(1), self._objects[key].seen if key in self._objects else {})
+        choices = [
+            [*([None] if name in method.optional else []), *((name, value) for value in generator.examples(supply))]
+            for name, generator in method.arguments.items()
+        ]
+        combinations: Iterable[Sequence[tuple[str, Any] | None]] = itertools.product(*choices)
+        if math.prod(map(len, choices)) > most:
+            combinations = ([rng.choice(each) for each in choices] for _ in range(4 * most))
+        requests = (_invocation(method, key, Arguments(filter(None, each))) for each in combinations)
+        return list(dict.fromkeys(requests))[:most]
+
+    def _first_changes(self, key: Value, number: int) -> dict[Invocation, tuple[bool, bool]]:
+        """Return a request for each command that needs no earlier answer, with its `Rehearsal.effects`."""
+        supply = Supply(stream(self.seed, "probe", number), itertools.count(SPARE_KEYS + number), {})
+        ready = {method: method.generate(supply) for method in self._commands if method.is_ready(supply)}
+        with self._lock:
+            return {_invocation(each, key, ready[each]): self._rehearsal.effects(each, ready[each]) for each in ready}
+
+    @staticmethod
+    def _spare(key: Value) -> Value:
+        """Return the number for a probe's key, because clients of a class expect numbers."""
+        return SPARE_KEYS + zlib.crc32(key.encode()) % SPARE_KEYS if isinstance(key, str) else key
+
+
+def _invocation(method: Method, key: Value, arguments: Any) -> Invocation:
+    return Invocation(method.name, key, arguments)
+
+
+def workload_of(cls: type[Spec], name: str = "") -> type[SpecWorkload]:
+    """Return the workload for a class; its default name is that of the class in lower case. Raises SpecError."""
+    definition = Definition.of(cls)
+    queries = sorted((each for each in definition.methods.values() if each.is_query), key=lambda each: each.is_local)
+    attributes = {
+        "__doc__": cls.__doc__,
+        "__module__": cls.__module__,
+        "definition": definition,
+        "name": name or cls.__name__.lower(),
+        "reads": tuple(method.name for method in queries),
+        "model": model_of(cls) if definition.has_model else None,
+    }
+    return type(cls.__name__, (SpecWorkload,), attributes)
