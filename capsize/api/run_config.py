@@ -144,6 +144,7 @@ def run_config(**given: Any) -> RunConfig:
         nodes = hosts_in(config_from(Ssh, given)) or node_count(tested["system"])
     derived = {
         "system": tested["system"],
+        "workload": given.get("workload") or own_workload(tested["system"]),
         "seed": seed_or_random(given.get("seed")),
         "faults": None if faults is None else parse_faults(faults),
         "options": parse_options(tested["options"]),
@@ -162,6 +163,14 @@ def system_and_options(system: str, program: str | None, pairs: Sequence[str]) -
     if system not in ("", MAELSTROM, RunConfig.__dataclass_fields__["system"].default):
         raise UsageError(f"--bin: the program is the system; leave out --system {system}")
     return {"system": MAELSTROM, "options": [*pairs, f"bin={program}"]}
+
+
+def own_workload(system: str) -> str | None:
+    """Return the user's class that a system names as its workload; None if it has none, and for several systems."""
+    from capsize.cluster.loading.find import load
+    from capsize.workloads.framework.loading import default_workload
+
+    return None if "," in system else default_workload(load(system))
 
 
 def node_count(system: str) -> int | None:

@@ -12,6 +12,7 @@ from capsize.diagnosis.known_bugs import matches
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
+from capsize.report.survival_text import survival_notes
 from capsize.text.formatting import count, terminal_line, visible
 from capsize.text.joining import joined
 from capsize.text.wrapping import wrapped
@@ -114,6 +115,7 @@ def render(
         facts = f"{workload} · seed {seed} · {count(operations_of(verdict), 'operation')}"
         return "\n".join(failure_lines(summary, facts, ending))
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
+    lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note, NOTE_LINES)]
     if verdict.valid is True and report is not None:
         lines += [line for note in warnings(verdict, run) for line in note_lines(note)]
         untested = JsonObject.of(verdict.figures.get("untested"))

@@ -261,6 +261,7 @@ def _config(request: pytest.FixtureRequest) -> RunConfig:
     from capsize.config import RunConfig
     from capsize.errors import UsageError
     from capsize.nemesis.faults import fault_names
+    from capsize.workloads.framework.loading import default_workload
 
     settings, options = _settings(request.node), request.config
     system = settings.get("system") or options.getoption("capsize_system") or options.getini("capsize_system")
@@ -282,7 +283,7 @@ def _config(request: pytest.FixtureRequest) -> RunConfig:
             seed=int(seed),
             system=str(system),
             backend="auto" if ssh.nodes_file and backend == "ssh" else str(backend),
-            workload=str(settings.get("workload", "register")),
+            workload=str(settings.get("workload") or default_workload(load(str(system))) or "register"),
             nodes=int(settings.get("nodes") or load(str(system)).node_count or 3),
             faults=fault_names(words or ["none"]),
             options={str(name): str(value) for name, value in dict(settings.get("options", {})).items()},

@@ -2,7 +2,7 @@
 
 An operation with an unknown outcome may take effect at any later time, so each one can double the number of possible
 states for the rest of the history. But nearly all of them took effect soon after their call, or never. So this search
-follows the answered operations depth-first, and turns to the unknown ones only where it is stuck. Each use of one sets a
+follows the answered operations depth-first, and turns to the unknown ones only where it is stuck. Each use sets a
 configuration back in the queue, and a late use sets it back further. So the search widens around the answer at which it
 is stuck: it goes back further, and tries more and later effects.
 

@@ -53,7 +53,7 @@ class Illegal:
 
 @dataclass(frozen=True, slots=True)
 class Suspect:
-    """An answer for which an unfinished search has found no order, and `why` it is impossible in the likeliest state."""
+    """An answer for which an unfinished search found no order, and `why` it is impossible in the likeliest state."""
 
     row: int
     state: str

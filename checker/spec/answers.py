@@ -74,17 +74,17 @@ def _as_name(name: Any) -> str | Id:
     raise TypeError(f"its answer has the key {name!r}; the keys of a JSON object are texts")
 
 
-def without_fields(answer: Any, ignored: Sequence[Sequence[str]], path: tuple[Any, ...] = ()) -> Any:
+def without_ignored(answer: Any, ignored: Sequence[str], path: tuple[Any, ...] = ()) -> Any:
     """Return `answer` without the fields whose path ends as one of `ignored` does. A path may leave out arrays.
 
-    >>> without_fields({"age": 1, "jobs": [{"age": 2, "id": 3}]}, [("jobs", "age")])
+    >>> without_ignored({"age": 1, "jobs": [{"age": 2, "id": 3}]}, ["jobs.age"])
     {'age': 1, 'jobs': [{'id': 3}]}
     """
     if isinstance(answer, list):
-        return type(answer)(without_fields(item, ignored, (*path, None)) for item in answer)
+        return type(answer)(without_ignored(item, ignored, (*path, None)) for item in answer)
     if isinstance(answer, dict):
-        kept = [name for name in answer if not any(_ends_with((*path, name), end) for end in ignored)]
-        return type(answer)({name: without_fields(answer[name], ignored, (*path, name)) for name in kept})
+        kept = [name for name in answer if not any(_ends_with((*path, name), end.split(".")) for end in ignored)]
+        return type(answer)({name: without_ignored(answer[name], ignored, (*path, name)) for name in kept})
     return answer
 
 

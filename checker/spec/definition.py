@@ -10,7 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, ClassVar, Protocol, TypeVar, overload
 
-from capsize.checker.spec.answers import without_fields
+from capsize.checker.spec.answers import without_ignored
 from capsize.checker.spec.arguments import Arguments, Generator, Supply, as_generator
 from capsize.errors import UsageError, in_words, line_of
 
@@ -121,7 +121,7 @@ class Method:
 
     def without_ignored(self, answer: Any) -> Any:
         """Return an answer without the ignored fields."""
-        return without_fields(answer, [name.split(".") for name in self.ignore]) if self.ignore else answer
+        return without_ignored(answer, self.ignore) if self.ignore else answer
 
 
 @dataclass(frozen=True, eq=False)

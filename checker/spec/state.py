@@ -41,7 +41,7 @@ def _watch(method: Callable[..., Any]) -> Any:
 
 
 class Watched(dict[Any, Any]):
-    """A dict whose order may be that of another, otherwise equal state. It raises OrderMatters instead of showing it."""
+    """A dict whose order may be that of another, otherwise equal state. It raises OrderMatters if asked for it."""
 
     __slots__ = ("attribute",)
     attribute: str

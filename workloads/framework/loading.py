@@ -25,6 +25,7 @@ from capsize.history.verdict import Axis
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework.on_map import OnMap
 from capsize.workloads.framework.spec_workload import workload_of
+from capsize.workloads.registry import SYSTEM_SPECS
 
 MAELSTROMS = {"lin-kv": "register", "txn-list-append": "txn-append", "txn-rw-register": "txn-register"}
 """Maelstrom's name of a workload -> capsize's name."""
@@ -37,11 +38,11 @@ def make(name: str, seed: int, threads: int, *, flag: str = "--workload") -> Wor
     name = MAELSTROMS.get(name, name)
     if name in WORKLOADS:
         return WORKLOADS[name](seed, threads)
-    if ":" not in name:
-        raise unknown_name("workload", name, WORKLOADS, flag=flag, listing="workloads")
-    cls: Any = load_object(name, flag=flag, what="workload")
+    if ":" not in name and name not in SYSTEM_SPECS:
+        raise unknown_name("workload", name, [*WORKLOADS, *SYSTEM_SPECS], flag=flag, listing="workloads")
+    cls: Any = load_object(SYSTEM_SPECS.get(name, name), flag=flag, what="workload")
     if isinstance(cls, type) and issubclass(cls, Spec):
-        return workload_of(cls)(seed, threads)
+        return workload_of(cls, name if name in SYSTEM_SPECS else "")(seed, threads)
     if problem := _problem(cls):
         raise UsageError(f"{flag}: {name}: {problem} (docs/how-to/extend.md)")
     return _try_out(cls, f"{flag}: {name}", seed, threads)

@@ -184,7 +184,8 @@ class SpecWorkload(Workload):
 
     def _is_worn(self, target: ServerObject) -> bool:
         if not target.is_lasting:
-            return target.answers >= self.ops_per_key or target.unknown >= MAX_UNKNOWN
+            is_kept = self.kept_keys is not None and target.key in self.kept_keys.keys
+            return target.unknown >= MAX_UNKNOWN or (target.answers >= self.ops_per_key and not is_kept)
         if self.definition.one_state or not self.definition.has_model:
             return False
         return target.commands >= LASTING_COMMANDS or target.unknown >= LASTING_UNKNOWN

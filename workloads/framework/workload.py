@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from capsize.checker.survival.rules import QueryRule
     from capsize.cluster.node import Node
     from capsize.cluster.system import System
+    from capsize.workloads.framework.kept_keys import KeptKeys
 
 LIVE_KEYS = 4
 ROLES_FROM = 3
@@ -70,6 +71,8 @@ class Workload(ABC):
 
     Then any request that keeps failing proves a stall. Otherwise capsize allows for a lock that is held.
     """
+    kept_keys: KeptKeys | None = None
+    """Old keys that stay in use while a fault aims at their Raft group; set by a run with several groups."""
     query_rules: Mapping[str, QueryRule] = {}
     """How to compare the answers to `state_queries`, by the name of the query."""
     skipped_operations: frozenset[str] = frozenset()
@@ -214,7 +217,10 @@ class Workload(ABC):
         count = 0
         while True:
             first = count // per_thread * LIVE_KEYS
-            yield rng, rng.choice(range(first, first + LIVE_KEYS)), count * self.threads + thread + 1
+            key = rng.choice(range(first, first + LIVE_KEYS))
+            if self.kept_keys is not None:
+                key = self.kept_keys.replace(key, first, thread, count)
+            yield rng, key, count * self.threads + thread + 1
             count += 1
 
     def reader_requests(self, thread: int) -> Iterator[Invocation]:

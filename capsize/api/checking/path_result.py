@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from capsize.analysis.ambiguity.doubts import refuse_other_shapes, refuse_unordered
 from capsize.api.checking.notes import notes_on
+from capsize.class_loader import same_class
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words, line_of
 from capsize.gc_pause import uncollected
 from capsize.history.columns import History
@@ -255,8 +256,12 @@ def analyze_path(
         if not path.exists():
             raise UsageError(f"{path}: there is no such file or folder")
         run = path if path.is_dir() else run_of(path)
-        as_usual = chosen is None and not model and not level
-        if run is not None and (path.is_dir() or (as_usual and checker in ("", _workload_of(run)))):
+        if path.is_dir() and ":" in model and not checker and same_class(model, _workload_of(path)):
+            request = replace(request, model="", checker=model)
+        as_usual = chosen is None and not request.model and not level
+        if run is not None and (
+            path.is_dir() or (as_usual and (not checker or same_class(checker, _workload_of(run))))
+        ):
             verdict = _check_run(path, run, request, take)
             return replace(first[0], verdict=verdict)
         verdict, notes = _check_file(path, request, take, progress)

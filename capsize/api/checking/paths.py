@@ -21,6 +21,7 @@ from capsize.api.arguments import AnyPath, Pairs, optional_path, pair_list
 from capsize.api.checking.inputs import Input, load_function, with_pipes_copied
 from capsize.api.listener import Listener, called_by
 from capsize.api.result import Result
+from capsize.class_loader import same_class
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words
 from capsize.history.formats.joined import files_of
 from capsize.history.store import HISTORY, RUN, read_json
@@ -146,7 +147,7 @@ def check(
         histories = [path for named in readable for path in histories_in(named, chosen)]
         _refuse_options_for_runs(histories, model, level, format, [*fields, *words], read)
         if write:
-            _refuse_incomplete_verdicts(histories, checker, time_limit)
+            _refuse_incomplete_verdicts(histories, checker or model, time_limit)
         inputs = [Input(path) for path in histories]
         if join or histories != readable[:1]:  # a single file starts faster without these modules
             from capsize.api.checking.joining import Joiner
@@ -283,9 +284,10 @@ def _refuse_options_for_runs(
     for path in histories:
         if not path.is_dir() or not (model or level or format or names or read):
             continue
-        own = str(read_json(path / RUN).get("model") or "")
+        run = read_json(path / RUN)
+        own, workload = str(run.get("model") or ""), str(run.get("config", {}).get("workload", ""))
         given = (
-            ("--model", model, own),
+            ("--model", model, model if ":" in model and same_class(model, workload) else own),
             ("--level", level, ""),
             ("--format", format, "capsize"),
             ("--field", " ".join(names), ""),
@@ -306,7 +308,7 @@ def _refuse_incomplete_verdicts(histories: Sequence[Path], checker: str, time_li
         raise UsageError("--write: cannot be combined with --time-limit; a stored verdict does not depend on the clock")
     for path in histories:
         workload = str(read_json(path / RUN).get("config", {}).get("workload", "")) if path.is_dir() else ""
-        if ":" in workload and workload != checker:
+        if ":" in workload and not same_class(workload, checker):
             raise UsageError(f"--write: {path} was checked by {workload}; add --checker {workload}")
 
 

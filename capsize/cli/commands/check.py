@@ -20,7 +20,7 @@ from capsize.history.formats import FORMATS
     "-m",
     default="",
     show_default=False,
-    help="Model to check against: a name from `capsize list models`, or module:Class.",
+    help="Model to check against: a name from `capsize list models`, module:Class or file.py:Class.",
 )
 @click.option(
     "--level",

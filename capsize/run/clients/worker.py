@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from capsize.cluster.client import GRACE_S, Client
-from capsize.cluster.protocols.json_lines import NotKnown
+from capsize.cluster.protocols.json_lines import NotKnown, is_answer
 from capsize.errors import AdapterError, DefiniteError, NotLeader, in_words
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome, Reply, freeze
@@ -128,7 +128,8 @@ class Worker:
             outcome = "fail" if certain else "info"
             error, raised = error_text(unknown), unknown
             error = error if asked else f"no client: {error}"
-            if final and is_client_bug(unknown):
+            never_started = not asked and client is not None and client.start_s > 0 and not is_answer(unknown)
+            if final and (never_started or is_client_bug(unknown)):
                 meta = {"broke": True}
         with self._lock:
             if self._epoch == epoch:
