@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, is_dataclass
 from typing import Any, TypeVar
 
+from capsize.credentials import masked, note_credentials
 from capsize.errors import StoreError, UsageError, no_such
 
 T = TypeVar("T")
@@ -433,6 +434,7 @@ class RunConfig:
     def __post_init__(self) -> None:
         check_fields(self)
         check_backend_options(self.backend, self.ssh)
+        note_credentials([*self.options.values(), *self.then.values()])
         if self.name and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}", self.name):
             raise UsageError(f"--name: {self.name!r} is not a folder name; use letters, digits, '-', '_' and '.'")
 
@@ -476,7 +478,7 @@ class RunConfig:
             raise StoreError(f"run.json: the config cannot be read: {error}") from error
         return config
 
-    def command(self) -> str:
+    def command(self, *, with_seed: bool = True) -> str:
         """Return the exact command that repeats this run, without the defaults that the user left open.
 
         >>> RunConfig(seed=7, time_limit_s=20, faults=("kill",), options={"fsync": "off"}).command()
@@ -492,7 +494,9 @@ class RunConfig:
         for key, value in sorted(self.then.items()):
             words += ["--then", f"{key}={value}"]
         words += words_of(self, without=("seed", "system", "workload", "schedule", "faults", "options", "then"))
-        return shlex.join([*words, "--seed", str(self.seed)])
+        if with_seed:
+            words += ["--seed", str(self.seed)]
+        return shlex.join(map(masked, words))
 
 
 def replay_limit_s(run: Mapping[str, Any]) -> float:
@@ -526,4 +530,5 @@ def parse_options(pairs: Iterable[str], *, flag: str = "--opt") -> dict[str, str
         if key in options:
             raise UsageError(f"{flag}: {key} is given twice ({options[key]} and {value})")
         options[key] = value
+    note_credentials(options.values())
     return options

@@ -11,6 +11,8 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from capsize.credentials import masked
+
 if TYPE_CHECKING:
     from capsize.api.listener import Listener
     from capsize.config import RunConfig
@@ -80,7 +82,7 @@ def _write(listener: Listener, path: Path, text: str, flag: str, *, append: bool
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         with path.open("a" if append else "w", encoding="utf-8", errors="backslashreplace") as file:
-            file.write(text)
+            file.write(masked(text))
     except OSError as error:
         why = error.strerror or type(error).__name__
         listener.log(f"warning   {flag}: {path} was not written: {why}")

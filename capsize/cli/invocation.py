@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import errno
+import os
 import sys
 from typing import TYPE_CHECKING
 
+from capsize.credentials import note_credentials
 from capsize.errors import CapsizeError, UsageError
 
 if TYPE_CHECKING:
@@ -20,6 +22,7 @@ def invoke(arguments: list[str]) -> int:
     Exit code 1 means "invalid", so every exception ends here with another code: bugs of capsize, a broken pipe, and
     `sys.exit()` in an adapter.
     """
+    note_credentials([*arguments, os.environ.get("DOCKER_HOST", "")])
     try:
         return _run(arguments)
     except CapsizeError as error:

@@ -15,6 +15,7 @@ import sys
 from collections.abc import Callable, Generator
 from typing import Any, TextIO, cast
 
+from capsize.credentials import masked
 from capsize.errors import CapsizeError
 
 SIGNS = {"·": "-", "…": "...", "→": "->", "×": "x", "–": "-", "’": "'"}
@@ -43,7 +44,7 @@ class Stream:
         if not isinstance(text, str):  # pyright: ignore[reportUnnecessaryIsInstance] (click tells text from binary streams by this error)
             raise TypeError(f"expected text, not {type(text).__name__}")
         if text:
-            self._do("write", text)
+            self._do("write", masked(text))
         return len(text)
 
     def flush(self) -> None:

@@ -16,6 +16,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from capsize.credentials import masked
 from capsize.errors import StoreError, UsageError
 from capsize.history.versions import FIRST, check_version
 
@@ -128,6 +129,9 @@ def logged_to(folder: Path) -> Generator[None, None, None]:
         def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802 (logging's name)
             """Ignore it: the run reports a full disk by itself."""
 
+        def format(self, record: logging.LogRecord) -> str:
+            return masked(super().format(record))
+
         def close(self) -> None:
             with suppress(OSError):
                 super().close()
@@ -173,7 +177,7 @@ def write_text(path: Path, text: str) -> None:
     with store_errors(path, "write"):
         try:
             with new.open("w", encoding="utf-8", errors="backslashreplace") as file:
-                file.write(text)
+                file.write(masked(text))
                 file.flush()
                 os.fsync(file.fileno())
             new.replace(path)

@@ -17,6 +17,7 @@ from capsize.cluster.fetch.debian import from_debian, installed_from_debian, lib
 from capsize.cluster.fetch.downloads import ChecksumError, download, file_name, is_url, without_secrets
 from capsize.cluster.fetch.platforms import Platform, nodes_platform, this_machine
 from capsize.cluster.fetch.unpacking import is_archive, unpack_file
+from capsize.credentials import without_credentials
 from capsize.errors import AdapterError
 
 __all__ = [
@@ -124,6 +125,7 @@ def needs_download(place: str) -> bool:
 
 
 def _cache_name(url: str) -> str:
+    url = without_credentials(url)  # as stored runs have it, so that a replay finds the download
     return f"url/{file_name(url)}-{hashlib.sha256(url.encode()).hexdigest()[:12]}"
 
 

@@ -25,7 +25,8 @@ def valid_run(python: Path, store: Path, words: str, **environment: str) -> dict
     argv = [python, "-m", "capsize", *words.split(), "--store", store]
     done = subprocess.run(argv, env=os.environ | environment, capture_output=True, text=True, timeout=200, check=False)
     expect_exit(done.returncode, 0, done.stdout + done.stderr)
-    assert "Traceback" not in done.stderr + (store / "latest" / "capsize.log").read_text()
+    assert "Traceback" not in done.stderr, done.stderr
+    assert "Traceback" not in (store / "latest" / "capsize.log").read_text()
     assert (store / "latest" / "report.html").exists()
     return json.loads((store / "latest" / "run.json").read_text())
 

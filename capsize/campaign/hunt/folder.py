@@ -25,6 +25,7 @@ from capsize.campaign.hunt.state import VERSION, HuntState
 from capsize.campaign.testbeds.testbed import SCHEDULES
 from capsize.campaign.trial import TrialResult
 from capsize.cluster.backends.run_manifest import ProcessIdentity
+from capsize.credentials import masked
 from capsize.errors import StoreError
 from capsize.history import store
 
@@ -80,7 +81,7 @@ class HuntFolder:
         """Add results, and sync them."""
         path = self.path / GENERATION
         with store.store_errors(path, "write a result"), path.open("a", encoding="utf-8") as file:
-            file.write(_as_lines(results))
+            file.write(masked(_as_lines(results)))
             file.flush()
             os.fsync(file.fileno())
 

@@ -138,7 +138,7 @@ def _earlier_failure(finished: Finished) -> str | None:
     now = StoredRun.read(folder)
     for path in sorted(folder.parent.glob(f"*-s{config.seed}"), reverse=True):
         earlier = StoredRun.read(path)
-        if path == folder or earlier.word != "invalid" or _system_of(earlier) != _system_of(now):
+        if path == folder or earlier.word != "invalid" or _test_of(earlier) != _test_of(now):
             continue
         if config.faults and (path / SCHEDULE).is_file():
             limit_s = replay_limit_s(earlier.facts)
@@ -147,10 +147,11 @@ def _earlier_failure(finished: Finished) -> str | None:
     return None
 
 
-def _system_of(run: StoredRun) -> tuple[object, ...]:
-    """Return what tells a run's system from others, whatever its release and its options."""
+def _test_of(run: StoredRun) -> tuple[object, ...]:
+    """Return what tells one test from another. Release and options do not count: changing them may be the fix."""
     config, name = run.facts.child("config"), run.facts.child("attributes").get("name")
-    return config.get("system"), name, config.child("options").get("bin"), run.facts.array("nodes")
+    system = config.get("system"), name, config.child("options").get("bin")
+    return system, run.facts.array("nodes"), config.get("workload"), bool(config.array("faults"))
 
 
 def as_data(finished: Finished, ignore: Sequence[str] = ()) -> dict[str, Any]:
