@@ -152,3 +152,8 @@ class NameChange:
             self.needs.add((last.before.number, ANY_ENTRY))
         if edits[0].folder is not last.folder:  # nothing can move into a folder that is not there
             self.needs.update((folder.number, OWN_NAME) for folder in last.folder.ancestry())
+
+    @property
+    def moves(self) -> bool:
+        """Whether it is a rename."""
+        return len(self.edits) > 1

@@ -68,10 +68,10 @@ def lose_names(volume: Volume, mode: str, seed: int) -> list[str]:
         gone = open_[random.Random(f"{seed}:names").randint(0, len(open_)) :]
     elif mode == "renames":
         rng = random.Random(f"{seed}:names")
-        tail = [change for change in open_ if change.number > volume.journaled]
-        lost = tail[rng.randint(0, len(tail)) :]
-        lost += [change for change in open_ if change.number <= volume.journaled and rng.random() < 0.5]
-        gone = with_dependents(lost, open_)
+        # Only an fsync lets a change overtake an earlier one. So with a rename, all later unsynced changes are lost.
+        renames = [change.number for change in open_ if change.moves and rng.random() < 0.5]
+        first_lost = min([*renames, rng.randint(volume.journaled, volume.name_count) + 1])
+        gone = [change for change in open_ if change.number >= first_lost]
     else:
         rng = random.Random(f"{seed}:names")
         gone = with_dependents([change for change in open_ if rng.random() < 0.5], open_)
@@ -107,10 +107,10 @@ def was_synced_after(inode: Inode, change: NameChange) -> bool:
 
 
 def is_safe(volume: Volume, change: NameChange, mode: str) -> bool:
-    """Return whether a name change has certainly reached the disk."""
-    moved = change.edits[1].after if len(change.edits) > 1 else None
-    if mode == "renames" and moved is not None:
-        return was_synced_after(moved, change)
+    """Return whether a name change has certainly reached the disk, whatever becomes of earlier ones."""
+    if mode == "renames":
+        named = change.edits[-1].after
+        return named is not None and was_synced_after(named, change)
     return mode != "directories" and change.number <= volume.journaled
 
 
@@ -126,7 +126,7 @@ def in_words(change: NameChange) -> str:
     """Return a name change as a shell command."""
     first = change.edits[0]
     path = "/".join(filter(None, [first.folder.path(), first.name]))
-    if len(change.edits) > 1:
+    if change.moves:
         last = change.edits[1]
         return f"mv {path} {'/'.join(filter(None, [last.folder.path(), last.name]))}"
     if first.after is None:

@@ -15,7 +15,7 @@ from capsize.cluster.agent.results import DiskProbe, PowerCut
 from capsize.cluster.node import Node
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, preset, probe_each
-from capsize.nemesis.faults.process import probe_gone, probe_running
+from capsize.nemesis.faults.process import probe_gone, probe_running, reboot_if_down
 from capsize.nemesis.target import Target
 from capsize.nemesis.trigger import Failpoint
 
@@ -53,14 +53,8 @@ def _pull_the_plug(active: ActiveFaults, node: Node) -> None:
 
 
 def _end_failing(active: ActiveFaults, node: Node) -> None:
-    """Stop failing fsyncs. A node that exited gets an orderly reboot, which loses only the failed fsync's data.
-
-    Without the reboot, the page cache would still show that data.
-    """
     node.disk.fail_fsyncs(0)
-    if not node.process().alive:
-        node.disk.settle()
-        _remount(active, node)
+    reboot_if_down(active, node)
 
 
 STATES["frozen"] = State(do=lambda _, node: node.disk.freeze(), undo=lambda _, node: node.disk.thaw(), disk=True)

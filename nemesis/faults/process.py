@@ -24,7 +24,21 @@ def _resume(active: ActiveFaults, node: Node) -> None:
         node.signal(SIGCONT)
 
 
+def reboot_if_down(active: ActiveFaults, node: Node) -> None:
+    """Reboot a stopped node in an orderly way. It loses only what a failed fsync has left in the page cache.
+
+    A server that restarted without this would take that data for durable, as even SQLite does.
+    """
+    with active.changing[node.name]:
+        if not node.process().alive:
+            node.disk.settle()
+            active.power_off(node)
+            active.power_on(node)
+
+
 def _restart(active: ActiveFaults, node: Node) -> None:
+    if active.held("unsynced", node.name) and node.disk.failed_fsyncs():
+        reboot_if_down(active, node)
     if not active.held("off", node.name):  # the end of the power loss starts it
         active.restart(node)
         if active.wanted("down", node.name):  # another fault killed it while it was about to start

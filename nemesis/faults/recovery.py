@@ -222,7 +222,7 @@ def _applies_a_write(source: str, active: ActiveFaults) -> bool:
     leader, _ = admin.leader()
     if leader is None:
         raise Declined(no_match("leader"))
-    if "write" in admin.system.lacks:
+    if not admin.can_write():
         return False
     try:
         admin.write(leader)
