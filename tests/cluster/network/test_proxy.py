@@ -422,3 +422,14 @@ def test_an_unknown_request_is_refused_and_the_proxy_goes_on(proxy: Proxy) -> No
     with pytest.raises(Exception, match=r"proxy: .*dance"):
         proxy.dance()
     assert "passed_bytes" in proxy.ping()
+
+
+def test_a_severed_stream_does_not_look_complete(proxy: Proxy, server: socket.socket) -> None:
+    caller, callee = connected(proxy, server)
+    with caller, callee:
+        caller.sendall(b"first")
+        assert callee.recv(100) == b"first"
+        proxy.cut("n2", ["n1"], ["n1"])
+        for end in (caller, callee):
+            with pytest.raises(ConnectionResetError):
+                end.recv(100)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from random import Random
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -18,8 +19,9 @@ from capsize.errors import DefiniteError
 from capsize.history.recorder import Recorder
 from capsize.nemesis import cluster_admin
 from capsize.nemesis.active import ActiveFaults
-from capsize.nemesis.fault import Plan
-from capsize.nemesis.faults.membership import MembershipNotes, WipeAndRejoin
+from capsize.nemesis.fault import Plan, Situation, Skip
+from capsize.nemesis.faults.damage import DamageNotes, FlipBit
+from capsize.nemesis.faults.membership import MembershipNotes, RemoveMember, WipeAndRejoin
 from capsize.run.teardown import record_refused_members
 
 UNHEALTHY = HttpStatusError(503, "etcdserver: unhealthy cluster")
@@ -230,3 +232,38 @@ def test_a_wiped_node_is_not_started_before_the_system_has_taken_it_back(system:
     system.error = lambda through, name: None
     assert system.end() == ({}, {})
     assert system.processes["n3"].starts == 1
+
+
+def plan_of(fault, system):
+    return fault.plan(Situation(tuple(system.processes), "n1", 1), Random(0), system.active)
+
+
+def test_a_heal_wipes_no_second_member_after_the_first_was_not_added(system: OneLearner) -> None:
+    shrink, plan = RemoveMember("minority"), Plan(("n2", "n3"))
+    shrink.inject(1, plan, system.active)
+    system.processes["n2"].alive = system.processes["n3"].alive = False
+    system.error = lambda through, name: UNHEALTHY
+    assert list(shrink.heal(1, plan, system.active)) == ["n2"]
+    assert system.cluster.emptied == {"n2"}
+    system.error = lambda through, name: None
+    assert not shrink.heal(1, plan, system.active)
+    assert len(system.voters) == 5
+
+
+def test_no_member_is_removed_or_wiped_while_an_empty_one_is_joining(system: OneLearner) -> None:
+    system.removed("n2")
+    system.removed("n4", learner=True)
+    system.error = lambda through, name: UNHEALTHY if name == "n4" else None
+    assert isinstance(plan_of(WipeAndRejoin("n3"), system), Skip)
+    system.end()
+    assert not system.cluster.emptied
+    system.voters.add("n4")
+    assert plan_of(WipeAndRejoin("n3"), system) == Plan(("n3",))
+
+
+def test_damaged_nodes_stay_a_minority_when_voters_leave(system: OneLearner) -> None:
+    system.active.notes(DamageNotes).minority.update(("n2", "n3"))
+    assert isinstance(plan_of(RemoveMember("n4"), system), Skip)
+    assert plan_of(RemoveMember("n2"), system) == plan_of(FlipBit("n2"), system) == Plan(("n2",))
+    system.active.hold("out", 1, ["n4"], lambda node: None)  # its removal is under way
+    assert isinstance(plan_of(FlipBit("n2"), system), Skip)
