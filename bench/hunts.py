@@ -3,6 +3,7 @@
     python bench/hunts.py planted --figures FILE                    ten minutes for each bug that default runs missed
     python bench/hunts.py planted --figures FILE --python PYTHON    the same with another capsize; use another FILE
     python bench/hunts.py sound --figures FILE                      ten minutes and two seeds for each sound server
+    python bench/hunts.py shipped --figures FILE                    published bugs of state machines; needs micromamba
     python bench/hunts.py levels --figures FILE --store FOLDER      two hours on Docker: memory, files, threads, store
 
 A hunt for a planted bug is ended at its first finding that counts. `levels` kills its hunt once, after a third of the
@@ -43,6 +44,12 @@ SOUND = {
     ),
 }
 """Servers without a planted bug, with the options of their hunts."""
+SHIPPED = {
+    "etcd-11651": ("etcd", "etcd-auth", "3.4.7", "3.4.9"),
+    "etcd-14239": ("etcd", "etcd-leases", "3.4.16", "3.4"),  # Debian's 3.4.23
+    "nats-8413": ("nats", "nats-streams", "2.14.3", "2.14.4"),
+}
+"""A published bug -> the system, the workload, a release with the bug, and one with its fix."""
 
 
 def read_rows(path: Path) -> list[dict[str, Any]]:
@@ -132,6 +139,27 @@ def sound(asked: argparse.Namespace, store: Path) -> int:
             if asked.only is None or server in asked.only.split(","):
                 record_hunt(asked, store, {"server": server, "bug": NO_BUG, "seed": seed}, *options)
     return print_hunts(read_rows(asked.figures))
+
+
+def shipped(asked: argparse.Namespace, store: Path) -> int:
+    """Make the missing hunts of releases with and without a published bug, and print all."""
+    for name, (system, workload, broken, fixed) in SHIPPED.items():
+        if asked.only is not None and name not in asked.only.split(","):
+            continue
+        for bug, release in ((name, broken), (NO_BUG, fixed)):
+            version = old_etcd(release, store) if system == "etcd" and release.startswith("3.4.") else release
+            options = f"--system={system}", f"--workload={workload}", f"--opt=version={version}"
+            record_hunt(asked, store, {"server": f"{system}-{release}", "bug": bug, "seed": asked.seed}, *options)
+    return print_hunts(read_rows(asked.figures))
+
+
+def old_etcd(release: str, store: Path) -> Path:
+    """Return conda-forge's build of a release that has no Go module."""
+    folder = store / f"etcd-{release}"
+    if not folder.exists():
+        argv = ["micromamba", "create", "-qy", "-p", str(folder), "-c", "conda-forge", "--no-deps", f"etcd={release}"]
+        subprocess.run(argv, check=True, timeout=END_S)
+    return folder / "bin" / "etcd"
 
 
 def print_hunts(rows: list[dict[str, Any]]) -> int:
@@ -230,7 +258,7 @@ def print_levels(rows: list[dict[str, Any]]) -> int:
 def main() -> int:
     """Measure one part."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parts = {"planted": planted, "sound": sound, "levels": levels}
+    parts = {"planted": planted, "sound": sound, "shipped": shipped, "levels": levels}
     parser.add_argument("part", choices=parts)
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
     parser.add_argument("--store", type=Path, default=Path(tempfile.gettempdir()) / "capsize-hunts")
