@@ -108,6 +108,7 @@ def plan_run(config: RunConfig) -> RunPlan:
     client_nodes = client_names(system.roles, names_of(config.nodes))
     workload = loading.make(config.workload, config.seed, max(1, len(client_nodes)) * config.concurrency)
     workload.clients_per_node = config.concurrency
+    workload.skip_operations(config.skip_operations)
     requirements.check_system(config, system, workload)
     plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
     plan = replace(plan, upgraded=upgraded, default_faults=default_faults)
