@@ -110,14 +110,16 @@ def check_durability(history: History, disks: Mapping[str, Synced], *, promised:
 def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures: Mapping[str, int]) -> Anomaly:
     assert write.return_ns is not None
     events: list[dict[str, object]] = []
+    last_syncs: list[str] = []
     for node, disk in disks.items():
         before = disk.at_ns[(disk.at_ns >= 0) & (disk.at_ns <= write.return_ns)]
         if len(before):
             last_ns = int(before[-1])
-            events.append({"node": node, "ev": f"had last synced at {seconds(last_ns)}", "at_s": last_ns / 1e9})
+            events.append({"node": node, "ev": "had last synced", "at_s": last_ns / 1e9})
+            last_syncs.append(f"{node} had last synced at {seconds(last_ns)}")
         else:
             events.append({"node": node, "ev": "had synced nothing in this run", "at_s": None})
-    last_syncs = joined([f"{event['node']} {event['ev']}" for event in events])
+            last_syncs.append(f"{node} had synced nothing in this run")
     synced = {node: disk.around(write.call_ns, write.return_ns) for node, disk in disks.items()}
     some = any(time <= write.return_ns for times in synced.values() for time in times)
     older = ", but only data from before the call" if some and not count else ""
@@ -125,7 +127,7 @@ def _anomaly(write: Operation, count: int, disks: Mapping[str, Synced], figures:
     because = (
         f"Client {client} called {write.f} at {seconds(write.call_ns)} and got ok at {seconds(write.return_ns)}, "
         f"but only {count} of {len(disks)} nodes had synced anything since the call.",
-        f"By then, {last_syncs}{older}.",
+        f"By then, {joined(last_syncs)}{older}.",
         f"The same holds for {figures['before_durable']:,} of {figures['acknowledged']:,} acknowledged writes: a "
         "power failure at that moment loses them.",
     )
