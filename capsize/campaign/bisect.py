@@ -2,7 +2,7 @@
 
 Starting from the version in which the bug was found, a binary search goes back to the version that introduced it, and
 another one forward to the version that fixed it. One run that shows the bug proves that a version has it. Runs without
-the bug prove nothing for certain, so a version gets as many as `capsize replay` needs to confirm a repair.
+the bug prove nothing for certain, so a version gets as many as `capsize replay` needs to confirm a fix.
 """
 
 from __future__ import annotations
@@ -15,28 +15,33 @@ from capsize.campaign.finding.rate import Tally
 from capsize.errors import AdapterError, UsageError
 
 MAX_TRIES = 30
+MEASURED_FAILURES = 4
+"""A missing rate is measured up to this many failures."""
 
 
 @dataclass(frozen=True, slots=True)
 class Bisected:
-    """The versions between which the bug appeared and disappeared; None if all versions on that side have it."""
+    """The versions between which the bug appeared and disappeared; None if all tested ones on that side have it."""
 
     introduced: tuple[str, str] | None
     """The last version without the bug, and the first with it."""
     fixed: tuple[str, str] | None
     """The last version with the bug, and the first without it."""
     tallies: Mapping[str, Tally]
+    is_unknown: bool = False
+    """Whether the older or the newer side has versions, but none of them could be tested."""
 
 
 @dataclass(slots=True)
 class Bisection:
-    """A search over versions. `attempts(version)` repeats the finding and yields whether it came back."""
+    """A search over versions. `attempts(version)` repeats the finding and yields whether it reproduced."""
 
     versions: Sequence[str]
     """All versions, the oldest first."""
     known: str
     """The version in which the bug was found."""
-    tries: int
+    rate: Tally
+    """Its rate in that version. If it has no failure, the search measures it first."""
     attempts: Callable[[str], Generator[bool, None, None]]
     tallies: dict[str, Tally] = field(default_factory=dict[str, Tally])
     """Results by version."""
@@ -47,10 +52,16 @@ class Bisection:
         """Find both changes. Raises UsageError if `versions` lacks the known one."""
         if self.known not in self.versions:
             raise UsageError(f"--versions: add {self.known}, the version in which the bug was found")
+        if not self.rate.came_back:
+            self.rate = self._try(self.known, MEASURED_FAILURES, MAX_TRIES)
+        if not self.rate.came_back:
+            return Bisected(None, None, self.tallies, is_unknown=True)
         at = self.versions.index(self.known)
         before = self._edge(list(reversed(self.versions[:at])))
         after = self._edge(list(self.versions[at + 1 :]))
-        return Bisected(before and (before[1], before[0]), after, self.tallies)
+        sides = self.versions[:at], self.versions[at + 1 :]
+        is_unknown = any(side and self.missing.keys() >= set(side) for side in sides)
+        return Bisected(before and (before[1], before[0]), after, self.tallies, is_unknown)
 
     def _edge(self, away: list[str]) -> tuple[str, str] | None:
         """Return the last version with the bug and the first without it, going away from the known one."""
@@ -72,17 +83,22 @@ class Bisection:
         return None if candidate is None else (shows, candidate)
 
     def _shows(self, version: str) -> bool | None:
-        """Return whether a version has the bug; None if it cannot be installed."""
-        tally = self.tallies.get(version, Tally(0, 0))
-        if not tally.came_back and tally.tries < self.tries and version not in self.missing:
-            with closing(self.attempts(version)) as attempts:
-                try:
-                    for came_back in attempts:
-                        self.tallies[version] = tally = Tally(tally.came_back + came_back, tally.tries + 1)
-                        if came_back or tally.tries >= self.tries:
-                            break
-                    else:
-                        self.missing[version] = "its runs proved nothing"
-                except AdapterError as error:
-                    self.missing[version] = str(error)
-        return None if version in self.missing else tally.came_back > 0
+        """Return whether a version has the bug; None if it cannot be tested."""
+        if version not in self.tallies and version not in self.missing:
+            self._try(version, 1, min(self.rate.clean_runs_needed or MAX_TRIES, MAX_TRIES))
+        return None if version in self.missing else self.tallies[version].came_back > 0
+
+    def _try(self, version: str, failures: int, tries: int) -> Tally:
+        """Run a version until it has this many failures or tries."""
+        tally = Tally()
+        with closing(self.attempts(version)) as attempts:
+            try:
+                for came_back in attempts:
+                    self.tallies[version] = tally = tally + Tally(int(came_back), 1)
+                    if tally.came_back >= failures or tally.tries >= tries:
+                        break
+                else:
+                    self.missing[version] = "its runs proved nothing"
+            except AdapterError as error:
+                self.missing[version] = str(error)
+        return tally

@@ -5,11 +5,12 @@ from __future__ import annotations
 import hashlib
 import json
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
+from capsize.campaign.milder_faults import milder_steps, severity
 from capsize.campaign.trial import Trial
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.schedule import Schedule, Step, by_time, parse
@@ -79,6 +80,23 @@ class Candidate:
         rest = self.only([step for step in self.schedule.steps if step.kind != kind])
         return rest if rest.schedule.steps else replace(rest, every_s=None)
 
+    def with_milder(self, kind: str) -> Iterator[Candidate]:
+        """Yield the candidate with milder faults in place of those of one kind, the mildest first."""
+        steps = self.schedule.steps
+        milder = [list(milder_steps(step)) if step.kind == kind else [] for step in steps]
+        for number in range(max(map(len, milder))):
+            pairs = zip(steps, milder, strict=True)
+            yield self.only([others[number] if number < len(others) else step for step, others in pairs])
+
+    def without_operations(self, kinds: Iterable[str]) -> Candidate:
+        """Return the candidate with a load that also leaves these kinds of operations out."""
+        return self.with_options(skip_operations=",".join(sorted({*self.skipped_operations, *kinds})))
+
+    @property
+    def skipped_operations(self) -> list[str]:
+        """The kinds of operations that its load leaves out."""
+        return str(self.others.get("skip_operations", "")).replace(",", " ").split()
+
     def without_setting(self, name: str) -> Candidate:
         """Return the candidate with one setting at its default."""
         return replace(self, settings={other: value for other, value in self.settings.items() if other != name})
@@ -91,13 +109,20 @@ class Candidate:
     @property
     def complexity(self) -> tuple[int, ...]:
         """Orders candidates by how much a reader must understand."""
-        return len(self.kinds), len(self.settings), self.others.get("nodes", 0), len(self.schedule.steps)
+        steps, nodes = self.schedule.steps, self.others.get("nodes", 0)
+        harm = sum(severity(step.fault) for step in steps)
+        return len(self.kinds), len(self.settings), nodes, len(steps), harm, -len(self.skipped_operations)
 
     @cached_property
     def digest(self) -> str:
         """The same for candidates that run the same. In a file, 3 may have become 3.0."""
         normal = json.loads(json.dumps(self.to_json()), parse_int=float)
         return hashlib.sha256(json.dumps(normal, sort_keys=True).encode()).hexdigest()[:16]
+
+    @cached_property
+    def digest_without_length(self) -> str:
+        """The same for candidates that differ only in the length of their load."""
+        return replace(self, time_limit_s=0.0).digest
 
     def __str__(self) -> str:
         faults = " + ".join(self.kinds) or "no fault"
@@ -106,6 +131,10 @@ class Candidate:
         parts = [faults if self.every_s is None else f"{faults} in a loop"]
         if "nodes" in self.others:
             parts.append(count(self.others["nodes"], "node"))
+        if "workload" in self.others:
+            parts.append(self.others["workload"])
+        if self.skipped_operations:
+            parts.append(f"no {' or '.join(self.skipped_operations)}")
         if "rate" in self.others:
             parts.append(f"{self.others['rate']:g}/s")
         parts += [f"{name}={value}" for name, value in self.settings.items()]

@@ -93,6 +93,11 @@ class ScriptTrial(Trial):
         return str(self.options["text"])
 
     @property
+    def timing_seed(self) -> int:
+        """The seed of the simulator. Only the fresh seeds of a finding change it."""
+        return int(self.options.get("timing_seed", 0))
+
+    @property
     def injected(self) -> dict[int, int]:
         """The injected faults: the index of a decision, and the alternative that is taken there."""
         return {int(index): choice for index, choice in self.options["wrong"].items()}
@@ -188,6 +193,8 @@ class TrialResult:
     judged: tuple[str, ...] = ()
     skipped: Mapping[str, str] = field(default_factory=dict[str, str])
     """The checks that judged a simulated run, and the obstacle of each that could not; not written."""
+    is_undecided: bool = False
+    """Whether a check of safety or liveness left a simulated run unknown; not written."""
 
     @property
     def trial_name(self) -> str:

@@ -20,6 +20,7 @@ from pathlib import Path
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
+from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.systems.maelstrom import Maelstrom
 from capsize.run.program_files import files_below, files_of_command, with_modules
 
@@ -32,13 +33,13 @@ def fingerprint_of_cluster(cluster: Cluster, workload: object = None) -> str:
     The user's adapter, client and workload count, too: the fix may be a flag of the server, or be in its client.
     """
     paths = {path for node in cluster.nodes for path in node.uploaded}
-    if not isinstance(cluster.system, Maelstrom):
+    if not isinstance(cluster.system, Maelstrom | RunsImages):  # their nodes run a launcher of capsize
         paths.update(path for node in cluster.nodes for path in _files_of_node(node))
     paths.update(_files_of_class(type(workload)))
     texts: list[str] = []
     for system in filter(None, (cluster.system, cluster.then)):
         paths.update(_files_of_class(type(system)))
-        texts.append(system.image or "")
+        texts += system.image_digests() if isinstance(system, RunsImages) else [system.image or ""]
         if isinstance(system, Maelstrom):
             paths |= files_of_command(system.argv, Path())
         if isinstance(system, DescribedSystem):

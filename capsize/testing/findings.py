@@ -17,11 +17,16 @@ from capsize.testing.plugin import store_of
 
 
 def replay_test(
-    path: str | Path, *, system: str | None = None, options: Mapping[str, str] | None = None, within_s: float = USUAL_S
+    path: str | Path,
+    *,
+    system: str | None = None,
+    options: Mapping[str, str] | None = None,
+    within_s: float = USUAL_S,
+    changed: bool = False,
 ) -> Callable[[pytest.Config], None]:
-    """Return a test that passes if `capsize replay` confirms the repair of the finding.
+    """Return a test that passes if `capsize replay` confirms the fix of the finding.
 
-    A relative `path` starts at the folder of the calling file.
+    A relative `path` starts at the folder of the calling file. `changed` declares a change that capsize cannot see.
     """
     file = Path(inspect.stack(0)[1].filename).absolute().parent / path
 
@@ -31,7 +36,14 @@ def replay_test(
         try:
             finding = read_finding(file)
             replay = replay_finding(
-                finding, root, system=system, options=options, backend=backend, seconds=within_s, workers="1"
+                finding,
+                root,
+                system=system,
+                options=options,
+                backend=backend,
+                changed=changed,
+                seconds=within_s,
+                workers="1",
             )
         except CapsizeError as error:
             raise pytest.fail.Exception(f"capsize: {error}", pytrace=False) from None

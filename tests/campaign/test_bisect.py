@@ -7,12 +7,16 @@ from collections.abc import Generator
 import pytest
 
 from capsize.campaign.bisect import Bisection
+from capsize.campaign.finding.rate import Tally
 from capsize.errors import AdapterError, UsageError
 
+ALWAYS = Tally(100, 100)
 VERSIONS = [f"3.{minor}" for minor in range(16)]
 
 
-def search(guilty: range, known: str, *, missing: tuple[str, ...] = (), every: int = 1, tries: int = 1) -> Bisection:
+def search(
+    guilty: range, known: str, *, missing: tuple[str, ...] = (), every: int = 1, rate: Tally = ALWAYS
+) -> Bisection:
     """A bug in the versions of `guilty`, where it comes back in one of `every` tries."""
     asked: dict[str, int] = {}
 
@@ -23,7 +27,7 @@ def search(guilty: range, known: str, *, missing: tuple[str, ...] = (), every: i
             asked[version] = asked.get(version, 0) + 1
             yield VERSIONS.index(version) in guilty and asked[version] % every == 0
 
-    return Bisection(VERSIONS, known, tries, attempts)
+    return Bisection(VERSIONS, known, rate, attempts)
 
 
 @pytest.mark.parametrize(
@@ -43,7 +47,7 @@ def test_both_edges_are_found(guilty: range, introduced: tuple[str, str] | None,
 
 
 def test_what_comes_back_now_and_then_is_tried_more_often() -> None:
-    found = search(range(4, 9), "3.7", every=3, tries=5).search()
+    found = search(range(4, 9), "3.7", every=3, rate=Tally(8, 10)).search()
     assert found.introduced == ("3.3", "3.4")
     assert found.tallies["3.3"].tries == 5
     assert found.tallies["3.4"].tries == 3
@@ -57,7 +61,7 @@ def test_versions_that_cannot_be_had_are_left_out() -> None:
 
 
 def test_a_version_whose_runs_prove_nothing_is_not_called_fixed() -> None:
-    bisection = Bisection(["1", "2"], "1", 4, lambda version: (came_back for came_back in [False]))
+    bisection = Bisection(["1", "2"], "1", Tally(9, 10), lambda version: (came_back for came_back in [False]))
     assert bisection.search().fixed is None
     assert set(bisection.missing) == {"2"}
 
@@ -65,3 +69,14 @@ def test_a_version_whose_runs_prove_nothing_is_not_called_fixed() -> None:
 def test_the_version_of_the_finding_must_be_among_them() -> None:
     with pytest.raises(UsageError, match=r"add 4\.0"):
         search(range(2), "4.0").search()
+
+
+@pytest.mark.parametrize(("missing", "is_unknown"), [(("3.0", "3.1"), True), (("3.0",), False), ((), False)])
+def test_a_side_without_any_tested_version_is_unknown(missing, is_unknown):
+    assert search(range(16), "3.2", missing=missing).search().is_unknown is is_unknown
+
+
+def test_a_missing_rate_is_measured_first():
+    found = search(range(4, 9), "3.7", every=2, rate=Tally()).search()
+    assert (found.tallies["3.7"], found.fixed) == (Tally(4, 8), ("3.8", "3.9"))
+    assert search(range(0), "3.7", rate=Tally()).search().is_unknown

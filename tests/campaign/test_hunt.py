@@ -15,8 +15,9 @@ import pytest
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.finding.sources import read_finding
-from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, choose_folder, claim_folder
+from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, HuntFolder, choose_folder, claim_folder
 from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import TRIAL, Trial, TrialResult, read_trial
@@ -226,7 +227,7 @@ def test_the_last_screen_says_what_is_wrong_how_often_how_small_and_how_to_repea
     made = hunt(tmp_path, Rule())
     text = as_text(made, made.run(Limits(3600, runs=40)), 9.0, "capsize hunt")
     _, found, means, issue, repeat, again = text.splitlines()
-    assert found.startswith("  committed-without-a-majority  comes back each time · seen in ")
+    assert found.startswith("  committed-without-a-majority  reproduces each time · seen in ")
     assert found.endswith("2 faults")
     assert means.strip() == CATALOG["committed-without-a-majority"].meaning
     folder = tmp_path / FINDINGS / "committed-without-a-majority"
@@ -295,26 +296,34 @@ def test_an_ignored_finding_hides_no_other(tmp_path: Path) -> None:
     assert made.exit_code == 0
 
 
-def test_what_comes_back_now_and_then_has_its_rate(tmp_path: Path) -> None:
-    testbed = Table(flaky=True)
-    testbed.root = tmp_path / "hunt"
-    made = hunt(tmp_path / "hunt", testbed)
-    made.run(Limits(3600, runs=70))
+class Stored(Table):
+    """Its runs have the files from which a finding is made."""
+
+    def execute(self, trial: Trial) -> TrialResult:
+        result = super().execute(trial)
+        (self.root / result.evidence / store.RUN).write_text(json.dumps({"config": RunConfig(seed=1).to_json()}))
+        (self.root / result.evidence / store.SCHEDULE).write_text(trial.schedule.to_text())
+        return result
+
+
+@pytest.mark.slow
+def test_the_terminal_the_issue_and_the_file_give_the_same_rate(tmp_path: Path) -> None:
+    testbed = Stored(flaky=True)
+    testbed.root = tmp_path
+    made = hunt(tmp_path, testbed)
+    run_until_first_finding(made)
     (finding,) = made.findings
-    assert 0 < finding.tally.came_back < finding.tally.tries == 10
-    assert {step.kind for step in finding.best.trial.schedule.steps} == {"kill", "halves"}
-    text = (finding.folder / "issue.md").read_text()
-    assert f"came back in {finding.tally} tries" in text
+    for text in (finding.status, (finding.folder / "issue.md").read_text()):
+        assert "not measured yet" in text
+        assert str(finding.confirmed) in text
+    made.run(Limits(3600, runs=70))
+    rate = read_finding(finding.folder).tally
+    assert 0 < rate.came_back < rate.tries
+    for text in (finding.status, (finding.folder / "issue.md").read_text(), hunt(tmp_path, testbed).findings[0].status):
+        assert f"in {rate} runs" in text
 
 
 def test_a_finding_of_a_hunt_is_one_that_replay_takes(tmp_path: Path) -> None:
-    class Stored(Table):
-        def execute(self, trial: Trial) -> TrialResult:
-            result = super().execute(trial)
-            (tmp_path / result.evidence / store.RUN).write_text(json.dumps({"config": RunConfig(seed=1).to_json()}))
-            (tmp_path / result.evidence / store.SCHEDULE).write_text(trial.schedule.to_text())
-            return result
-
     testbed = Stored()
     testbed.root = tmp_path
     hunt(tmp_path, testbed).run(Limits(3600, runs=70))
@@ -614,3 +623,29 @@ def test_a_hunt_that_was_killed_during_its_first_run_is_continued(tmp_path: Path
     store.write_json(folder / HUNT, during_the_run | {"owner": ""})  # the process is dead
     assert claim_folder(tmp_path, "hunt-table", ASKED, 60, 9) == folder
     assert hunt(folder, Table()).resumed
+
+
+def test_the_runs_of_findings_lose_their_data_when_space_runs_out(tmp_path: Path) -> None:
+    for name in "abc":
+        (tmp_path / name / store.DATA).mkdir(parents=True)
+        (tmp_path / name / store.RUN).touch()
+        (tmp_path / name / store.DATA / "n1.tar.gz").write_bytes(bytes(1000))
+    HuntFolder(tmp_path).remove_old_runs(1500, keep={"a", "c"})
+    assert {str(path.relative_to(tmp_path)) for path in tmp_path.glob("*/*")} == {"a/run.json", "c/run.json", "c/data"}
+
+
+def test_a_fault_whose_heal_always_fails_is_left_out_until_it_heals(tmp_path: Path) -> None:
+    def add(tried: Tried, *, heals: bool) -> list[str]:
+        phases = {"intend": None, "probe": True, "heal-probe": heals}
+        values = ({"id": 1, "phase": phase, "landed": landed} for phase, landed in phases.items())
+        lines = (json.dumps({"process": "nemesis", "f": "wipe-rejoin", "value": value}) + "\n" for value in values)
+        (tmp_path / store.HISTORY).write_text("".join(lines))
+        return tried.add_faults(tmp_path)
+
+    tried = Tried()
+    assert [len(add(tried, heals=False)) for _ in range(3)] == [0, 1, 0]
+    assert "heal" in tried.left_out_faults["wipe-rejoin"]
+    assert Tried.from_json(tried.to_json()) == tried
+    add(tried, heals=True)
+    add(tried, heals=False)
+    assert not tried.left_out_faults

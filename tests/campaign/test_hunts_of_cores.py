@@ -104,7 +104,7 @@ def test_a_finding_that_a_corrected_driver_does_not_show_is_gone(
     assert f"  note    crashed-counters is {GONE}" in as_text(corrected, "", 1.0, "")
     assert GONE in (folder / "issue.md").read_text()
     core.write(READ, f'        if f == "incr":\n            raise ValueError("no counters")\n{READ}')
-    assert [one.status for one in resume().confirmed] == ["comes back each time"]
+    assert [one.status for one in resume().confirmed] == ["reproduces each time"]
 
 
 def test_the_driver_is_blamed_only_if_it_changed_or_capsize_did_not(tmp_path: Path) -> None:

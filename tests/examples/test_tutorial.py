@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 from retry import expect_exit
 
+from capsize.campaign.finding.confirmation import Replay
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.replay import Replay
 from capsize.campaign.finding.replay_output import replay_as_text
 from capsize.campaign.finding.scenario import RealScenario
 from capsize.campaign.finding.text import facts_of, rate_sentence

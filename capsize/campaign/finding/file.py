@@ -10,7 +10,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.outcome import are_related
+from capsize.campaign.finding.project_folder import in_project
+from capsize.campaign.finding.rate import MAX_TRIES, Tally
 from capsize.campaign.finding.scenario import RealScenario, Scenario, SimulatedScenario
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
@@ -20,8 +22,12 @@ from capsize.history.versions import check_version
 FILE = "finding.json"
 MARK = "finding"
 """The value of the key `capsize`. It tells findings from the other JSON files of a folder."""
-VERSION = 1
-MAX_TRIES = 1000
+VERSION = 2
+"""Readers of version 1 compute another fingerprint, and let one simulated run confirm a fix."""
+MIN_FRESH_SEEDS = 24
+"""Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
+UNMEASURED_FRESH_SEEDS = 59
+"""For a simulated finding without a rate. They catch a bug that shows in one run of 20, with a chance of 95 %."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +41,7 @@ class Finding:
     fingerprint: str | None = None
     """Of the program with the bug; None if an earlier release tested it."""
     tally: Tally = field(default_factory=Tally)
-    """Of fresh tries only."""
+    """The reproduction rate, measured apart from the search. For a simulated finding, that of fresh seeds."""
     after_s: float | None = None
     """The usual time of load until the anomaly shows."""
     after_faults: int = 0
@@ -45,6 +51,49 @@ class Finding:
     """For kinds of faults and for settings, the tries without each."""
     causes: tuple[str, ...] = ()
     """The assumptions that fit every failing history."""
+    operations: tuple[str, ...] = ()
+    """The kinds of operations that a run must serve to give the bug its chance."""
+    run_s: float | None = None
+    """The expected wall time of a clean run."""
+    origin: str | None = None
+    """The name of the run, or of the simulated trial, that first showed the failure."""
+    capsize_digest: str | None = None
+    """The digest of the capsize under which the simulated trial failed."""
+
+    @property
+    def clean_runs_needed(self) -> int | None:
+        """How many clean runs confirm a fix; None if no number does."""
+        needed = self.tally.clean_runs_needed
+        if not self.exact:
+            return needed
+        if not self.tally.tries:
+            return UNMEASURED_FRESH_SEEDS
+        return None if needed is None else max(needed, MIN_FRESH_SEEDS)
+
+    def has_same_origin(self, other: Finding) -> bool:
+        """Return whether both are about the same failure of one run. Without an `origin`, seed and program decide."""
+        if not are_related(self.anomaly, other.anomaly):
+            return False
+        if self.origin is not None:
+            return self.origin == other.origin
+        return (self.scenario.trial.seed, self.fingerprint) == (other.scenario.trial.seed, other.fingerprint)
+
+    def supersedes(self, earlier: Finding) -> bool:
+        """Return whether it is at least as good as an earlier finding of the same failure.
+
+        More tries of the same thing are better even if they lower the rate.
+        """
+        is_same = (self.fingerprint, self._measured) == (earlier.fingerprint, earlier._measured)
+        if is_same and self.tally.came_back >= earlier.tally.came_back:
+            return True
+        return self.tally.lower_bound >= earlier.tally.lower_bound
+
+    @property
+    def _measured(self) -> object:
+        """What the rate is about."""
+        if isinstance(self.scenario, SimulatedScenario):
+            return self.scenario.unshrunk
+        return self.scenario.anchored(self.directory)[1].to_json()
 
     @property
     def exact(self) -> bool:
@@ -58,10 +107,10 @@ class Finding:
                 f"the finding expects its system in {self.directory}, but there is no such folder; "
                 "name the system with --system, or correct `directory` in the file"
             )
-        return contextlib.chdir(self.directory)
+        return in_project(self.directory)
 
-    def to_text(self, folder: Path) -> str:
-        """Return the content of its file in `folder`, with one key or fault on each line."""
+    def to_json(self, folder: Path) -> dict[str, Any]:
+        """Return the content of its file in `folder`."""
         directory, scenario = self.scenario.anchored(self.directory)
         data = {
             "capsize": MARK,
@@ -74,11 +123,19 @@ class Finding:
             "after_answers": self.after_answers,
             "without": {name: [tally.came_back, tally.tries] for name, tally in self.without.items()},
             "causes": self.causes,
+            "operations": self.operations,
+            "run_s": self.run_s,
+            "origin": self.origin,
             "fingerprint": self.fingerprint,
+            "capsize_digest": self.capsize_digest,
             "directory": os.path.relpath(directory, folder.resolve()),
             **scenario.to_json(),
         }
-        lines = [f" {json.dumps(key)}: {_value_text(value)}" for key, value in data.items() if value is not None]
+        return {key: value for key, value in data.items() if value is not None}
+
+    def to_text(self, folder: Path) -> str:
+        """Return `to_json` with one key or fault on each line."""
+        lines = [f" {json.dumps(key)}: {_value_text(value)}" for key, value in self.to_json(folder).items()]
         return "{\n" + ",\n".join(lines) + "\n}\n"
 
     def write(self, path: Path) -> None:
@@ -92,17 +149,24 @@ class Finding:
         """Return the finding in the file at `path`. Raises UsageError if the file is damaged."""
         check_version(data, str(path), name=FILE)
         try:
+            tally = _tally(data["came_back"], data["tries"])
+            if "trial" in data and "unshrunk" not in data:  # version 1 counted the exact trial, which is no rate
+                tally = Tally()
             return cls(
                 str(data["anomaly"]),
                 SimulatedScenario.from_json(data) if "trial" in data else RealScenario.from_json(data),
                 (path.resolve().parent / data.text("directory")).resolve(),
                 data.text("fingerprint") or None,
-                _tally(data["came_back"], data["tries"]),
+                tally,
                 data.number("after_s"),
                 data.whole("after_faults") or 0,
                 data.whole("after_answers") or 0,
                 {name: _tally(*counts) for name, counts in data.child("without").items()},
                 tuple(data.texts("causes")),
+                tuple(data.texts("operations")),
+                data.number("run_s"),
+                data.text("origin") or None,
+                data.text("capsize_digest") or None,
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

@@ -1,14 +1,16 @@
-"""What one run shows about a finding: whether its anomaly came back, when, and after which faults."""
+"""What one run shows about a finding: whether its anomaly reproduced, when, and after which faults."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import json
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from capsize.analysis.ignoring import finding_name
 from capsize.campaign.finding.recorded_schedule import read_timeline
+from capsize.campaign.finding.suspicion import suspicion_of
 from capsize.campaign.trial import TrialResult
 from capsize.checker.assumptions.fit import FIGURE, Attempt
 from capsize.checker.cluster.trouble import troubles_of
@@ -59,10 +61,10 @@ class Outcome:
     """The result of one run, as far as it concerns one anomaly."""
 
     related: tuple[str, ...] = ()
-    """The names under which the anomaly came back."""
+    """The names under which the anomaly reproduced."""
     unrelated: tuple[str, ...] = ()
     doubt: str | None = None
-    """Why the run proves nothing, although the anomaly did not come back."""
+    """Why the run proves nothing, although the anomaly did not reproduce."""
     seconds: float = 0.0
     """The wall time of the whole run."""
     seen_s: float | None = None
@@ -70,12 +72,27 @@ class Outcome:
     strikes: tuple[Strike, ...] = ()
     """The faults that began before that."""
     answers: int = 0
-    """The operations that succeeded."""
+    """The operations that succeeded before that."""
     fits: tuple[str, ...] | None = None
     """The assumptions that explain the history, the best first; None if the history needs no explanation."""
     fingerprint: str | None = None
     run: str = ""
     """The name of the run's folder."""
+    legacy_fingerprint: str | None = None
+    is_suspect: bool = False
+    """Whether the `doubt` may be the bug itself, such as a stall that is not proved."""
+    served: tuple[str, ...] = ()
+    """The kinds of operations that succeeded."""
+    witness: tuple[str, ...] = ()
+    """The kinds of the successful operations in the proof of the anomaly."""
+    cause: str | None = None
+    """The one of `fits` that stands out."""
+
+    def differs_from(self, fingerprint: str | None) -> bool:
+        """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
+        if fingerprint is None or self.fingerprint is None:
+            return False
+        return fingerprint not in (self.fingerprint, self.legacy_fingerprint)
 
     @property
     def came_back(self) -> bool:
@@ -87,6 +104,8 @@ class Outcome:
             return self.related[0] if self.seen_s is None else f"{self.related[0]} after {self.seen_s:.0f} s"
         if self.unrelated:
             return f"another failure, {self.unrelated[0]}"
+        if self.is_suspect:
+            return f"may show the bug: {self.doubt}"
         return "clean" if self.doubt is None else f"does not count: {self.doubt}"
 
     def to_json(self) -> dict[str, Any]:
@@ -107,12 +126,13 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
     related = tuple(name for name in result.names if are_related(anomaly, name))
     unrelated = tuple(name for name in result.names if name not in related)
     steps = result.trial.schedule.steps
-    outcome = Outcome(related, unrelated, seconds=result.seconds, run=result.evidence)
+    outcome = Outcome(related, unrelated, seconds=result.seconds, run=result.evidence, served=result.succeeded)
     if not related and result.valid is not True:  # another failure may have ended the run before this one could show
         doubt = f"it showed {unrelated[0]}" if unrelated else result.missing or "its verdict is unknown"
         outcome = replace(outcome, doubt=doubt)
     folder = runs / result.evidence
     if not (folder / store.HISTORY).is_file():
+        outcome = replace(outcome, is_suspect=result.is_undecided)
         planned = (Strike(step.kind, index, step.at_s, step.at_s + step.duration_s) for index, step in enumerate(steps))
         return replace(outcome, strikes=tuple(planned))
 
@@ -121,7 +141,9 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         outcome = replace(outcome, doubt=None)
     if not related and (troubles := troubles_of(run.verdict)):
         outcome = replace(outcome, doubt=troubles[0].reason)
-    shown = [each for each in run.verdict.anomalies if anomaly_name(finding_name(each)) in related]
+    if not result.names and (suspicion := suspicion_of(anomaly, run.verdict, timeline)):
+        outcome = replace(outcome, doubt=suspicion, is_suspect=True)
+    shown = related_anomalies(anomaly, run.verdict) if related else []
     seen_ns = _first_seen_ns(shown, run.facts.whole("origin_ns"))
     # Checks after the heal may see damage of any age. But a node that crashes at its restart blames the last faults.
     healed_ns = timeline.began_ns("final" if anomaly.startswith("crashed") else "recover")
@@ -135,15 +157,37 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         if fault.landed and number.isdecimal() and 1 <= int(number) <= len(steps)
         if seen_ns is None or fault.start_ns <= seen_ns
     ]
-    attempt = run.verdict.figures.get(FIGURE)
+    figures, health = run.verdict.figures, HealthFigures.of(run.verdict.figures)
+    attempt = Attempt.from_json(JsonObject.of(figures.get(FIGURE)))
     return replace(
         outcome,
         seen_s=None if seen_ns is None else _seconds(seen_ns),
         strikes=tuple(sorted(strikes, key=lambda strike: strike.start_s)),
-        answers=HealthFigures.of(run.verdict.figures).successes,
-        fits=None if attempt is None else tuple(Attempt.from_json(JsonObject.of(attempt)).names),
+        answers=health.successes if seen_ns is None else _count_answers(folder / store.HISTORY, seen_ns),
+        served=tuple(sorted(kind for kind, outcomes in health.outcomes.items() if outcomes["ok"])),
+        witness=witness_of(shown),
+        fits=attempt.names if FIGURE in figures else None,
+        cause=None if attempt.cause is None else attempt.cause.assumption,
         fingerprint=run.facts.text("fingerprint") or None,
+        legacy_fingerprint=run.facts.text("legacy_fingerprint") or None,
     )
+
+
+def related_anomalies(name: str, verdict: Verdict) -> list[Anomaly]:
+    """Return the anomalies of a run that count as the same bug."""
+    return [each for each in verdict.anomalies if are_related(name, anomaly_name(finding_name(each)))]
+
+
+def witness_of(anomalies: Sequence[Anomaly]) -> tuple[str, ...]:
+    """Return the kinds of the successful operations in the first proof that has operations."""
+    operations = next((anomaly.operations for anomaly in anomalies if anomaly.operations), ())
+    return tuple(sorted({operation.f for operation in operations if operation.outcome == "ok"}))
+
+
+def _count_answers(history: Path, until_ns: int) -> int:
+    with store.store_errors(history, "read the history"), history.open("rb") as lines:
+        events = (json.loads(line) for line in lines if b'"ok"' in line and line.endswith(b"\n"))
+        return sum(event["type"] == "ok" and event["time_ns"] <= until_ns for event in events)
 
 
 def _went_its_whole_way(verdict: Verdict) -> bool:

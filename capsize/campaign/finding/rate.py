@@ -1,18 +1,22 @@
-"""How often an anomaly comes back, and what clean runs prove about a repair."""
+"""How often an anomaly reproduces, and what clean runs prove about a fix."""
 
 from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from functools import lru_cache
 
 LUCK = 0.05
 """The accepted chance that a claim rests on luck."""
 BISECTIONS = 40
+MAX_TRIES = 100_000
+ENOUGH_FAILURES = 8
+"""With this many failures, the lower bound is at least half of the measured rate. More would gain little."""
 
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """How often the anomaly came back."""
+    """How often the anomaly reproduced."""
 
     came_back: int = 0
     tries: int = 0
@@ -30,18 +34,7 @@ class Tally:
         >>> [round(Tally(came_back, 10).lower_bound, 3) for came_back in (0, 1, 9, 10)]
         [0.0, 0.005, 0.606, 0.741]
         """
-        low, high = 0.0, 1.0
-        for _ in range(BISECTIONS):
-            rate = (low + high) / 2
-            chance = sum(
-                math.comb(self.tries, failures) * rate**failures * (1 - rate) ** (self.tries - failures)
-                for failures in range(self.came_back, self.tries + 1)
-            )
-            if chance < LUCK:
-                low = rate
-            else:
-                high = rate
-        return low
+        return _lower_bound(self.came_back, self.tries)
 
     def luck(self, clean_runs: int) -> float:
         """Return the chance of this many clean runs in a row if the bug is still there.
@@ -52,7 +45,7 @@ class Tally:
 
     @property
     def clean_runs_needed(self) -> int | None:
-        """How many clean runs confirm a repair; None if the anomaly never came back, as no number does then.
+        """How many clean runs confirm a fix; None if the anomaly never reproduced, as no number does then.
 
         >>> [Tally(came_back, 10).clean_runs_needed for came_back in (10, 9, 5, 0)]
         [3, 4, 12, None]
@@ -73,3 +66,19 @@ class Tally:
             for failures in range(other.came_back + 1)
         )
         return as_extreme / math.comb(both.tries, both.came_back) < LUCK
+
+
+@lru_cache(maxsize=256)
+def _lower_bound(failures: int, tries: int) -> float:
+    log_ways = [math.lgamma(tries + 1) - math.lgamma(k + 1) - math.lgamma(tries - k + 1) for k in range(failures)]
+    low, high = 0.0, 1.0
+    for _ in range(BISECTIONS):
+        rate = (low + high) / 2
+        chance_of_fewer = sum(
+            math.exp(ways + k * math.log(rate) + (tries - k) * math.log1p(-rate)) for k, ways in enumerate(log_ways)
+        )
+        if chance_of_fewer > 1 - LUCK:
+            low = rate
+        else:
+            high = rate
+    return low

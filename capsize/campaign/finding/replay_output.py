@@ -6,34 +6,83 @@ import shlex
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.finding.replay import RUNS, Replay
+from capsize.campaign.finding.confirmation import Replay
+from capsize.campaign.finding.rate import LUCK
+from capsize.campaign.finding.replay import RUNS
+from capsize.campaign.finding.text import cost_sentence
 from capsize.history import store
 from capsize.history.verdict import Axis, Finding, Verdict, validity_name
 from capsize.report.ci_result import Result
 from capsize.report.stored_run import StoredRun
-from capsize.text.formatting import terminal_line
+from capsize.text.formatting import count, terminal_line
 
 
-def _failed_run(replay: Replay, root: Path) -> Path | None:
+def sentences_of(replay: Replay) -> list[str]:
+    """Return the answer, and then what it rests on or lacks."""
+    finding = replay.finding
+    if replay.came_back:
+        under_name = "" if replay.anomaly == finding.anomaly else f", as {replay.anomaly}"
+        cost = cost_sentence(finding)
+        return [f"{finding.anomaly} reproduced in run {replay.runs}{under_name}", *filter(None, [cost])]
+    if replay.anomaly is not None:
+        return [f"run {replay.runs} showed {replay.anomaly}, a different failure than {finding.anomaly}"]
+    answer = f"{finding.anomaly} reproduced in 0 of {count(replay.clean, 'run')}"
+    if not replay.clean:
+        answer = f"no run shows whether {finding.anomaly} is fixed"
+    elif finding.tally.tries:
+        answer += f" (before: {finding.tally})"
+    sentences = [answer, _strength(replay)]
+    if replay.clean_before:
+        sentences.append(f"this includes {count(replay.clean_before, 'run')} of earlier replays of the same program")
+    if replay.uncounted is not None and not replay.is_suspect:
+        sentences.append(f"{count(replay.doubtful, 'run')} did not count; the last one: {replay.uncounted.doubt}")
+    return sentences
+
+
+def _strength(replay: Replay) -> str:
+    finding = replay.finding
+    if replay.valid is True and not finding.tally.tries:
+        return "the finding has no rate, so a bug that shows in fewer than 1 of 20 runs could have passed"
+    if replay.valid is True:
+        return f"the chance that this is luck is below {100 * LUCK:.0f} %"
+    if replay.uncounted is not None and replay.is_suspect:
+        return f"one run may show the bug: {replay.uncounted.doubt}"
+    if replay.needed is None:
+        return "the finding has no rate, so clean runs prove nothing; run `capsize shrink` on the program with the bug"
+    if replay.runs and not replay.may_be_fixed:
+        reason = "program and settings seem unchanged"
+        if replay.has_changed:
+            reason = "the same program showed the bug in an earlier replay"
+        elif finding.fingerprint is None:
+            reason = "the finding does not record its program"
+        return f"{reason}; if capsize missed your fix, pass --changed (in Python, changed=True)"
+    cost = str(cost_sentence(finding))
+    return cost if replay.ended_by is None else f"ended by {replay.ended_by}; {cost}"
+
+
+def failed_run(replay: Replay, root: Path) -> Path | None:
+    """Return the folder of the run that failed, in the store at `root`."""
     return None if replay.last is None or replay.anomaly is None else root / RUNS / replay.last.run
 
 
 def replay_as_text(replay: Replay, root: Path, path: Path | None = None) -> str:
     """Return the verdict with its reasons. `root` is the store; `path` names the finding, if there are several."""
-    first, *rest = replay.sentences
+    first, *rest = sentences_of(replay)
     lines = [f"{validity_name(replay.valid).upper():<8} {first}", *(f"  {sentence}" for sentence in rest)]
     if path is not None:
         lines.append(f"  finding {path}")
-    if (run := _failed_run(replay, root)) is not None:
+    if (run := failed_run(replay, root)) is not None:
         lines.append(f"  report  {run / store.REPORT}")
-        if replay.last is not None and not replay.last.came_back:
+        if not replay.came_back:
             lines.append(f"  next    capsize shrink {shlex.quote(str(run))}")
+    elif replay.valid is not True and replay.uncounted is not None and replay.uncounted.run:
+        lines.append(f"  report  {root / RUNS / replay.uncounted.run / store.REPORT}")
     return "\n".join(map(terminal_line, lines))
 
 
 def replay_as_result(replay: Replay, root: Path, path: Path) -> Result:
     """Return the replay as a test case; a failure has the proof of its run."""
-    run, sentences = _failed_run(replay, root), replay.sentences
+    run, sentences = failed_run(replay, root), sentences_of(replay)
     verdict = Verdict(
         "replay", {Axis.COVERAGE: Finding(replay.valid, () if replay.valid is True else tuple(sentences))}
     )
@@ -51,17 +100,17 @@ def replay_as_result(replay: Replay, root: Path, path: Path) -> Result:
 
 def replay_as_data(replay: Replay, root: Path, path: Path) -> dict[str, Any]:
     """Return the replay for --json."""
-    run = _failed_run(replay, root)
+    run = failed_run(replay, root)
     return {
         "finding": str(path),
         "valid": replay.valid,
         "anomaly": replay.anomaly,
-        "came_back": replay.last is not None and replay.last.came_back,
+        "came_back": replay.came_back,
         "changed": replay.has_changed,
         "clean_runs": replay.clean,
         "needed_runs": replay.needed,
         "uncounted_runs": replay.doubtful,
-        "because": replay.sentences,
+        "because": sentences_of(replay),
         "seconds": round(replay.seconds, 1),
         "folder": None if run is None else str(run),
     }

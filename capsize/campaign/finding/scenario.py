@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import os
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, replace
 from itertools import pairwise
 from pathlib import Path
@@ -16,6 +17,8 @@ from capsize.campaign.testbeds.library import simulated_library
 from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
 from capsize.campaign.trial import TRIAL, Trial
+from capsize.campaign.workers import Workers, open_workers
+from capsize.class_loader import file_of, relocate, same_class
 from capsize.cluster.loading.find import load, make
 from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between, parse_options
 from capsize.history.versions import check_version
@@ -26,7 +29,7 @@ from capsize.simulator.drivers.reference import WORD
 STATED = ("system", "options", "workload", "nodes", "concurrency", "rate", "timeout_s", "time_limit_s", "seed")
 """The fields of a config that the file always states, as a later release may have other defaults."""
 UNUSED = ("name", "faults", "skip_faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
-LOAD_FIELDS = ("concurrency", "rate", "timeout_s")
+LOAD_FIELDS = ("workload", "skip_operations", "concurrency", "rate", "timeout_s")
 MIN_EVERY_S = 0.1
 
 
@@ -47,6 +50,10 @@ class RealScenario:
     def testbed(self, root: Path, name: str) -> RealNodes:
         """Return the testbed that stores its runs under `name` in the store at `root`."""
         return RealNodes(replace(self.config, name=name), {}, root)
+
+    def open_workers(self, spec: str, log: Callable[[str], object]) -> AbstractContextManager[Workers]:
+        """Return the workers of --workers."""
+        return open_workers(spec, log, clusters=[self.config])
 
     def split(self) -> tuple[RealScenario, Candidate]:
         """Return what shrinking must keep, and what it may change. Other settings may select the program itself."""
@@ -74,7 +81,14 @@ class RealScenario:
             options={**self.config.options, **options},
             backend=backend or self.config.backend,
         )
+        if system is not None and file_of(config.workload) is not None:  # another checkout has its own copy
+            own = (name for name in load(system).workloads if same_class(name, config.workload))
+            config = replace(config, workload=next(own, config.workload))
         return replace(self, config=config)
+
+    def moved(self, old: Path, new: Path) -> RealScenario:
+        """Return the scenario in which the path of the workload's class starts at `new` instead of `old`."""
+        return replace(self, config=replace(self.config, workload=relocate(self.config.workload, old, new)))
 
     def has_settings(self, options: Mapping[str, str]) -> bool:
         """Return whether the options change nothing, also where they only spell out a default."""
@@ -91,12 +105,13 @@ class RealScenario:
         if config.system == MAELSTROM and "bin" in config.options:
             return directory, self.changed(None, {"bin": _relative_command(config.options["bin"], directory)})
         if not config.system.lower().endswith(".toml"):
-            return directory, self
+            return directory, self.moved(directory, directory)
         path = (directory / Path(config.system).expanduser()).resolve()
         own_faults = any(not type(step.fault).__module__.startswith("capsize.") for step in self.schedule.steps)
-        if not (":" in config.workload or own_faults or config.ssh.nodes_file):
-            directory = path.parent
-        return directory, self.changed(os.path.relpath(path, directory), {})
+        own_module = ":" in config.workload and file_of(config.workload) is None
+        folder = directory if own_module or own_faults or config.ssh.nodes_file else path.parent
+        scenario = replace(self, config=replace(config, system=os.path.relpath(path, folder)))
+        return folder, scenario.moved(directory, folder)
 
     def to_json(self) -> dict[str, Any]:
         """Return the scenario's keys of a finding's file."""
@@ -129,10 +144,25 @@ class SimulatedScenario:
     core: str = WORD
     system: str | None = None
     options: Mapping[str, str] | None = None
+    unshrunk: Trial | None = None
+    """The trial that first showed the anomaly. Findings of release 0.6 and before lack it."""
+
+    @property
+    def exact_trials(self) -> list[Trial]:
+        """The trials that showed the anomaly, the smallest first."""
+        return [self.trial] if self.unshrunk is None or self.unshrunk == self.trial else [self.trial, self.unshrunk]
+
+    def open_workers(self, spec: str, log: Callable[[str], object]) -> AbstractContextManager[Workers]:
+        """Return the workers of --workers. Other machines do not have the driver."""
+        return open_workers("1" if "://" in spec else spec, log)
+
+    def moved(self, old: Path, new: Path) -> SimulatedScenario:
+        """Return the scenario itself: it has no workload."""
+        return self
 
     @classmethod
     def of_command(cls, argv: Sequence[str], trial: Trial) -> SimulatedScenario:
-        """Return the scenario for a trial, and the `capsize simulate` that a stored run names."""
+        """Return the scenario of a run of release 0.6 or before, which names its driver only in its command line."""
         flags = dict(pairwise(argv))
         if "--system" not in flags:
             return cls(trial, flags.get("--core", WORD))
@@ -155,7 +185,9 @@ class SimulatedScenario:
         if not fixed:
             return other
         testbed = simulated_testbed(other.testbed(Path(), "").core, fixed=fixed)
-        return replace(other, trial=testbed.fixing(self.trial))
+        return replace(
+            other, trial=testbed.fixing(self.trial), unshrunk=self.unshrunk and testbed.fixing(self.unshrunk)
+        )
 
     def has_settings(self, options: Mapping[str, str]) -> bool:
         """Return whether the options change nothing."""
@@ -168,14 +200,18 @@ class SimulatedScenario:
     def to_json(self) -> dict[str, Any]:
         """Return the scenario's keys of a finding's file."""
         tested = {"core": self.core} if self.system is None else {"system": self.system, "options": self.options}
-        return {**tested, "trial": self.trial.as_file()}
+        return {**tested, "trial": self.trial.as_file(), "unshrunk": self.unshrunk and self.unshrunk.as_file()}
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> SimulatedScenario:
         """Return the scenario that `to_json` wrote."""
         check_version(data["trial"], "trial", name=TRIAL)
         return cls(
-            Trial.from_json(data["trial"]), data.get("core", WORD), data.get("system"), data.get("options") or None
+            Trial.from_json(data["trial"]),
+            data.get("core", WORD),
+            data.get("system"),
+            data.get("options") or None,
+            Trial.from_json(data["unshrunk"]) if "unshrunk" in data else None,
         )
 
 

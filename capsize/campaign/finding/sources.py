@@ -10,14 +10,16 @@ from pathlib import Path
 from typing import Any
 
 from capsize.analysis import library_verdict
-from capsize.analysis.ignoring import finding_name
+from capsize.analysis.ignoring import finding_name, first_ignored, names_of
 from capsize.analysis.simulation.evidence import is_simulated
 from capsize.campaign.finding.file import FILE, MARK, Finding
+from capsize.campaign.finding.outcome import related_anomalies, witness_of
+from capsize.campaign.finding.project_folder import in_project
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.recorded_schedule import only_struck
 from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
 from capsize.campaign.testbeds.alarms import anomaly_names
-from capsize.campaign.trial import TRIAL, read_trial
+from capsize.campaign.trial import TRIAL, Trial, read_trial
 from capsize.cluster.fetch.versions import is_release
 from capsize.config import RunConfig, replay_limit_s
 from capsize.diagnosis.catalog import anomaly_name
@@ -26,6 +28,7 @@ from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.stored_run import FINDING, StoredRun
+from capsize.run.program_files import is_finding
 
 LIBRARY_PREFIX = f"{library_verdict.FOLDER}-"
 
@@ -40,8 +43,11 @@ def read_finding(path: Path) -> Finding:
     if data.get("capsize") == MARK:
         directory = path.resolve().parent / data.text("directory")
         path = path.absolute()
-        with contextlib.chdir(directory if directory.is_dir() else Path()):  # a fault may be a class of the user
-            return Finding.from_json(data, path)
+        with in_project(directory.resolve() if directory.is_dir() else Path.cwd()):  # a fault may be the user's class
+            finding = Finding.from_json(data, path)
+        if finding.exact and "first" in data:  # a hunt of release 0.6 has the unshrunk trial only there
+            return with_first_trial(finding, Trial.from_json(data["first"]["trial"]))
+        return finding
     if "first" in data and "name" in data:
         return _of_earlier_hunt(path.parent, data)
     raise UsageError(f"{path}: this is not a finding; `capsize shrink RUN` writes one")
@@ -56,23 +62,27 @@ def _read_object(path: Path) -> JsonObject:
 
 def finding_files(folder: Path) -> list[Path]:
     """Return the findings in a folder and its subfolders. A damaged one is listed, too: it must not pass unnoticed."""
-    files: list[Path] = []
-    for path in sorted(folder.rglob("*.[jJ][sS][oO][nN]")):
-        if not path.is_file() or (path.parent / store.RUN).exists():
-            continue
-        with store.store_errors(path, "read"), path.open("rb") as file:
-            text = b"".join(file.read(store.MAX_INPUT_BYTES).replace(b"\0", b"").split())
-        if path.name == FILE or f'"capsize":"{MARK}"'.encode() in text:
-            files.append(path)
-    return files
+    files = (path for path in sorted(folder.rglob("*.[jJ][sS][oO][nN]")) if path.is_file())
+    return [
+        path for path in files if not (path.parent / store.RUN).exists() and (path.name == FILE or is_finding(path))
+    ]
 
 
 def _of_earlier_hunt(folder: Path, data: JsonObject) -> Finding:
     """Return a finding of a hunt of release 0.5 or before. Its file names a run, which has the settings."""
     run = run_of_hunt(folder)
+    finding = finding_of_run(run, anomaly_name(data.text("name")))
+    if finding.exact:
+        return with_first_trial(finding, Trial.from_json(data["first"]["trial"]))
     smallest, whole = Tally(*data.array("tally")), Tally(*data.array("confirmed"))
     is_smallest = smallest.came_back and run.name == data.child("smallest").text("evidence")
-    return replace(finding_of_run(run, anomaly_name(data.text("name"))), tally=smallest if is_smallest else whole)
+    return replace(finding, tally=smallest if is_smallest else whole)
+
+
+def with_first_trial(finding: Finding, first: Trial) -> Finding:
+    """Return a simulated finding with the trial from which it was shrunk."""
+    assert isinstance(finding.scenario, SimulatedScenario)
+    return replace(finding, scenario=replace(finding.scenario, unshrunk=first), origin=first.name)
 
 
 def run_of_hunt(folder: Path) -> Path:
@@ -102,6 +112,17 @@ def leading_anomaly(folder: Path) -> str | None:
     return next((name for name in map(anomaly_name, preferred) if name in names), names[0])
 
 
+def named_anomaly(folder: Path, word: str) -> str:
+    """Return the anomaly of a run that `word` names, as for --ignore. Raises UsageError if the run has no such one."""
+    verdict = StoredRun.read(folder).verdict
+    aliases = {anomaly_name(finding_name(anomaly)): names_of(anomaly) for anomaly in verdict.anomalies}
+    names = list(dict.fromkeys(map(anomaly_name, anomaly_names(verdict))))
+    for name in names:
+        if first_ignored([word], (name, *aliases.get(name, ()))):
+            return name
+    raise UsageError(f"--anomaly: this run has no {word!r}; its anomalies: {', '.join(names) or 'none'}")
+
+
 def finding_of_run(folder: Path, anomaly: str) -> Finding:
     """Return the finding that repeats a stored run. Its rate is not measured."""
     folder = folder.resolve()
@@ -113,12 +134,20 @@ def finding_of_run(folder: Path, anomaly: str) -> Finding:
             path = folder.parent / "findings" / folder.name / TRIAL
         if not path.is_file():
             raise UsageError(f"{folder}: this simulated run has no {TRIAL}; `{run.text('repeat')}` repeats it exactly")
-        fingerprint = JsonObject(store.read_json(path)).child("found_with").text("driver") or None
-        simulated = SimulatedScenario.of_command(run.texts("argv"), read_trial(path))
-        return Finding(anomaly, simulated, directory, fingerprint, Tally(1, 1))
+        stored, trial = JsonObject(store.read_json(path)), read_trial(path)
+        if "tested" in stored:
+            simulated = SimulatedScenario.from_json({**stored["tested"], "trial": stored})
+        else:
+            simulated = SimulatedScenario.of_command(run.texts("argv"), trial)
+        shown, found_with = related_anomalies(anomaly, StoredRun.read(folder).verdict), stored.child("found_with")
+        finding = Finding(anomaly, simulated, directory, found_with.text("driver") or None)
+        if shown:
+            finding = replace(finding, operations=witness_of(shown), capsize_digest=found_with.text("capsize") or None)
+        return with_first_trial(finding, trial)
     with contextlib.chdir(directory):
         schedule = only_struck(schedule_of(folder), folder / store.HISTORY)
-    return Finding(anomaly, RealScenario(config_of(run), schedule), directory, run.text("fingerprint") or None)
+    scenario = RealScenario(config_of(run), schedule)
+    return Finding(anomaly, scenario, directory, run.text("fingerprint") or None, origin=folder.name)
 
 
 def directory_of(run: JsonObject) -> Path:

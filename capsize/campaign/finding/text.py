@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.scenario import RealScenario
@@ -10,16 +12,29 @@ from capsize.text.formatting import count
 
 
 def rate_sentence(finding: Finding) -> str:
-    """Return how often the finding comes back."""
+    """Return how often the finding reproduces."""
     anomaly, tally = finding.anomaly, finding.tally
+    if finding.exact:
+        fresh = f", and with {tally.came_back} of {count(tally.tries, 'fresh seed')}" if tally.tries else ""
+        return f"{anomaly} reproduces exactly in its simulated run{fresh}"
     if not tally.tries:
         return f"the rate of {anomaly} is not measured yet"
     if not tally.came_back:
-        return f"{anomaly} did not come back in {count(tally.tries, 'run')}"
-    if finding.exact:
-        return f"{anomaly} comes back in every simulated run"
+        return f"{anomaly} did not reproduce in {count(tally.tries, 'run')}"
     after = "" if finding.after_s is None else f", after about {max(1, round(finding.after_s))} s"
-    return f"{anomaly} comes back in {tally.came_back} of {count(tally.tries, 'run')}{after}"
+    return f"{anomaly} reproduces in {tally.came_back} of {count(tally.tries, 'run')}{after}"
+
+
+def cost_sentence(finding: Finding) -> str | None:
+    """Return what it takes to confirm a fix; None if the finding cannot confirm one."""
+    needed = finding.clean_runs_needed
+    if needed is None:
+        return None
+    sentence = f"confirming a fix takes {count(needed, 'clean run')}"
+    if finding.run_s is None:
+        return sentence
+    seconds = math.ceil(needed * finding.run_s)
+    return f"{sentence}, about {seconds} s" if seconds < 100 else f"{sentence}, about {round(seconds / 60):,} min"
 
 
 def facts_of(finding: Finding) -> list[tuple[str, str]]:
@@ -33,10 +48,12 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
     for name in (*kinds, *(f"{option}={value}" for option, value in config.options.items())):
         without = finding.without.get(name, Tally())
         if finding.tally.is_higher_than(without):
-            lines.append(("more with" if without.came_back else "needs", f"{name}  (without it: {without})"))
+            lines.append(("helps" if without.came_back else "needs", f"{name}  (without it: {without})"))
         else:
             others.append(name)
     lines.append(("with", ", ".join([*others, count(config.nodes, "node"), f"the workload {config.workload}"])))
+    if config.skip_operations:
+        lines.append(("load", f"leaves out these operations: {config.skip_operations.replace(',', ', ')}"))
     if finding.causes:
         best, *weaker = finding.causes
         rest = f" (or {count(len(weaker), 'other cause')})" if weaker else ""

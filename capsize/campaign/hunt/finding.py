@@ -1,4 +1,4 @@
-"""A finding of a hunt: an anomaly, how often it comes back, and the smallest schedule that shows it.
+"""A finding of a hunt: an anomaly, how often it reproduces, and the smallest schedule that shows it.
 
 A finding has the name of the first anomaly in the first run that showed it. Every later run with that anomaly belongs
 to it, whatever else it shows, because one bug has many effects. Between other trials the hunt shrinks each finding, as
@@ -9,7 +9,7 @@ findings/<name>/  finding.json  shrink.json  schedule.json  issue.md
 
 from __future__ import annotations
 
-import json
+import contextlib
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
@@ -20,9 +20,9 @@ from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.file import FILE as FILE
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome, observe
-from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.rate import ENOUGH_FAILURES, Tally
 from capsize.campaign.finding.scenario import RealScenario
-from capsize.campaign.finding.sources import finding_of_run
+from capsize.campaign.finding.sources import finding_of_run, read_finding, with_first_trial
 from capsize.campaign.shrink import tries
 from capsize.campaign.shrink.conclusion import conclude
 from capsize.campaign.shrink.search import Search
@@ -38,6 +38,8 @@ TIMING_ANOMALIES = STALLS - {LEFT_BEHIND}
 """Anomalies that a busy machine can also cause. All others are contradictions in the recorded history."""
 SEARCH_S, SEARCH_RUNS = 600.0, 30
 """The tries of a finding get this time, or that of this many runs if the system is slow."""
+MAX_FRESH_SEEDS = 400
+"""`capsize shrink` can spend more on the rate of a simulated finding."""
 UNTRIED = Tally()
 
 
@@ -54,9 +56,9 @@ class HuntFinding:
     smallest: TrialResult | None = None
     """The smallest try that showed it again."""
     confirmed: Tally = UNTRIED
-    """How often it came back in all tries."""
-    tally: Tally = UNTRIED
-    """How often it came back in fresh tries of the best candidate."""
+    """How often it reproduced in all tries."""
+    finding: Finding | None = None
+    """What `capsize replay` needs; None until its run is in the store."""
     open: bool = True
     """Whether there are more tries to make."""
     sentence: str = ""
@@ -74,6 +76,17 @@ class HuntFinding:
     def name(self) -> str:
         """The name of the anomaly that all its runs have."""
         return self.first.names[0]
+
+    @property
+    def tally(self) -> Tally:
+        """Its measured rate."""
+        return UNTRIED if self.finding is None else self.finding.tally
+
+    @property
+    def wants_fresh_seeds(self) -> bool:
+        """Whether it is a shrunk simulated finding whose rate is still rough."""
+        is_shrunk = self.exact and self.finding is not None and self.smallest is not None and not self.gone
+        return is_shrunk and self.tally.came_back < ENOUGH_FAILURES and self.tally.tries < MAX_FRESH_SEEDS
 
     @property
     def best(self) -> TrialResult:
@@ -97,26 +110,33 @@ class HuntFinding:
 
     @property
     def is_confirmed(self) -> bool:
-        """Whether it counts against the system. If a busy machine can explain its runs, it must come back first."""
+        """Whether it counts against the system. If a busy machine can explain its runs, it must reproduce first."""
         is_certain = self.exact or not TIMING_ANOMALIES.issuperset((*self.first.names, *self.other_anomalies))
         return not self.gone and (is_certain or self.confirmed.came_back > 0)
 
     @property
     def status(self) -> str:
-        """How often it came back, in a few words."""
+        """How often it reproduced, in a few words."""
         if self.gone:
             return self.gone
         if not self.confirmed.tries:
             return "not tried again yet"
         if self.exact:
-            return "comes back each time" if self.confirmed.came_back else "did not come back"
-        tally = self.tally if self.tally.tries else self.confirmed
-        return f"came back in {tally.came_back} of {count(tally.tries, 'try', 'tries')}"
+            return "reproduces each time" if self.confirmed.came_back else "did not reproduce"
+        if self.tally.tries:
+            return f"reproduced in {self.tally.came_back} of {count(self.tally.tries, 'run')}"
+        variants = count(self.confirmed.tries, "try", "tries")
+        return f"rate not measured yet; {self.confirmed.came_back} of {variants} failed while shrinking"
+
+    def record_fresh_seeds(self, tally: Tally) -> None:
+        """Add to the rate of a simulated finding."""
+        assert self.finding is not None
+        self.finding = replace(self.finding, tally=self.tally + tally)
 
     def record_smallest(self, result: TrialResult | None) -> None:
-        """Save the smallest result that the testbed found by itself; None: the finding did not come back."""
+        """Save the smallest result that the testbed found by itself; None: the finding did not reproduce."""
         self.open = False
-        self.confirmed = self.tally = Tally(int(result is not None), 1)
+        self.confirmed = Tally(int(result is not None), 1)
         if result is not None:
             self.smallest = result
         self.write()
@@ -158,24 +178,24 @@ class HuntFinding:
         search, outcome = self.search, observe(self.name, result, self.folder.parents[1])
         search.record(self._planned, outcome)
         self.confirmed = Tally(tally_of(search.log.tries).came_back, len(search.log.tries))
-        self.tally = tally_of(search.log.of(search.best, Purpose.MEASURE))
         best = search.failures_of_best[-1]
         trial = best.candidate.applied_to(self.first.trial)
         self.smallest = TrialResult(trial, False, best.outcome.related, (), best.outcome.seconds, best.outcome.run)
         return outcome
 
-    def as_finding(self) -> Finding | None:
-        """Return what `capsize replay` needs; None if its run is not in the store."""
+    def _update_finding(self) -> None:
+        """Let `finding` follow the smallest run and the tries. Tries of a fixed program do not replace a rate."""
         try:
             finding = finding_of_run(self.run(self.best), self.name)
         except CapsizeError:
-            return None
-        scenario = finding.scenario
-        if not isinstance(scenario, RealScenario):
-            return finding
-        if not self.search.log.tries:  # a hunt of an earlier release has only the counts
-            return replace(finding, tally=self.tally if self.tally.came_back else self.confirmed)
-        return conclude(self.search, self.name, scenario, finding.directory)
+            return
+        if not isinstance(finding.scenario, RealScenario):
+            self.finding = replace(with_first_trial(finding, self.first.trial), tally=self.tally)
+            return
+        if self.search.log.tries:
+            finding = conclude(self.search, self.name, finding.scenario, finding.directory)
+        if self.finding is None or finding.supersedes(self.finding):
+            self.finding = finding
 
     # -- on disk -----------------------------------------------------------------------------------------------------
     def write(self) -> None:
@@ -185,14 +205,13 @@ class HuntFinding:
         if self.found_with:
             trial |= {"finding": self.name, "found_with": dict(self.found_with)}
         store.write_json(self.folder / TRIAL, trial)
+        self._update_finding()
         store.write_json(self.folder / FILE, self.to_json())
 
     def to_json(self) -> dict[str, Any]:
         """Return the content of finding.json: the keys of every finding, and those of the hunt."""
-        finding = self.as_finding()
         return {
-            **({} if finding is None else json.loads(finding.to_text(self.folder))),
-            "version": 1,
+            **({"version": 1} if self.finding is None else self.finding.to_json(self.folder)),
             "name": self.name,
             "sentence": self.sentence,
             "status": self.status,
@@ -203,7 +222,7 @@ class HuntFinding:
             "found_with": dict(self.found_with),
             "gone": self.gone or "",
             "confirmed": [self.confirmed.came_back, self.confirmed.tries],
-            "tally": [self.tally.came_back, self.tally.tries],
+            "tally": [self.tally.came_back, self.tally.tries],  # only for programs that read this file
             "first": self.first.to_json(),
             "smallest": self.smallest and self.smallest.to_json(),
         }
@@ -212,6 +231,9 @@ class HuntFinding:
     def read(cls, folder: Path) -> HuntFinding:
         """Return the finding that `write` left."""
         data: Mapping[str, Any] = store.read_json(folder / FILE)
+        finding = None
+        with contextlib.suppress(CapsizeError):  # its run is not in the store
+            finding = read_finding(folder)
         return cls(
             folder,
             first=TrialResult.from_json(data["first"]),
@@ -220,7 +242,7 @@ class HuntFinding:
             other_evidence=dict(data.get("beside_runs", {})),
             smallest=data["smallest"] and TrialResult.from_json(data["smallest"]),
             confirmed=Tally(*data["confirmed"]),
-            tally=Tally(*data["tally"]),
+            finding=finding,
             open=data["open"],
             sentence=data.get("sentence", ""),
             found_with=data.get("found_with", {}),

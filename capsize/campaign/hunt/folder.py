@@ -115,6 +115,8 @@ class HuntFolder:
         The runs named in `keep` stay. So does the newest run, because `latest` links to it. Runs that were
         written after the wall time `busy_since_s` stay, too: they may still grow, or become a finding. Each of them,
         and each of `starting` further runs, gets as much room as the largest run.
+
+        If that is not enough, the runs in `keep` lose the copies of their nodes' data, the oldest first.
         """
         begun = sorted(path.parent for path in self.path.glob(f"*/{store.RUN}") if not path.parent.is_symlink())
         runs = [run for run in begun if run in self._run_bytes or _written_s(run) < busy_since_s]
@@ -128,6 +130,12 @@ class HuntFolder:
             if run.name not in keep:
                 self.remove_run(run.name)
                 used -= self._run_bytes[run]
+        for run in runs:
+            if used > allowed and run.name in keep:
+                data_bytes = _size(run / store.DATA)
+                shutil.rmtree(run / store.DATA, ignore_errors=True)
+                self._run_bytes[run] -= data_bytes
+                used -= data_bytes
 
     def _read_lines(self, name: str) -> list[str]:
         path = self.path / name

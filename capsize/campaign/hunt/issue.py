@@ -19,15 +19,16 @@ def issue_text(finding: HuntFinding) -> str:
     notes = [f"Seen in {count(finding.runs, 'run')} of a hunt."]
     if finding.gone:
         notes.append(f"**It is {finding.gone}.**")
+    elif finding.confirmed.tries and not finding.tally.tries and not finding.exact:
+        notes.append(f"While it was shrunk, {finding.confirmed} tries failed.")
     if finding.other_anomalies:
         others = ", ".join(f"{anomaly_name(name)} ({runs})" for name, runs in finding.other_anomalies.most_common(8))
         notes.append(f"The same runs also showed: {inline(others)}. Whether they have the same cause is unknown.")
     if finding.other_evidence:
         notes.append(f"They first showed in {inline(', '.join(sorted(set(finding.other_evidence.values()))))}.")
-    portable = finding.as_finding()
-    if portable is None:
+    if finding.finding is None:
         return f"# {inline(finding.name)}: {finding.status}\n\n{' '.join(notes)}\n"
-    return issue_of(portable, finding.run(finding.best), " ".join(notes))
+    return issue_of(finding.finding, finding.run(finding.best), " ".join(notes))
 
 
 def describe_finding(finding: HuntFinding) -> str:

@@ -21,6 +21,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
+from capsize.campaign.finding.rate import Tally
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.focus import Focus
 from capsize.campaign.hunt.folder import HuntFolder
@@ -28,7 +29,7 @@ from capsize.campaign.hunt.scheduler import Job, NewTrial, Scheduler
 from capsize.campaign.hunt.search import Search
 from capsize.campaign.hunt.state import HuntState
 from capsize.campaign.hunt.status import status_line
-from capsize.campaign.hunt.triage import Repetition, Triage
+from capsize.campaign.hunt.triage import JobResult, Repetition, Triage
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess, Workers
@@ -98,10 +99,10 @@ class Hunt:
         self._scheduler = Scheduler(self.search, self.triage, tuple(self._finished), self._refine)
         self._unprocessed = 0
         """New trials that run, or whose result waits for earlier ones."""
-        self._running: dict[Future[TrialResult | None], Job] = {}
-        self._started_s: dict[Future[TrialResult | None], float] = {}
+        self._running: dict[Future[JobResult], Job] = {}
+        self._started_s: dict[Future[JobResult], float] = {}
         """The wall time at which each running job began."""
-        self._beside_failure: set[Future[TrialResult | None]] = set()
+        self._beside_failure: set[Future[JobResult]] = set()
         """The jobs that ran when the latest one failed. One cause fails them all, so they count as one."""
         self._failures_in_a_row = 0
         self._has_new_run = True
@@ -223,7 +224,7 @@ class Hunt:
             if job is None:
                 return
             started_s = time.time()
-            future: Future[TrialResult | None] = workers.submit(job.task, job.trial)
+            future: Future[JobResult] = workers.submit(job.task, job.trial)
             self._running[future], self._started_s[future] = job, started_s
             if isinstance(job, NewTrial):
                 self._unprocessed += 1
@@ -241,6 +242,10 @@ class Hunt:
             result = self._result_of(future)
             job = self._running.pop(future)
             del self._started_s[future]
+            if isinstance(result, Tally):
+                assert isinstance(job, Repetition)
+                self.triage.record_fresh_seeds(job.finding, result)
+                continue
             self._has_new_run |= result is None or not result.exact
             if isinstance(job, NewTrial):
                 self._collect_trial(job, result, interruption)
@@ -261,7 +266,7 @@ class Hunt:
             self._record([result])
             job.generation.record(job.index, None)
 
-    def _result_of(self, future: Future[TrialResult | None]) -> TrialResult | None:
+    def _result_of(self, future: Future[JobResult]) -> JobResult:
         """Return the result of a job; None if it could not run."""
         try:
             result = future.result()

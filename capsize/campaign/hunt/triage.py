@@ -7,24 +7,29 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from capsize.campaign.finding.fresh_seeds import MeasureTask
 from capsize.campaign.finding.issue import open_report_with
+from capsize.campaign.finding.rate import Tally
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.folder import HuntFolder
 from capsize.campaign.hunt.issue import describe_finding, issue_text
 from capsize.campaign.hunt.state import HuntState
-from capsize.campaign.testbeds.fingerprint import GONE, why_gone
+from capsize.campaign.testbeds.fingerprint import GONE, has_other_driver, why_gone
+from capsize.campaign.testbeds.simulated import SimulatedCore
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import Task
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly
 
+JobResult = TrialResult | Tally | None
+
 
 @dataclass(frozen=True, slots=True)
 class Repetition:
-    """A job that repeats a finding, to confirm it or to shrink it."""
+    """A job that repeats a finding, to confirm it, shrink it or measure its rate."""
 
-    task: Task[Trial, TrialResult | None]
+    task: Task[Trial, JobResult]
     trial: Trial
     finding: HuntFinding
     shrinks_completely: bool
@@ -51,6 +56,8 @@ class Triage:
         self._log = log
         self._unsaved: dict[Path, HuntFinding] = {}
         """Findings whose counts changed since they were written, by folder."""
+        self._of_other_driver: set[Path] = set()
+        """The folders of the findings whose driver has changed since."""
 
     @property
     def evidence(self) -> set[str]:
@@ -88,6 +95,7 @@ class Triage:
         """Count a result for `finding`, or for a new one; return that finding."""
         if finding is not None and finding.gone:  # the fix was incomplete: this run is the evidence now
             self.findings.remove(finding)
+            self._of_other_driver.discard(finding.folder)
             finding = None
         if finding is None:
             finding = self._new_finding(result, run_number)
@@ -106,6 +114,8 @@ class Triage:
             fingerprint = testbed.fingerprint()
             if fingerprint is None:
                 continue
+            if has_other_driver(finding.found_with, fingerprint):
+                self._of_other_driver.add(finding.folder)
             finding.gone = why_gone(finding.name, testbed.execute(finding.best.trial), finding.found_with, fingerprint)
             if finding.gone or (finding.run(finding.best) / store.REPORT).exists():
                 self._write_up(finding)
@@ -133,7 +143,22 @@ class Triage:
                 continue
             trial = planned.candidate.applied_to(finding.first.trial)
             return Repetition(testbed.for_variants(), trial, finding, shrinks_completely=False)
+        return None if ending or busy else self._next_measurement()
+
+    def _next_measurement(self) -> Repetition | None:
+        """Return a job that runs fresh seeds of a simulated finding. It needs the driver that has the bug."""
+        for finding in self.findings:
+            testbed = self._testbed_of(finding)
+            if finding.wants_fresh_seeds and finding.folder not in self._of_other_driver:
+                assert isinstance(testbed, SimulatedCore)
+                task = MeasureTask(testbed, finding.name, finding.tally.tries)
+                return Repetition(task, finding.first.trial, finding, shrinks_completely=False)
         return None
+
+    def record_fresh_seeds(self, finding: HuntFinding, tally: Tally) -> None:
+        """Record the result of a measurement."""
+        finding.record_fresh_seeds(tally)
+        self._unsaved[finding.folder] = finding
 
     def record_try(self, finding: HuntFinding, result: TrialResult) -> None:
         """Record the result of one try, and remove the runs that no finding needs any more."""
@@ -149,12 +174,12 @@ class Triage:
             self._folder.remove_run(name)
 
     def record_smallest(self, finding: HuntFinding, result: TrialResult | None) -> None:
-        """Record the smallest trial that the testbed found; None if the finding did not come back."""
+        """Record the smallest trial that the testbed found; None if the finding did not reproduce."""
         self._state.tries += 1
         finding.record_smallest(result)
         if result is not None:
             self._log(f"smaller   {finding.name}: {result.trial.size}")
-        elif self._fingerprint(finding.first.trial).get("driver") != finding.found_with.get("driver"):
+        elif has_other_driver(finding.found_with, self._fingerprint(finding.first.trial)):
             finding.gone = GONE
         self._store_run_and_write_up(finding)
 

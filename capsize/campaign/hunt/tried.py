@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.history import store
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.families import family_of
@@ -18,11 +17,13 @@ from capsize.text.formatting import count
 
 MAX_MISSES = 5
 """A fault that never landed in this many tries is left out."""
+MAX_UNHEALED_RUNS = 2
+"""So is a fault that was never healed, and has spoiled this many runs."""
 MAX_FUTILE_RUNS = 2
 """So is a workload, if each of its first runs had a kind of operation that failed `MIN_FAILURES` times, and always."""
 MIN_FAILURES = 20
 FAULT_REMEDY = "`capsize doctor` checks the adapter's hooks; default_faults.without skips a fault"
-WORKLOAD_REMEDY = "repair the client, or name the operation in the adapter's `lacks`"
+WORKLOAD_REMEDY = "fix the client, or name the operation in the adapter's `lacks`"
 
 
 @dataclass(slots=True)
@@ -40,6 +41,10 @@ class Tried:
     left_out_faults: dict[str, str] = field(default_factory=dict[str, str])
     left_out_workloads: dict[str, str] = field(default_factory=dict[str, str])
     """Each with its reason and remedy."""
+    healed: set[str] = field(default_factory=set[str])
+    """The faults whose heal has worked at least once."""
+    unhealed_runs: Counter[str] = field(default_factory=Counter[str])
+    """By fault, the runs in which its heal failed."""
 
     def add(self, run: Path, workload: str) -> list[str]:
         """Count a stored run; return a sentence for each thing that is left out from now on. Raises StoreError."""
@@ -67,10 +72,19 @@ class Tried:
     def add_faults(self, run: Path) -> list[str]:
         """Count only the faults of a stored run; return a sentence for each that turns out not to work."""
         reasons: dict[str, str] = {}
-        for fault in _read_timeline(run / store.HISTORY).faults.values():
+        faults = read_timeline(run / store.HISTORY).faults.values()
+        self.healed.update(fault.name for fault in faults if fault.landed and fault.healed)
+        self.unhealed_runs.update({fault.name for fault in faults if fault.healed is False})
+        never_healed = {
+            name: f"its heal failed every time, in {runs} runs; {FAULT_REMEDY}"
+            for name, runs in self.unhealed_runs.items()
+            if runs >= MAX_UNHEALED_RUNS and name not in self.healed
+        }
+        for fault in faults:
             if fault.landed:
                 self.landed[fault.name] += 1
-                self.left_out_faults.pop(fault.name, None)
+                if fault.name not in never_healed:
+                    self.left_out_faults.pop(fault.name, None)
             elif "intend" in fault.last or fault.name not in reasons:  # steps without a target or a turn count once
                 self.missed[fault.name] += 1
                 error = next((line.detail.get("error") for line in fault.errors), "its probe saw no effect")
@@ -80,6 +94,7 @@ class Tried:
             for name, reason in reasons.items()
             if self.missed[name] >= MAX_MISSES and not self.landed[name] and name not in self.left_out_faults
         }
+        new |= {name: reason for name, reason in never_healed.items() if name not in self.left_out_faults}
         self.left_out_faults |= new
         return [f"{name}: {reason}" for name, reason in new.items()]
 
@@ -109,6 +124,8 @@ class Tried:
             "operations": self.operations,
             "left_out_faults": dict(self.left_out_faults),
             "left_out_workloads": dict(self.left_out_workloads),
+            "healed": sorted(self.healed),
+            "unhealed_runs": dict(self.unhealed_runs),
         }
 
     @classmethod
@@ -123,17 +140,10 @@ class Tried:
             data["operations"],
             dict(data["left_out_faults"]),
             dict(data["left_out_workloads"]),
+            set(data.get("healed", ())),
+            Counter(data.get("unhealed_runs", {})),
         )
 
 
 def _list_counts(counts: Counter[str]) -> str:
     return ", ".join(f"{name} {number:,}" for name, number in counts.most_common())
-
-
-def _read_timeline(history: Path) -> Timeline:
-    timeline = Timeline()
-    with store.store_errors(history, "read the history"), history.open("rb") as lines:
-        for event in (json.loads(line) for line in lines if b'"nemesis"' in line and line.endswith(b"}\n")):
-            if event.get("process") == "nemesis":
-                timeline.add(event)
-    return timeline

@@ -11,7 +11,8 @@ from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.finding.scenario import RealScenario
 from capsize.campaign.shrink.search import Search, controls_of
-from capsize.campaign.shrink.tries import Purpose, Try, tally_of
+from capsize.campaign.shrink.tries import Try, tally_of
+from capsize.checker.assumptions.fit import family_of
 
 MIN_HISTORIES = 3
 """Fewer failing histories leave too many assumptions that fit by chance."""
@@ -28,22 +29,46 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
         fixed.shrunk_to(best),
         directory,
         failures[-1].fingerprint,
-        tally_of(search.log.of(best, Purpose.MEASURE)),
+        search.rate_of(best),
         round(median(times_s), 1) if 2 * len(times_s) > len(failures) else None,
         median_low(len(outcome.strikes) for outcome in failures),
         median_low(outcome.answers for outcome in failures),
         {name: tally for name, tally in without.items() if tally.tries},
         common_causes([each.outcome for each in (search.first, *search.log.tries)]),
+        _common_operations(failures),
+        _clean_run_s(search),
+        search.first.outcome.run or None,
     )
 
 
+def _common_operations(failures: Sequence[Outcome]) -> tuple[str, ...]:
+    """Return the kinds of operations that are in every proof. If a proof has none, all that its run served count."""
+    first, *others = (outcome.witness or outcome.served for outcome in failures)
+    return tuple(kind for kind in first if all(kind in other for other in others))
+
+
+def _clean_run_s(search: Search) -> float | None:
+    """Return how long a clean run of the best candidate takes: its whole load, and the cluster's start and end."""
+    overheads_s = [
+        max(0.0, each.outcome.seconds - (each.outcome.seen_s or each.candidate.time_limit_s))
+        for each in search.log.tries
+        if each.outcome.doubt is None
+    ]
+    return round(search.best.time_limit_s + median_low(overheads_s), 1) if overheads_s else None
+
+
 def common_causes(outcomes: Sequence[Outcome]) -> tuple[str, ...]:
-    """Return the assumptions that fit every history with the anomaly, the best first."""
+    """Return the assumptions that fit every history with the anomaly, the best first.
+
+    Some assumptions fit nearly any wrong answer. So a cause must also have stood out in most of the single runs.
+    """
     fits = [outcome.fits for outcome in outcomes if outcome.came_back and outcome.fits is not None]
     if len(fits) < MIN_HISTORIES:
         return ()
     common = [name for name in dict.fromkeys(fits[0]) if all(name in each for each in fits)]
-    return tuple(sorted(common, key=lambda name: sum(each.index(name) for each in fits)))
+    stood_out = Counter(family_of(outcome.cause) for outcome in outcomes if outcome.came_back and outcome.cause)
+    likely = [name for name in common if 2 * stood_out[family_of(name)] > len(fits)]
+    return tuple(sorted(likely, key=lambda name: sum(each.index(name) for each in fits)))
 
 
 def simplest_failure(failures: Sequence[Try], anomaly: str) -> Try:

@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from capsize.campaign.candidate import Candidate
+from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
 from capsize.campaign.shrink.tries import Try
 from capsize.history.cluster.upgrades import UPGRADES
@@ -27,6 +28,8 @@ WINDOW_S = 5.0
 """The faults of this time before an anomaly may have caused it together."""
 SERVING_WITHIN_S = 30.0
 SMALL_CLUSTER = 3
+MIN_OPERATIONS = 2
+"""A run needs a change and a query to prove anything."""
 MAX_CONCURRENCY, MAX_RATE, SHORT_TIMEOUT_S = 6, 600.0, 0.3
 
 
@@ -95,8 +98,13 @@ def fewer_kinds(base: Candidate, kinds: Collection[str]) -> Candidate:
     return replace(base.only(by_time(closer)), every_s=max(step.at_s for step in closer))
 
 
-def simplifications(best: Candidate, suspects: Suspects) -> Iterator[Candidate]:
-    """Yield candidates with fewer faults, nodes or settings than `best`; the least suspect faults go first."""
+def without_faults(base: Candidate) -> Candidate:
+    """Return a short run of `base` without any fault."""
+    return shortened(replace(base.only(()), every_s=None))
+
+
+def concentrations(best: Candidate, suspects: Suspects) -> Iterator[Candidate]:
+    """Yield `best` with fewer faults or nodes, which may also fail more often. The least suspect faults go first."""
     if len(best.kinds) > 1:
         for kind in sorted(best.kinds, key=lambda kind: -[*suspects.kinds, kind].index(kind)):
             yield best.without_kind(kind)
@@ -106,14 +114,31 @@ def simplifications(best: Candidate, suspects: Suspects) -> Iterator[Candidate]:
             yield loop(best, suspects.steps(best.kinds))
         yield best.only(_require_each_kind(steps[: len(steps) // 2]))
         yield best.only(_require_each_kind(steps[len(steps) // 2 :]))
-    if len(best.kinds) == 1:
-        yield best.without_kind(best.kinds[0])
     if best.others.get("nodes", 0) > SMALL_CLUSTER:
         yield best.with_options(nodes=SMALL_CLUSTER)
+
+
+def simplifications(best: Candidate) -> Iterator[Candidate]:
+    """Yield `best` without its last kind of fault, with default settings, and with milder faults."""
+    if len(best.kinds) == 1:
+        yield best.without_kind(best.kinds[0])
     if best.settings:
         yield replace(best, settings={})
     for name in best.settings:
         yield best.without_setting(name)
+    for kind in best.kinds:
+        yield from best.with_milder(kind)
+
+
+def fewer_operations(best: Candidate, failures: Sequence[Outcome]) -> Iterator[Candidate]:
+    """Yield `best` without the kinds of operations that the simplest proof lacks: all at once, then each alone."""
+    witness = min((outcome.witness for outcome in failures), key=len)
+    served = {kind for outcome in failures for kind in outcome.served}
+    spare = sorted(served - {*witness, *best.skipped_operations})
+    if spare and len(witness) >= MIN_OPERATIONS:
+        yield best.without_operations(spare)
+    if len(served) > MIN_OPERATIONS:
+        yield from (best.without_operations([kind]) for kind in spare)
 
 
 def other_loads(best: Candidate) -> Iterator[Candidate]:

@@ -1,8 +1,10 @@
 """Searches for the candidate that fails most often per minute, and among those for the simplest.
 
-    search     candidates compete by their measured rates; `moves.py` makes them, `suspects.py` orders them
+    search     candidates compete by their measured rates; `moves.py` makes them, `strategies.py` orders them
     measure    fresh tries of the winner give its rate
     control    tries without each of its faults and settings show what it needs
+
+If the winner turns out to fail seldom, the search goes on. Time that is left in the end makes its rate more exact.
 
 Delta debugging does not work on real nodes: it assumes that a failure repeats, but fewer faults give a race fewer
 chances. The next try follows from the tries so far, so a hunt can ask for one at a time, and can continue.
@@ -11,28 +13,22 @@ chances. The next try follows from the tries so far, so a hunt can ask for one a
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
-from itertools import chain, islice
-from statistics import mean
+from collections.abc import Sequence
+from dataclasses import replace
 
 from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.outcome import Outcome
-from capsize.campaign.finding.rate import Tally
-from capsize.campaign.shrink import moves
-from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
+from capsize.campaign.finding.rate import ENOUGH_FAILURES, Tally
+from capsize.campaign.shrink.standing import RELIABLE, Standing, simplest_of_the_fastest
+from capsize.campaign.shrink.strategies import Strategies
+from capsize.campaign.shrink.suspects import MAX_KINDS
 from capsize.campaign.shrink.tries import PlannedTry, Purpose, Try, TryLog, tally_of
 
 FRESH_TRIES = 10
 CONTROL_TRIES = 3
 MAX_SEARCH_TRIES = 60
-CONTENDER_TRIES = 3
-"""A candidate that failed once gets this many tries to fail again."""
-AS_GOOD = 0.5
-"""A few tries cannot tell rates apart that differ by less than this factor. The simpler candidate wins then."""
-RELIABLE = 0.75
-QUICK_S = 5.0
-"""Other loads cannot gain much if the anomaly shows within this time."""
+"""The limit for one session."""
+MAX_FRESH_TRIES = 300
 MEAN_TIMES = 3.5
 """The winner's load lasts this many times as long as a failure takes on average: 97 % of the runs then fail."""
 MAX_LOAD_S = 45.0
@@ -40,47 +36,37 @@ MAX_RESERVE = 0.5
 """The share of the time that measuring may take from the search."""
 
 
-@dataclass(frozen=True, slots=True)
-class Standing:
-    """A candidate with the tries that it has had in the search."""
-
-    candidate: Candidate
-    tries: Sequence[Try]
-
-    @property
-    def failures(self) -> list[Outcome]:
-        """The outcomes in which the anomaly came back."""
-        return [each.outcome for each in self.tries if each.outcome.came_back]
-
-    @property
-    def share(self) -> float:
-        """The share of its tries that failed."""
-        return len(self.failures) / len(self.tries)
-
-    @property
-    def per_minute(self) -> float:
-        """Failures for each minute of wall time."""
-        return 60 * len(self.failures) / max(sum(each.outcome.seconds for each in self.tries), 1e-3)
-
-
 class Search:
     """Decides what to try next. `first` is the failure that the user has; `original` repeats its run.
 
-    `accept` is the least share of failures for a winner, and the number of its fresh tries.
+    `accept` is the least share of failures for a winner, and the number of its fresh tries. `workloads` may replace
+    that of the run.
     """
 
-    def __init__(self, original: Candidate, first: Try, log: TryLog, *, accept: Tally | None = None) -> None:
+    def __init__(
+        self,
+        original: Candidate,
+        first: Try,
+        log: TryLog,
+        *,
+        accept: Tally | None = None,
+        workloads: Sequence[str] = (),
+    ) -> None:
         self.original, self.first, self.log = original, first, log
         self._min_share = 0.0 if accept is None else accept.came_back / accept.tries
         self._fresh_tries = FRESH_TRIES if accept is None else accept.tries
         self._is_checked = not any(each.outcome.fingerprint for each in log.tries)
+        self._max_fresh_tries = MAX_FRESH_TRIES if accept is None else accept.tries
+        self._max_search_tries = len(self._searched()) + MAX_SEARCH_TRIES
+        self._workloads = workloads
         self._winner: Candidate | None = None
 
     def record(self, planned: PlannedTry, outcome: Outcome) -> bool:
         """Save a try. Return True if the tested program has changed, so that the search begins again."""
         self._is_checked = True
         has_changed = self.log.add(Try(planned.candidate, planned.purpose, outcome))
-        if has_changed:
+        fresh = self.log.of(planned.candidate, Purpose.MEASURE)
+        if has_changed or (len(fresh) == self._fresh_tries and _is_disappointing(fresh)):
             self._winner = None
         return has_changed
 
@@ -102,10 +88,24 @@ class Search:
     # -- who leads ---------------------------------------------------------------------------------------------------
     @property
     def best(self) -> Candidate:
-        """The best candidate so far, with the load that is measured if it has had a fresh try."""
-        leader = self._leader()
-        measured = self._with_enough_load(leader)
-        return measured if self.log.of(measured, Purpose.MEASURE) else leader.candidate
+        """The candidate with the best measured rate, the latest of equals; the leader if none is measured."""
+        measured = self._measured()
+        return max(
+            reversed(measured), key=lambda each: self.rate_of(each).lower_bound, default=self._leader().candidate
+        )
+
+    def rate_of(self, candidate: Candidate) -> Tally:
+        """Return how often a candidate failed in its fresh tries."""
+        return tally_of(self.log.of(candidate, Purpose.MEASURE))
+
+    def _measured(self) -> list[Candidate]:
+        fresh = (each.candidate for each in self.log.tries if each.purpose is Purpose.MEASURE)
+        return list({candidate.digest: candidate for candidate in fresh}.values())
+
+    def _measured_form(self, candidate: Candidate) -> Candidate | None:
+        """Return the candidate with the length of load that it had in its fresh tries; None if it had none."""
+        forms = (each for each in self._measured() if each.time_limit_s >= candidate.time_limit_s)
+        return next((each for each in forms if each.digest_without_length == candidate.digest_without_length), None)
 
     @property
     def failures_of_best(self) -> list[Try]:
@@ -122,6 +122,10 @@ class Search:
         by_digest: dict[str, list[Try]] = {}
         for each in self._searched():
             by_digest.setdefault(each.candidate.digest, []).append(each)
+        for tries in by_digest.values():  # a winner that won by luck must be able to lose its lead
+            measured = self._measured_form(tries[0].candidate)
+            if measured is not None and _is_disappointing(fresh := self.log.of(measured, Purpose.MEASURE)):
+                tries.extend(fresh)
         return [Standing(tries[0].candidate, tries) for tries in by_digest.values()]
 
     def _leader(self) -> Standing:
@@ -129,71 +133,29 @@ class Search:
         standings = [standing for standing in self._standings() if standing.share >= self._min_share]
         for least in (2, 1):
             if proven := [standing for standing in standings if len(standing.failures) >= least]:
-                return _simplest_of_the_fastest(proven)
+                return simplest_of_the_fastest(proven)
         return Standing(self.original, [self.first, *self.log.of(self.original, Purpose.SEARCH)])
 
     # -- search ------------------------------------------------------------------------------------------------------
     def _next_candidate(self, running: Sequence[PlannedTry]) -> Candidate | None:
         searched = self._searched()
-        if len(searched) + len(running) >= MAX_SEARCH_TRIES:
+        if len(searched) + len(running) >= self._max_search_tries:
             return None
         started = [each.candidate.digest for each in searched] + [each.candidate.digest for each in running]
-        for candidate, tries in self._wanted(len(set(started)), searched):
+        strategies = Strategies(
+            self.original, self.first, searched, self._standings(), self._leader(), self._workloads, len(set(started))
+        )
+        for candidate, tries in strategies.wishes():
             if started.count(candidate.digest) < tries:
                 return candidate
         return None
-
-    def _wanted(self, turn: int, searched: Sequence[Try]) -> Iterator[tuple[Candidate, int]]:
-        """Yield candidates with the number of tries that each should have had, the most urgent first."""
-        if not self.first.outcome.strikes:  # the anomaly came before any fault
-            yield moves.shortened(replace(self.original.only(()), every_s=None)), 1
-        yield self.original, 1
-        leader, standings = self._leader(), self._standings()
-        proven = [standing for standing in standings if len(standing.failures) > 1]
-        for standing in standings:
-            is_contender = len(standing.failures) == 1 and standing.candidate.digest != self.original.digest
-            if is_contender and _simplest_of_the_fastest([*proven, standing]) is standing:
-                yield standing.candidate, CONTENDER_TRIES
-        best, suspects = leader.candidate, Suspects([self.first, *searched])
-        is_small = len(best.kinds) <= MAX_KINDS and any(each.outcome.came_back for each in searched)
-        explorations = ((candidate, 1) for candidate in self._explorations(best, suspects, turn, searched))
-        if not is_small:
-            yield self.original, 1 + turn // 8  # each further failure narrows the suspects
-            yield from explorations
-        elif best.every_s is None and best.kinds:
-            yield moves.loop(best, suspects.steps(best.kinds)), 1
-        is_reliable = leader.share >= RELIABLE
-        for candidate in moves.simplifications(best, suspects):
-            yield candidate, 1
-        times_s = [outcome.seen_s for outcome in leader.failures if outcome.seen_s is not None]
-        if is_reliable and all(outcome.seconds > best.time_limit_s for outcome in leader.failures):
-            yield moves.shortened(best), 1  # only the checks after the load see this anomaly
-        if not is_reliable or (times_s and mean(times_s) > QUICK_S):
-            for candidate in moves.other_loads(best):
-                yield candidate, 1
-        yield best, CONTENDER_TRIES
-        if not is_reliable:
-            for candidate in moves.simplifications(best, suspects):
-                yield candidate, 2
-            yield from explorations
-
-    def _explorations(
-        self, best: Candidate, suspects: Suspects, turn: int, searched: Sequence[Try]
-    ) -> Iterator[Candidate]:
-        """Return other mixtures of the faults. Small loops come most often; wider ones catch what needs more."""
-        failures = [each for each in (self.first, *searched) if each.outcome.came_back]
-        loops = (moves.loop(best, suspects.steps(kinds)) for kinds in islice(suspects.sets(), MAX_SEARCH_TRIES))
-        ranked = [kind for kind in suspects.kinds if kind in best.kinds]
-        halved = moves.fewer_kinds(best, ranked[: math.ceil(len(ranked) / 2)])
-        wide = [*(moves.last_steps(each) for each in failures if each.candidate.every_s is None), halved]
-        if turn % 2 == 0:
-            wide.reverse()
-        return chain(wide, loops) if turn % 3 == 0 else chain(loops, wide)
 
     # -- measure -----------------------------------------------------------------------------------------------------
     def _with_enough_load(self, leader: Standing) -> Candidate:
         """Return a loop that is long enough to fail nearly always. That costs little: a try ends at its anomaly."""
         candidate = leader.candidate
+        if (measured := self._measured_form(candidate)) is not None:
+            return measured
         if candidate.every_s is None and candidate.kinds:
             return candidate
         limit_s = candidate.time_limit_s
@@ -218,7 +180,8 @@ class Search:
         fresh = self.log.of(winner, Purpose.MEASURE)
         if is_due(planned := PlannedTry(winner, Purpose.MEASURE), fresh, self._fresh_tries):
             return planned
-        rate = tally_of(fresh)
+        winner = self.best
+        rate = self.rate_of(winner)
         for control in controls_of(winner).values():
             tries = self.log.of(control)
             so_far = tally_of(tries)
@@ -227,7 +190,14 @@ class Search:
                 planned = PlannedTry(control, Purpose.CONTROL)
                 if is_due(planned, tries, CONTROL_TRIES):
                     return planned
-        return None
+        planned = PlannedTry(winner, Purpose.MEASURE)
+        is_rough = 0 < rate.came_back < ENOUGH_FAILURES - len(running)
+        return planned if is_rough and is_due(planned, self.log.of(winner), self._max_fresh_tries) else None
+
+
+def _is_disappointing(fresh: Sequence[Try]) -> bool:
+    rate = tally_of(fresh)
+    return rate.came_back < RELIABLE * rate.tries
 
 
 def controls_of(winner: Candidate) -> dict[str, Candidate]:
@@ -236,9 +206,3 @@ def controls_of(winner: Candidate) -> dict[str, Candidate]:
         return {}
     controls = {kind: winner.without_kind(kind) for kind in winner.kinds}
     return controls | {f"{name}={value}": winner.without_setting(name) for name, value in winner.settings.items()}
-
-
-def _simplest_of_the_fastest(standings: Sequence[Standing]) -> Standing:
-    top = max(standing.per_minute for standing in standings)
-    fastest = [standing for standing in standings if standing.per_minute >= AS_GOOD * top]
-    return min(fastest, key=lambda standing: (standing.candidate.complexity, -standing.per_minute))

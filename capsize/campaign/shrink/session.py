@@ -18,11 +18,14 @@ from capsize.campaign.finding.sources import finding_of_run, schedule_of
 from capsize.campaign.finding.time_limit import time_limit
 from capsize.campaign.shrink import tries
 from capsize.campaign.shrink.conclusion import conclude, simplest_failure
+from capsize.campaign.shrink.destination import Destination
+from capsize.campaign.shrink.other_workloads import other_workloads
 from capsize.campaign.shrink.search import Search
+from capsize.campaign.shrink.simulated_search import SimulatedSearch
 from capsize.campaign.shrink.tries import PlannedTry, Try, TryLog
-from capsize.campaign.trial import Trial, TrialResult
-from capsize.campaign.workers import InProcess, Workers, open_workers
-from capsize.diagnosis.catalog import anomaly_name
+from capsize.campaign.testbeds.simulated import close_drivers
+from capsize.campaign.trial import TrialResult
+from capsize.campaign.workers import Workers
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly
 from capsize.run.provenance import commit
@@ -39,7 +42,7 @@ class Shrinking:
 
     run: Path
     finding: Finding
-    out: Path
+    out: Destination
     root: Path
     log: Callable[[str], object]
     evidence: Path = field(init=False)
@@ -51,9 +54,12 @@ class Shrinking:
     """The runs in which unrelated anomalies showed, by the anomaly."""
     ended_by: str | None = None
     """The signal or the limit that ended the search early."""
+    has_reproduced: bool = False
+    """Whether the program that is tested now has shown the anomaly in a fresh try, or in the simulated trial."""
+    _directory: Path = field(init=False)
 
     def __post_init__(self) -> None:
-        self.evidence = self.run
+        self.evidence, self._directory = self.run, self.finding.directory
 
     @property
     def _runs(self) -> Path:
@@ -63,12 +69,16 @@ class Shrinking:
         """Search until nothing is left to try, the time is over, or a signal comes."""
         scenario = self.finding.scenario
         store.make_store(self.root)
-        with self.finding.in_directory():
+        with self.finding.in_directory(), scenario.open_workers(workers, self.log) as pool:
             if isinstance(scenario, SimulatedScenario):
-                self._shrink_simulated(scenario, seconds)
-                return
-            with open_workers(workers, self.log, clusters=[scenario.config]) as pool:
+                self._shrink_simulated(scenario, seconds, pool)
+            else:
                 self._shrink_real(scenario, seconds, pool, accept)
+
+    @property
+    def kept_earlier(self) -> bool:
+        """Whether the file still has the finding of an earlier session, because this one found nothing better."""
+        return self.finding is self.out.earlier
 
     def _shrink_real(self, scenario: RealScenario, seconds: float, workers: Workers, accept: Tally | None) -> None:
         anomaly, (fixed, original) = self.finding.anomaly, scenario.split()
@@ -77,7 +87,9 @@ class Shrinking:
         result = TrialResult(stored.applied_to(base), False, (anomaly,), (), original.time_limit_s, self.run.name)
         first = Try(stored, tries.Purpose.SEARCH, observe(anomaly, result, self.run.parent))
         about = {"scenario": scenario.to_json(), "anomaly": anomaly, "capsize": [__version__, commit()]}
-        search = Search(original, first, TryLog(self.run / tries.FILE, about=about), accept=accept)
+        log = TryLog(self.run / tries.FILE, about=about)
+        workloads = other_workloads(scenario.config, first.outcome.witness)
+        search = Search(original, first, log, accept=accept, workloads=workloads)
         if search.log.tries:
             self.log(f"continue  after {count(len(search.log.tries), 'earlier try', 'earlier tries')}")
         self._save(search, anomaly, fixed)
@@ -118,31 +130,22 @@ class Shrinking:
             shutil.rmtree(folder, ignore_errors=True)
 
     def _save(self, search: Search, anomaly: str, fixed: RealScenario) -> None:
-        self.finding = conclude(search, anomaly, fixed, self.finding.directory)
-        self.finding.write(self.out)
+        concluded = conclude(search, anomaly, fixed, self._directory)
+        self.finding, self.has_reproduced = self.out.offer(concluded), concluded.tally.came_back > 0
         self.tries = search.log.tries
         folder = self._runs / "runs" / simplest_failure(search.failures_of_best, self.finding.anomaly).outcome.run
         self.evidence = folder if folder.is_dir() else self.run
 
-    def _shrink_simulated(self, scenario: SimulatedScenario, seconds: float) -> None:
-        self.finding.write(self.out)
+    def _shrink_simulated(self, scenario: SimulatedScenario, seconds: float, workers: Workers) -> None:
+        close_drivers()
         testbed = scenario.testbed(self.root, TRIES)
-        fingerprint = testbed.fingerprint()["driver"]
-
-        def save(trial: Trial) -> None:
-            if trial.size != self.finding.scenario.trial.size:
-                self.log(f"smaller   {trial.size}")
-            self.finding = replace(self.finding, scenario=replace(scenario, trial=trial), fingerprint=fingerprint)
-            self.finding.write(self.out)
-
-        with time_limit(seconds, InProcess()) as interruption, contextlib.suppress(EndedEarly):
-            alarms = testbed.execute(scenario.trial).alarms
-            alarm = next((name for name in alarms if anomaly_name(name) == self.finding.anomaly), None)
-            smallest = None if alarm is None else testbed.shrink(scenario.trial, alarm, on_smaller=save)
-            if smallest is None:
-                self.finding = replace(self.finding, tally=Tally(0, 1))
-                return
-            save(smallest.trial)
-        self.ended_by = interruption.by or None
-        trial, self.evidence = self.finding.scenario.trial, self._runs
-        testbed.keep(trial, self.evidence, testbed.command(trial, self.evidence))
+        search = SimulatedSearch(testbed, self.finding, self.out, self.log)
+        self.has_reproduced = search.resume()
+        if self.has_reproduced:
+            with time_limit(seconds, workers) as interruption, contextlib.suppress(EndedEarly):
+                search.run(workers, seconds)
+            self.ended_by = interruption.by or None
+        self.finding = search.saved
+        if self.has_reproduced and not self.kept_earlier:
+            trial, self.evidence = self.finding.scenario.trial, self._runs
+            testbed.keep(trial, self.evidence, testbed.command(trial, self.evidence))

@@ -48,7 +48,7 @@ class Try:
 
 
 def tally_of(tries: Iterable[Try]) -> Tally:
-    """Return how often the anomaly came back in those tries that prove something."""
+    """Return how often the anomaly reproduced in those tries that prove something."""
     outcomes = [each.outcome for each in tries if each.outcome.doubt is None]
     return Tally(sum(outcome.came_back for outcome in outcomes), len(outcomes))
 
@@ -87,7 +87,7 @@ class TryLog:
         before = [each.outcome.fingerprint for each in self.of(new.candidate) if each.outcome.fingerprint]
         is_outdated = False
         if before and new.outcome.fingerprint:
-            has_changed = before[-1] != new.outcome.fingerprint
+            has_changed = new.outcome.differs_from(before[-1])
             is_outdated = has_changed and not self._changed_last_time  # some builds differ every time
             self._changed_last_time = has_changed
         if is_outdated:

@@ -32,6 +32,6 @@ def any_succeeded(verdict: Verdict) -> bool:
 
 def why_unknown(verdict: Verdict) -> str:
     """Return why a run proved nothing. The last reason is the most specific: "none of 9 incr operations succeeded"."""
-    axes = [axis for axis in (Axis.HARNESS, Axis.COVERAGE, Axis.LIVENESS) if axis in verdict.axes]
+    axes = [axis for axis in (Axis.HARNESS, Axis.COVERAGE, Axis.LIVENESS, Axis.SAFETY) if axis in verdict.axes]
     reasons = [verdict.axes[axis].because for axis in axes if verdict.axes[axis].valid is not True]
     return next((because[-1] for because in reasons if because), "")

@@ -2,29 +2,29 @@
 
 from __future__ import annotations
 
-import hashlib
-import shlex
-import shutil
 from collections.abc import Mapping
-from contextlib import suppress
-from pathlib import Path
 
 from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import digest
+from capsize.run.fingerprint import fingerprint_of_command
+from capsize.run.legacy_fingerprint import legacy_fingerprint_of_command
 
 Fingerprint = Mapping[str, str]
 GONE = "gone since the driver changed"
 
 
 def fingerprint_of(command: str) -> Fingerprint:
-    """Return digests of capsize and of the files that a driver's command line names: ./driver, core.py, driver.wasm."""
-    files = hashlib.sha256()
-    for index, argument in enumerate(shlex.split(command)):
-        path = Path((shutil.which(argument) if index == 0 else None) or argument)
-        with suppress(OSError):  # most arguments are not files
-            if path.is_file():
-                files.update(path.read_bytes())
-    return {"driver": files.hexdigest()[:12], "capsize": digest()}
+    """Return digests of capsize, and of the driver that a command line starts."""
+    return {
+        "driver": fingerprint_of_command(command),
+        "legacy_driver": legacy_fingerprint_of_command(command),
+        "capsize": digest(),
+    }
+
+
+def has_other_driver(then: Fingerprint, now: Fingerprint) -> bool:
+    """Return whether the driver has changed since the stored fingerprint `then`."""
+    return then.get("driver") not in (now.get("driver"), now.get("legacy_driver"))
 
 
 def why_gone(name: str, result: TrialResult, then: Fingerprint, now: Fingerprint) -> str | None:
@@ -35,6 +35,6 @@ def why_gone(name: str, result: TrialResult, then: Fingerprint, now: Fingerprint
     """
     if name in result.names:
         return None
-    if then and (then.get("driver") != now["driver"] or then.get("capsize") == now["capsize"]):
+    if then and (has_other_driver(then, now) or then.get("capsize") == now["capsize"]):
         return GONE
     return None if result.alarms else "gone since capsize or the driver changed"

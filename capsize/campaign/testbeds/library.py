@@ -44,7 +44,8 @@ def simulated_library(
     known = driver(library.core).core.about.settings
     usual = {name: value for name, value in library.settings.items() if name in known}
     testbed = simulated_testbed(library.core, fixed={**usual, **(fixed or {})}, **arguments)
-    return replace(testbed, named=library_arguments(system, adapter))
+    library_of = {"system": system, "options": dict(options)}
+    return replace(testbed, named=library_arguments(system, adapter), library_of=library_of)
 
 
 @dataclass(frozen=True, slots=True)

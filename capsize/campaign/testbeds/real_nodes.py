@@ -69,6 +69,8 @@ class RealNodes(Testbed):
     left_out: tuple[str, ...] = ()
     """Faults that are left out unless the user names them, with the reason."""
     tries_variants: bool = field(default=False, kw_only=True)
+    returns_cut_runs: bool = field(default=False, kw_only=True)
+    """Whether a run that a signal has cut short gives a result, instead of EndedEarly."""
 
     @property
     def faults(self) -> tuple[str, ...]:
@@ -164,7 +166,7 @@ class RealNodes(Testbed):
         alarms, valid = anomaly_names(finished.verdict), finished.verdict.valid
         if not any_succeeded(finished.verdict):  # perhaps it does not support these requests, which is no bug
             alarms, valid = (), "unknown"
-        if finished.interrupted and not alarms:
+        if finished.interrupted and not alarms and not self.returns_cut_runs:
             raise EndedEarly(f"interrupted by {finished.interrupted}; run the same command to continue")
         missing = why_unknown(finished.verdict) if valid == "unknown" else ""
         return TrialResult(

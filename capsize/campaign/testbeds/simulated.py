@@ -42,7 +42,7 @@ from capsize.errors import AdapterError, no_such
 from capsize.gc_pause import uncollected
 from capsize.history import store
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Verdict
+from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.run.interrupts import EndedEarly, innermost
 from capsize.seed import stream
 from capsize.simulator.batch import WIDTH, SideBySide, Start
@@ -97,6 +97,12 @@ def close(command: str) -> None:
         side.core.close()
 
 
+def close_drivers() -> None:
+    """End all drivers of this process. Each starts again when it is needed."""
+    for _, command in list(_drivers):
+        close(command)
+
+
 @contextmanager
 def show_driver_stderr(command: str) -> Generator[None, None, None]:
     """Copy what the driver of this process writes to its stderr to that of capsize, at the end at the latest."""
@@ -131,6 +137,8 @@ class SimulatedCore(Testbed):
     """The arguments of `capsize simulate` that name the core; () for `--core`."""
     depends_on_ids: bool = False
     """Whether the answers of the core depend on the ids of its nodes. Then each run gets a process of its own."""
+    library_of: Mapping[str, Any] | None = None
+    """The `system` whose library this is, and its `options`."""
 
     @property
     def about(self) -> str:
@@ -178,7 +186,7 @@ class SimulatedCore(Testbed):
         if not isinstance(trial, ScriptTrial):
             settings = settings_from(trial.seed, trial.options, trial.schedule)
             return lambda handle: Run(settings, self.hello, handle=handle, record=record)
-        settings = settings_from(0, trial.options, trial.schedule)
+        settings = settings_from(trial.timing_seed, trial.options, trial.schedule)
         script, faults = parse(trial.script_text, trial.script_name), trial.injected
         return lambda handle: Scripted(settings, self.hello, script, faults, handle=handle, record=record)
 
@@ -297,7 +305,8 @@ class SimulatedCore(Testbed):
         from capsize.report.html.page import write_html
 
         self._write_run(trial, folder, repeat)
-        store.write_json(folder / TRIAL, {**trial.as_file(), "found_with": dict(self.fingerprint())})
+        tested = dict(self.library_of or {"core": self.core})
+        store.write_json(folder / TRIAL, {**trial.as_file(), "tested": tested, "found_with": dict(self.fingerprint())})
         write_html(folder)
 
     def diagnose(self, trial: Trial, repeat: str) -> Diagnosed:
@@ -335,7 +344,7 @@ class ShrinkTask:
     anomaly: str
 
     def execute(self, trial: Trial, /) -> TrialResult | None:
-        """Return the smallest trial; None if the anomaly does not come back."""
+        """Return the smallest trial; None if the anomaly does not reproduce."""
         return self.testbed.shrink(trial, self.anomaly)
 
 
@@ -399,6 +408,7 @@ def _result(trial: Trial, run: Run, seconds: float) -> TrialResult:
         succeeded=tuple(sorted(run.successes.succeeded)),
         never_succeeded=tuple(run.successes.never_succeeded),
         judged=tuple(checks.texts("judged")),
+        is_undecided=verdict.valid == "unknown" and any(map(verdict.reasons, (Axis.SAFETY, Axis.LIVENESS))),
         skipped=dict(checks.child("skipped")),
         figures={"operations": len(run.clients.history), "faults": run.nemesis.log.landed, "events": run.asked},
     )

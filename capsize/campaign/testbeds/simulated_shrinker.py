@@ -13,6 +13,7 @@ from capsize.campaign.candidate import Candidate
 from capsize.checker.explain.minimize.ddmin import fewest
 from capsize.history.cluster.fault_table import faults_where
 from capsize.nemesis.faults.preemption import Preempt
+from capsize.simulator.nemesis.supported import FAULTS
 from capsize.simulator.run import Run
 
 MAX_TRIES = 150
@@ -50,6 +51,7 @@ class SimulatedShrinker:
         self._try_without_preemptions()
         self._drop_drills()
         self._drop_faults()
+        self._soften_faults()
         self._unify_settings()
         for name in self.best.settings:
             self._fails(self.best.without_setting(name))
@@ -78,6 +80,15 @@ class SimulatedShrinker:
     def _drop_faults(self) -> None:
         whole = self.best
         fewest(whole.schedule.steps, lambda steps: self._fails(whole.only(steps)))
+
+    def _soften_faults(self) -> None:
+        """Replace each kind of fault by the mildest one that still shows the anomaly."""
+        for kind in self.best.kinds:
+            for candidate in self.best.with_milder(kind):
+                if all(step.fault.word in FAULTS for step in candidate.schedule.steps):
+                    self._max_tries += 1
+                    if self._fails(candidate):
+                        break
 
     def _shorten(self) -> None:
         """End the load soon after the anomaly."""

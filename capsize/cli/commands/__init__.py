@@ -23,7 +23,7 @@ COMMAND_GROUPS = {
         "check": "Check histories and stored runs.",
     },
     "Repair it": {
-        "shrink": "Make a failure small, and make it come back often.",
+        "shrink": "Reduce a failure to a small, reliable reproducer.",
         "replay": "Check whether a bug is still there.",
         "bisect": "Find the versions that introduced and fixed a bug.",
     },

@@ -14,12 +14,11 @@ from typing import Any
 
 import click
 
-from capsize.campaign.bisect import MAX_TRIES, Bisected, Bisection
-from capsize.campaign.finding.rate import Tally
+from capsize.campaign.bisect import Bisected, Bisection
+from capsize.campaign.finding.confirmation import MAX_DOUBTFUL
 from capsize.campaign.finding.replay import repeat as repeat_finding
 from capsize.campaign.finding.scenario import RealScenario
 from capsize.campaign.finding.sources import read_finding
-from capsize.campaign.finding.text import rate_sentence
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
@@ -53,13 +52,13 @@ def bisect(
 
     FINDING is a file of `capsize shrink`, or a folder below findings/ of a hunt on real nodes. The rarer the finding
     is, the more often each version is tried. After an interruption, the same command continues.
+
+    Exit code 2 means that no older or no newer version could be tested, or that the bug did not reproduce.
     """
     finding, root = read_finding(path), store.resolve()
-    scenario, needed = finding.scenario, finding.tally.clean_runs_needed
+    scenario = finding.scenario
     if not isinstance(scenario, RealScenario):
         raise UsageError(f"{path}: this finding is from the simulator, which has no versions")
-    if needed is None:
-        raise UsageError(f"{path}: {rate_sentence(finding)}; bisect needs a finding that comes back")
     config, memory = scenario.config, root / RUNS / MEMORY
     stored = files.read_json(memory) if memory.exists() else {}
     about = json.dumps([scenario.to_json(), option], sort_keys=True)
@@ -81,34 +80,51 @@ def bisect(
         def attempts(version: str) -> Generator[bool, None, None]:
             """Yield the version's tries. Earlier ones count once a run has shown that its program is the same."""
             changed, yielded = replace(finding, scenario=scenario.changed(None, {option: version})), 0
+            uncounted, is_suspect = 0, False
             with closing(repeat_finding(changed, root, RUNS, pool, interruption)) as outcomes:
                 for outcome in outcomes:
                     progress.log(f"{version:<9} {outcome}")
-                    if outcome.doubt is not None:
+                    is_suspect |= outcome.is_suspect and version != known  # then only a failure settles it
+                    if outcome.doubt is not None or (is_suspect and not outcome.came_back):
+                        uncounted += 1
+                        if uncounted >= MAX_DOUBTFUL:
+                            return
                         continue
+                    uncounted = 0
                     tries = remembered.setdefault(f"{version} {outcome.fingerprint}", [])
                     tries.append(outcome.came_back)
                     files.write_json(memory, {"version": 1, "about": about, "tries": remembered})
                     yield from sorted(tries[yielded:] or tries[-1:], reverse=True)
                     yielded = len(tries)
 
-        search = Bisection(versions, known, min(needed, MAX_TRIES), attempts)
+        search = Bisection(versions, known, finding.tally, attempts)
         result = search.search()
     repeat = shlex.join(["capsize", *sys.argv[1:]])
     if as_json:
         print(json.dumps(as_data(result, known, search.missing, repeat)))
     else:
-        print(_text(result, known, finding.tally, search.missing, repeat))
-    return 0
+        print(_text(result, search, repeat))
+    return 2 if result.is_unknown else 0
 
 
-def _text(result: Bisected, known: str, rate: Tally, missing: dict[str, str], repeat: str) -> str:
-    introduced = f"in {result.introduced[1]}" if result.introduced else "before the oldest of these versions"
-    fixed = f"in {result.fixed[1]}" if result.fixed else "in none of these versions"
+def _side(edge: tuple[str, str] | None, outermost: str, search: Bisection, if_all_have_it: str) -> str:
+    """Return the answer for the older or the newer versions."""
+    if not search.rate.came_back:
+        return f"unknown: the bug did not reproduce in {search.known}"
+    if edge is None:
+        return f"unknown: {outermost} could not be tested" if outermost in search.missing else if_all_have_it
+    first, last = map(search.versions.index, edge)
+    return f"in {' or '.join(search.versions[first + 1 : last + 1])}"
+
+
+def _text(result: Bisected, search: Bisection, repeat: str) -> str:
+    known, rate, missing = search.known, search.rate, search.missing
+    introduced = _side(result.introduced, search.versions[0], search, "in the oldest of these versions, or before")
+    fixed = _side(result.fixed, search.versions[-1], search, "in none of these versions")
     lines = [f"INTRODUCED  {introduced}", f"FIXED       {fixed}", f"  {known:<9} is the version of the finding"]
     for version, tally in result.tallies.items():
-        line = f"  {version:<9} came back in {tally}"
-        if not tally.came_back:
+        line = f"  {version:<9} reproduced in {tally}"
+        if not tally.came_back and version != known:
             line += f"; the chance that this is luck is at most {math.ceil(100 * rate.luck(tally.tries))} %"
         lines.append(line)
     lines += [f"  {version:<9} skipped: {reason}" for version, reason in missing.items()]
@@ -125,5 +141,6 @@ def as_data(result: Bisected, known: str, missing: dict[str, str], repeat: str) 
         "mended": result.fixed,
         "tries": {version: [tally.came_back, tally.tries] for version, tally in result.tallies.items()},
         "missing": missing,
+        "unknown": result.is_unknown,
         "repeat": repeat,
     }

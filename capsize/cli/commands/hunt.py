@@ -65,7 +65,7 @@ GENERATED = ("workload", "faults", "time_limit_s", "nodes", "concurrency", "rate
     "disk_bytes",
     type=options.SIZE,
     default="10GB",
-    help="Disk space for its runs; the oldest without a finding go first.",
+    help="Disk space for the runs. Beyond it, the oldest runs without a finding are deleted.",
 )
 @options.ignore
 @options.program
@@ -73,7 +73,7 @@ GENERATED = ("workload", "faults", "time_limit_s", "nodes", "concurrency", "rate
     "--core",
     metavar="COMMAND",
     show_default=False,
-    help="Hunt in your own Raft library behind this program, in virtual time (docs/how-to/simulate-a-library.md).",
+    help="Simulate your own Raft library through this driver (docs/how-to/simulate-a-library.md).",
 )
 @options.of(RunConfig, without=WITHOUT, generated=GENERATED)
 @click.option("--name", default="", show_default="hunt-SYSTEM", help="Name of the folder in the store.")
@@ -95,8 +95,8 @@ def hunt(
 ) -> int:
     """Search for bugs for minutes or hours, and write them up.
 
-    Each run generates its own faults, workload, sizes and settings, except those that you fix with options. A finding
-    is repeated to confirm it, reduced to the fewest faults, and written up as an issue.
+    Each run gets random faults, workload, sizes and settings. Any of these that you set with an option stays the same.
+    When a run fails, the hunt reproduces the failure, shrinks it, and writes an issue.
 
     The same command continues an unfinished hunt.
     """
@@ -273,9 +273,11 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
         if finding.gone:
             lines.append(f"  note    {finding.name} is {finding.gone}")
         elif not finding.is_confirmed:
-            lines.append(f"  note    {finding.name} {finding.status}; not counted: a busy machine can cause it")
-    if not hunt.confirmed:
-        for label, text in hunt.state.tried.summary():
+            lines.append(
+                f"  note    {finding.name} is not counted, because a busy machine can cause it ({finding.status})"
+            )
+    for label, text in hunt.state.tried.summary():
+        if label == "note" or not hunt.confirmed:
             lines += textwrap.wrap(text, 120, initial_indent=f"  {label:<8}", subsequent_indent=" " * 10)
     if note := note_on_unknown_runs(hunt):
         lines.append(f"  note    {note}")

@@ -4,47 +4,38 @@ from __future__ import annotations
 
 import json
 import shlex
-import sys
-from collections.abc import Callable, Sequence
-from dataclasses import replace
-from functools import partial
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
 
-from capsize.api import ci_output
-from capsize.api.running import run_once
-from capsize.campaign.finding.file import Finding
+from capsize.api import replaying
+from capsize.api.stored import Run
+from capsize.campaign.finding.confirmation import Replay
 from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.recorded_schedule import pin_targets, require_only_struck
-from capsize.campaign.finding.replay import Replay, replay_finding, with_changes
-from capsize.campaign.finding.replay_output import replay_as_data, replay_as_result, replay_as_text
-from capsize.campaign.finding.scenario import RealScenario
-from capsize.campaign.finding.sources import finding_files, finding_of_run, leading_anomaly, read_finding, schedule_of
-from capsize.campaign.finding.time_limit import TIME_LIMIT
+from capsize.campaign.finding.replay import with_changes
+from capsize.campaign.finding.replay_output import replay_as_data, replay_as_text
+from capsize.campaign.finding.sources import leading_anomaly
+from capsize.campaign.finding.stored_run import finding_to_repeat
 from capsize.campaign.testbeds.alarms import anomaly_names
-from capsize.checker.explain import NOT_LINEARIZABLE
 from capsize.cli import options
 from capsize.cli.commands.run import RunOutput
 from capsize.cli.commands.shrink import shrink_and_print
-from capsize.cli.progress import Progress
-from capsize.config import RunConfig, parse_options
+from capsize.config import parse_options
 from capsize.diagnosis.catalog import anomaly_name
-from capsize.errors import CapsizeError, UsageError
+from capsize.errors import UsageError
 from capsize.history import store as files
-from capsize.report.ci_result import Result
-
-COULD_NOT_RUN = 255
 
 
 @click.command("replay")
 @click.argument("path", metavar="FINDING|FOLDER|RUN", type=options.PATH)
-@click.option("--system", show_default=False, help="Test this system instead, such as a repaired copy.")
+@click.option("--system", show_default=False, help="Test this system instead, such as a fixed copy.")
 @click.option("--opt", multiple=True, metavar="KEY=VALUE", help="Change an option of the system; repeatable.")
 @click.option("--backend", show_default=False, help="Run on this backend instead.")
+@click.option("--changed", is_flag=True, help="Declare that the program has changed, if capsize cannot see that.")
 @click.option("--for", "seconds", type=options.DURATION, default="10m", help="The longest time for each finding.")
-@click.option("--resolved", is_flag=True, help="RUN: hit the same nodes as then, not e.g. whichever node leads now.")
+@click.option("--resolved", is_flag=True, help="RUN: hit the same nodes as the stored run, whichever node leads now.")
 @click.option("--shrink", is_flag=True, help="RUN: the same as `capsize shrink RUN`.")
 @click.option("--accept", show_default=False, help="k/n: with --shrink, the result must fail in k of n tries.")
 @options.workers
@@ -57,6 +48,7 @@ def replay(
     system: str | None,
     opt: Sequence[str],
     backend: str | None,
+    changed: bool,
     seconds: float,
     resolved: bool,
     shrink: bool,
@@ -69,139 +61,80 @@ def replay(
 ) -> int:
     """Check whether a bug is still there.
 
-    Repeats a FINDING of `capsize shrink`, or each one in a FOLDER, until it fails (exit code 1), until the chance that
-    clean runs are luck is below 5 % (0), or until the time is over (2). A stored RUN is repeated once.
+    Runs a FINDING of `capsize shrink`, or each finding in a FOLDER, until it fails or the fix is confirmed. A fix is
+    confirmed when the chance that the clean runs are luck is below 5 %. A stored real RUN is repeated only once.
+
+    Exit codes: 0 the fix is confirmed, 1 a run failed, 2 unknown.
     """
     if accept and not shrink:
         raise UsageError("--accept: works only with --shrink")
     accepted, changes = _accepted(accept) if accept else None, parse_options(opt)
-    if not path.exists():
-        raise UsageError(f"{path}: there is no such run or finding")
-    if shrink or resolved or (path / files.RUN).is_file():
+    if shrink:
         folder = files.run_folder(path)
-        anomaly = leading_anomaly(folder)
-        findings = {folder: finding_of_run(folder, anomaly or NOT_LINEARIZABLE)}
-        finding = with_changes(findings[folder], system, changes, backend)
-        if resolved and isinstance(finding.scenario, RealScenario):
-            pinned = pin_targets(schedule_of(folder), folder / files.HISTORY)
-            finding = replace(finding, scenario=replace(finding.scenario, schedule=pinned))
-        if shrink:
-            session = shrink_and_print(
-                folder,
-                finding,
-                store,
-                seconds,
-                workers,
-                as_json=as_json,
-                quiet=quiet,
-                accept=accepted,
-                command="replay --shrink",
-            )
-            if session.finding.tally.came_back:
-                return 0
-            return COULD_NOT_RUN if session.ended_by else UsageError.exit_code  # as in earlier releases
-        if isinstance(finding.scenario, RealScenario):
-            if finding.directory != Path.cwd():
-                folder, store, junit = folder.resolve(), store.resolve(), junit and junit.resolve()
-            with finding.in_directory(), RunOutput(quiet=quiet, as_json=as_json, command="replay") as progress:
-                config = _config_of_one_try(folder, finding.scenario, resolved=resolved)
-                return _replay_run(folder, anomaly, config, store, junit, progress, as_json=as_json)
-    else:
-        findings = {file: read_finding(file) for file in (finding_files(path) if path.is_dir() else [path])}
-        if not findings:
-            raise UsageError(f"{path}: this is no run, and it has no findings; `capsize shrink RUN --out` writes one")
-    with Progress(quiet=quiet) as progress:
-        repeat = partial(
-            replay_finding,
-            root=store,
+        finding = with_changes(finding_to_repeat(folder, resolved=resolved), system, changes, backend)
+        session = shrink_and_print(
+            folder,
+            finding,
+            store,
+            seconds,
+            workers,
+            as_json=as_json,
+            quiet=quiet,
+            accept=accepted,
+            command="replay --shrink",
+        )
+        if session.has_reproduced:
+            return 0
+        return replaying.COULD_NOT_RUN if session.ended_by else UsageError.exit_code  # as in earlier releases
+    stored = files.shown(path.resolve())  # the new run moves store/latest
+    output = _Output(store, quiet=quiet, as_json=as_json)
+    with output:
+        result = replaying.replay(
+            path,
             system=system,
-            options=changes,
+            opt=opt,
             backend=backend,
-            seconds=seconds,
+            changed=changed,
+            time_limit=seconds,
+            resolved=resolved,
             workers=workers,
-            log=progress.log,
+            store=store,
+            junit=junit,
+            listener=output,
         )
-        return _replay_findings(findings, repeat, store, junit, progress, as_json=as_json)
+        if result.run is not None:
+            output.print_last_line()
+            if not as_json and (anomaly := leading_anomaly(stored)):
+                output.answer(_comparison(stored, anomaly, result.run))
+        elif as_json:
+            rows = output.rows + [{"finding": str(file), "error": error} for file, error in result.errors.items()]
+            data = {"version": 1, "command": "replay FINDING", "exit_code": result.exit_code, "findings": rows}
+            output.answer(json.dumps(data))
+    return result.exit_code
 
 
-def _replay_findings(
-    findings: dict[Path, Finding],
-    repeat: Callable[[Finding], Replay],
-    store: Path,
-    junit: Path | None,
-    progress: Progress,
-    *,
-    as_json: bool,
-) -> int:
-    """Replay each finding, also after another one has failed; return the most severe exit code."""
-    replays: dict[Path, Replay] = {}
-    errors: dict[Path, str] = {}
-    for path, finding in findings.items():
-        progress.log(f"replay    {path}")
-        try:
-            replays[path] = done = repeat(finding)
-        except CapsizeError as error:
-            if len(findings) == 1:
-                raise
-            errors[path] = str(error)
-            progress.log(f"warning   {path} could not run: {error}")
-            continue
-        if not as_json:
-            progress.answer(replay_as_text(done, store, path if len(findings) > 1 else None))
-        if done.ended_by not in (None, TIME_LIMIT):
-            break
-    codes = {done.exit_code for done in replays.values()}
-    if len(replays) < len(findings):
-        codes.add(COULD_NOT_RUN if errors else 2)
-    exit_code = 1 if 1 in codes else max(codes)
-    results = [replay_as_result(done, store, path) for path, done in replays.items()]
-    results += [Result("findings", str(path), error=f"could not run: {error}") for path, error in errors.items()]
-    ci_output.deliver(
-        results, progress, title="capsize replay", repeat=shlex.join(["capsize", *sys.argv[1:]]), junit=junit
+class _Output(RunOutput, replaying.ReplayListener):
+    """Prints the answer for each finding, or collects it in `rows` for --json."""
+
+    def __init__(self, store: Path, *, quiet: bool, as_json: bool) -> None:
+        super().__init__(quiet=quiet, as_json=as_json, command="replay")
+        self._store, self._prints = store, not as_json
+        self.rows: list[dict[str, object]] = []
+
+    def replayed(self, path: Path, replay: Replay, *, is_only_one: bool) -> None:
+        self.rows.append(replay_as_data(replay, self._store, path))
+        if self._prints:
+            self.answer(replay_as_text(replay, self._store, None if is_only_one else path))
+
+
+def _comparison(stored: Path, anomaly: str, run: Run) -> str:
+    """Return whether the new run has the anomaly of the stored one."""
+    if any(are_related(anomaly, anomaly_name(name)) for name in anomaly_names(run.verdict)):
+        return f"  replay  the {anomaly} of the stored run reproduced"
+    return (
+        f"  replay  {anomaly} did not reproduce, but one run proves little: a real run often misses its bug.\n"
+        f"          To confirm a fix, first run this with the bug in: capsize shrink {shlex.quote(str(stored))}"
     )
-    if as_json:
-        rows = [replay_as_data(done, store, path) for path, done in replays.items()]
-        rows += [{"finding": str(path), "error": error} for path, error in errors.items()]
-        progress.answer(
-            json.dumps({"version": 1, "command": "replay FINDING", "exit_code": exit_code, "findings": rows})
-        )
-    return exit_code
-
-
-def _config_of_one_try(folder: Path, scenario: RealScenario, *, resolved: bool) -> RunConfig:
-    """Return the config that repeats a stored run. A schedule that differs from the stored one is written beside it."""
-    stored, path = schedule_of(folder), folder / files.SCHEDULE
-    schedule = scenario.schedule if resolved else require_only_struck(stored, folder / files.HISTORY)
-    if resolved or schedule != stored:
-        path = folder / ("schedule-resolved.json" if resolved else "schedule-replayed.json")
-        files.write_text(path, schedule.to_text())
-    return replace(scenario.config, schedule=str(path), name=f"{scenario.config.folder_name}-replay")
-
-
-def _replay_run(
-    folder: Path,
-    anomaly: str | None,
-    config: RunConfig,
-    store: Path,
-    junit: Path | None,
-    progress: RunOutput,
-    *,
-    as_json: bool,
-) -> int:
-    """Repeat a stored run once, and say whether its `anomaly` came back."""
-    run = run_once(config, store, progress, title="capsize replay", junit=junit)
-    progress.print_last_line()
-    exit_code, names = run.exit_code, map(anomaly_name, anomaly_names(run.verdict))
-    if anomaly is None or as_json:
-        return exit_code
-    if any(are_related(anomaly, name) for name in names):
-        progress.answer(f"  replay  the {anomaly} of the stored run came back")
-    else:
-        progress.answer(
-            f"  replay  {anomaly} did not come back, but one try shows little: a real run often misses its bug.\n"
-            f"          To confirm a repair, run this before it: capsize shrink {shlex.quote(str(folder))}"
-        )
-    return exit_code
 
 
 def _accepted(text: str) -> Tally:

@@ -1,4 +1,4 @@
-"""`capsize shrink RUN`: turn a failed run into a finding that is small and comes back often."""
+"""`capsize shrink RUN`: turn a failed run into a finding that is small and reproduces often."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 import shlex
 import time
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -17,9 +18,16 @@ from capsize.campaign.finding.issue import write_up
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay import with_changes
 from capsize.campaign.finding.scenario import RealScenario
-from capsize.campaign.finding.sources import failed_run, finding_of_run, leading_anomaly, read_finding, run_of_hunt
-from capsize.campaign.finding.text import facts_of, rate_sentence
-from capsize.campaign.finding.time_limit import TIME_LIMIT
+from capsize.campaign.finding.sources import (
+    failed_run,
+    finding_of_run,
+    leading_anomaly,
+    named_anomaly,
+    read_finding,
+    run_of_hunt,
+)
+from capsize.campaign.finding.text import cost_sentence, facts_of, rate_sentence
+from capsize.campaign.shrink.destination import Destination
 from capsize.campaign.shrink.session import Shrinking
 from capsize.cli import options
 from capsize.cli.progress import Progress
@@ -32,7 +40,15 @@ SHRUNK_SCHEDULE = "schedule-shrunk.json"
 
 @click.command("shrink")
 @click.argument("folder", metavar="RUN", type=options.PATH)
-@click.option("--out", type=options.PATH, show_default=f"RUN/{FILE}", help="Write the finding to this file.")
+@click.option(
+    "--out",
+    type=click.Path(),
+    show_default=f"RUN/{FILE}",
+    help="Write the finding to this file, or into this folder. End the name of a new folder with a slash.",
+)
+@click.option(
+    "--anomaly", "wanted", metavar="NAME", show_default="the first in the report", help="Shrink this anomaly."
+)
 @click.option("--for", "seconds", type=options.DURATION, default="10m", help="The longest time to search.")
 @click.option("--system", show_default=False, help="The system of the run, if it is no longer at its path.")
 @click.option("--backend", show_default=False, help="Run on this backend instead of that of the run.")
@@ -42,7 +58,8 @@ SHRUNK_SCHEDULE = "schedule-shrunk.json"
 @options.quiet
 def shrink(
     folder: Path,
-    out: Path | None,
+    out: str | None,
+    wanted: str | None,
     seconds: float,
     system: str | None,
     backend: str | None,
@@ -51,26 +68,35 @@ def shrink(
     as_json: bool,
     quiet: bool,
 ) -> int:
-    """Make a failure small, and make it come back often.
+    """Reduce a failure to a small, reliable reproducer.
 
-    Searches for the faults and settings with which the anomaly of RUN comes back most often per minute, and among those
-    for the simplest. The result is a finding: one file for `capsize replay`. The same command continues a search.
+    Run this while the bug is still in. It searches for the faults, load and settings that reproduce the anomaly of RUN
+    fastest, and then measures how often they do. The result is a finding: one file for `capsize replay`.
 
-    Exit code 2: the anomaly did not come back in fresh tries.
+    Run the same command again to continue the search. Exit code 2 means that the anomaly did not reproduce.
     """
+    folder, finding = _failure_in(folder, wanted)
+    file = None if out is None else Path(out)
+    if out is not None and (out.endswith("/") or Path(out).is_dir()):
+        file = Path(out, f"{finding.anomaly}.json")
+    finding = with_changes(finding, system, {}, backend)
+    shrunk = shrink_and_print(folder, finding, store, seconds, workers, out=file, as_json=as_json, quiet=quiet)
+    return 0 if shrunk.has_reproduced else 2
+
+
+def _failure_in(folder: Path, wanted: str | None) -> tuple[Path, Finding]:
+    """Return the failed run that the user means, and its finding before shrinking."""
     if (folder / FILE).is_file() and not (folder / files.RUN).exists():
-        anomaly: str | None = read_finding(folder).anomaly
-        folder = run_of_hunt(folder)
+        of_hunt, folder = read_finding(folder), run_of_hunt(folder)
+        if of_hunt.exact and wanted is None:
+            return folder, of_hunt
+        anomaly: str | None = of_hunt.anomaly
     else:
         folder = failed_run(files.run_folder(folder))
         anomaly = leading_anomaly(folder)
     if anomaly is None:
         raise UsageError(f"{folder}: this run has no anomaly; shrink needs one that was INVALID")
-    if out is not None and out.is_dir():
-        out = out / f"{anomaly}.json"
-    finding = with_changes(finding_of_run(folder, anomaly), system, {}, backend)
-    shrunk = shrink_and_print(folder, finding, store, seconds, workers, out=out, as_json=as_json, quiet=quiet)
-    return 0 if shrunk.finding.tally.came_back else 2
+    return folder, finding_of_run(folder, anomaly if wanted is None else named_anomaly(folder, wanted))
 
 
 def shrink_and_print(
@@ -89,8 +115,12 @@ def shrink_and_print(
     """Shrink the run in `folder`, write its finding up, and print the answer."""
     began_s = time.monotonic()
     with Progress(quiet=quiet) as progress:
-        session = Shrinking(folder.resolve(), finding, (out or folder / FILE).resolve(), store.resolve(), progress.log)
-        progress.log(f"shrink    {finding.anomaly}; the best result so far is always in {files.shown(session.out)}")
+        wanted = (out or folder / FILE).resolve()
+        file = Destination.choose(wanted, finding)
+        if file.path != wanted:
+            progress.log(f"warning   {files.shown(wanted)} has a different finding; writing {file.path.name} instead")
+        session = Shrinking(folder.resolve(), finding, file, store.resolve(), progress.log)
+        progress.log(f"shrink    {finding.anomaly}; the best result so far is always in {files.shown(file.path)}")
         session.shrink(seconds, workers, accept=accept)
         files.write_text(folder / SHRUNK_SCHEDULE, session.finding.scenario.trial.schedule.to_text())
         write_up(session.finding, session.evidence)
@@ -98,29 +128,45 @@ def shrink_and_print(
             data = _as_data(session, finding, time.monotonic() - began_s)
             progress.answer(json.dumps({"version": 1, "command": command, **data}))
         else:
-            progress.answer(_as_text(session))
+            progress.answer(_as_text(session, finding))
     return session
 
 
-def _as_text(session: Shrinking) -> str:
-    finding, out = session.finding, str(files.shown(session.out))
+def _as_text(session: Shrinking, original: Finding) -> str:
+    finding, out = session.finding, str(files.shown(session.out.path))
     rows = facts_of(finding)
     rows += [
         ("also", f"{name}: capsize shrink {shlex.quote(str(files.shown(run)))}") for name, run in session.others.items()
     ]
-    if session.ended_by not in (None, TIME_LIMIT) or not finding.tally.tries:
-        rows.append(("note", f"ended by {session.ended_by or TIME_LIMIT}; the same command continues"))
-    if session.tries and all(each.outcome.doubt for each in session.tries):
-        rows.append(("note", f"no try proved anything; the last one: {session.tries[-1].outcome.doubt}"))
+    if cost := session.has_reproduced and cost_sentence(finding):
+        rows.append(("fix", cost))
+    rows += [("note", note) for note in _notes(session, original)]
     evidence = files.shown(session.evidence)
     rows += [("report", str(evidence / files.REPORT)), ("issue", str(evidence / files.ISSUE))]
-    rows.append(("next", shlex.join(["capsize", "replay", out])) if finding.tally.came_back else ("saved", out))
-    headline = f"{'SHRUNK' if finding.tally.came_back else 'UNKNOWN':<8} {rate_sentence(finding)}"
+    rows.append(("next", shlex.join(["capsize", "replay", out])) if session.has_reproduced else ("saved", out))
+    answer = rate_sentence(finding)
+    if not session.has_reproduced and (session.kept_earlier or finding.exact):
+        answer = f"{finding.anomaly} did not reproduce this time"
+    headline = f"{'SHRUNK' if session.has_reproduced else 'UNKNOWN':<8} {answer}"
     return "\n".join(map(terminal_line, [headline, *(f"  {label:<6}  {text}" for label, text in rows)]))
 
 
+def _notes(session: Shrinking, original: Finding) -> Iterator[str]:
+    now, before = session.finding.scenario, original.scenario
+    if session.kept_earlier:
+        yield "this search found nothing better, so the file keeps its earlier finding"
+    elif isinstance(now, RealScenario) and isinstance(before, RealScenario):
+        workload = before.config.workload
+        if now.config.workload != workload:
+            yield f"the run had the workload {workload}; check in the report that this is the same bug"
+    if session.ended_by is not None:
+        yield f"ended by {session.ended_by}; run the same command again to improve the finding and its rate"
+    if session.tries and all(each.outcome.doubt for each in session.tries):
+        yield f"no try proved anything; the last one: {session.tries[-1].outcome.doubt}"
+
+
 def _as_data(session: Shrinking, original: Finding, took_s: float) -> dict[str, Any]:
-    finding, out = session.finding, str(files.shown(session.out))
+    finding, out = session.finding, str(files.shown(session.out.path))
     scenario, schedule = finding.scenario, str(files.shown(session.run / SHRUNK_SCHEDULE))
     if isinstance(scenario, RealScenario):
         steps, limit_s = scenario.schedule.steps, scenario.config.time_limit_s

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -9,8 +10,11 @@ import pytest
 
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.replay import with_changes
 from capsize.campaign.finding.scenario import RealScenario
 from capsize.campaign.finding.sources import finding_files, read_finding
+from capsize.campaign.shrink.destination import Destination
+from capsize.class_loader import load_class
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError
 from capsize.nemesis.faults.process import Kill
@@ -62,7 +66,7 @@ def test_a_folder_lists_its_damaged_findings_but_no_other_files(path):
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ({"version": 2}, "newer"),
+        ({"version": 3}, "newer"),
         ({"came_back": 11}, "11 of 10"),
         ({"every_s": 0}, "every_s"),
         ({"nodes": 0}, "nodes"),
@@ -79,3 +83,56 @@ def test_a_wrong_value_is_refused_with_the_name_of_the_file(path, change, messag
 def test_the_findings_of_hunts_of_every_release_open():
     findings = [read_finding(path) for path in (TOP / "tests" / "compat").rglob("findings/*/finding.json")]
     assert {finding.exact for finding in findings} == {True, False}
+
+
+def test_the_class_of_its_workload_moves_with_the_checkout(finding, tmp_path, monkeypatch):
+    config = replace(finding.scenario.config, workload=f"{tmp_path}/checkout/tests/jobs.py:Jobs")
+    replace(finding, scenario=replace(finding.scenario, config=config)).write(tmp_path / "checkout" / "bug.json")
+    moved = read_finding((tmp_path / "checkout").rename(tmp_path / "other") / "bug.json")
+    assert (moved.directory.name, moved.scenario.config.workload) == ("server", "../tests/jobs.py:Jobs")
+    monkeypatch.chdir(tmp_path)
+    changed = with_changes(moved, "other/server/pebble.toml", {}, None)
+    assert changed.scenario.config.workload == "other/tests/jobs.py:Jobs"
+
+
+def test_each_finding_loads_its_own_module_of_a_common_name(finding, tmp_path, monkeypatch):
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    for name in "aba":
+        (tmp_path / name).mkdir(exist_ok=True)
+        (tmp_path / name / "twin_adapter.py").write_text(f"class Adapter: name = {name!r}")
+        with replace(finding, directory=tmp_path / name).in_directory():
+            assert load_class("twin_adapter:Adapter", flag="--system", what="adapter").name == name
+
+
+@pytest.mark.parametrize(
+    ("change", "replaces"),
+    [
+        ({"tally": Tally(10, 10), "fingerprint": "rebuilt"}, True),
+        ({"tally": Tally(9, 20)}, True),
+        ({"tally": Tally(9, 20), "fingerprint": "half fixed"}, False),
+        ({"tally": Tally(2, 2)}, False),
+        ({"tally": Tally()}, False),
+        ({"tally": Tally(0, 10)}, False),
+    ],
+)
+def test_shrink_replaces_a_finding_only_by_a_better_one_or_by_more_tries(finding, path, change, replaces):
+    new = replace(finding, **change)
+    Destination.choose(path, finding).offer(new)
+    assert read_finding(path).tally == (new if replaces else finding).tally
+
+
+@pytest.mark.parametrize("change", [{"origin": "second run"}, {"anomaly": "node-stalled"}])
+def test_the_finding_of_another_failure_gets_a_file_of_its_own(finding, path, change):
+    first = replace(finding, origin="first run")
+    first.write(path)
+    before, second = path.read_text(), replace(first, tally=Tally(10, 10), **change)
+    for _ in range(2):
+        Destination.choose(path, second).offer(second)
+    assert path.read_text() == before
+    assert {file.name for file in path.parent.iterdir()} == {"bug.json", "bug-2.json"}
+
+
+@pytest.mark.parametrize(("text", "name"), [("", "bug.json"), ('{"capsize": "finding", "version": 9}', "bug-2.json")])
+def test_an_unreadable_finding_is_not_overwritten_but_an_empty_file_is(finding, path, text, name):
+    path.write_text(text)
+    assert Destination.choose(path, finding).path.name == name

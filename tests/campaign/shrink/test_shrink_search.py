@@ -8,9 +8,13 @@ from stand_in_bug import Bug, new_search, original, run_search
 
 from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.text import facts_of
+from capsize.campaign.finding.text import cost_sentence, facts_of
 from capsize.campaign.shrink.conclusion import common_causes
+from capsize.campaign.shrink.other_workloads import other_workloads
+from capsize.campaign.shrink.search import Search
 from capsize.campaign.shrink.tries import Purpose, TryLog
+from capsize.config import RunConfig
+from capsize.nemesis.faults import FAULTS
 
 
 @pytest.mark.parametrize(
@@ -53,7 +57,8 @@ def test_the_tries_that_made_the_winner_win_do_not_count_for_its_rate():
     while (planned := search.next_try(600, 600)).purpose is Purpose.SEARCH:
         search.record(planned, bug(planned.candidate))
     bug.chance = 0
-    assert run_search(search, bug).tally == Tally(0, 10)
+    rate = run_search(search, bug).tally
+    assert rate.tries > rate.came_back == 0
 
 
 def test_a_bug_that_never_returns_leaves_the_original_run():
@@ -115,10 +120,16 @@ def test_a_build_that_differs_every_time_can_still_be_shrunk():
 
 @pytest.mark.parametrize(
     ("fits", "causes"),
-    [(["ab", "bc", "cb"], "b"), (["ab", "bc", "ca"], ""), (["a", "a", "a", ""], ""), (["a", "a"], "")],
+    [
+        (["ab", "bc", "bc"], "b"),
+        (["ab", "bc", "cb"], ""),
+        (["ab", "bc", "ca"], ""),
+        (["a", "a", "a", ""], ""),
+        (["a", "a"], ""),
+    ],
 )
-def test_a_cause_must_fit_every_one_of_several_failures(fits, causes):
-    assert common_causes([Outcome(("stale-read",), fits=tuple(each)) for each in fits]) == tuple(causes)
+def test_a_cause_must_fit_every_one_of_several_failures_and_stand_out_in_most(fits, causes):
+    assert common_causes([Outcome(("stale-read",), fits=tuple(each), cause=each[:1]) for each in fits]) == tuple(causes)
 
 
 def test_an_anomaly_before_the_first_fault_gets_short_tries_without_faults():
@@ -129,3 +140,76 @@ def test_an_anomaly_before_the_first_fault_gets_short_tries_without_faults():
     assert run_search(search, bug).tally.came_back == 10
     assert (search.best.kinds, search.best.time_limit_s) == ((), 6.0)
     assert sum(each.candidate.time_limit_s > 6.0 for each in search.log.tries) == 1
+
+
+def test_a_bug_that_needs_no_fault_loses_them_early_although_it_first_showed_after_some():
+    strikes = Bug(1, "g")
+
+    def bug(candidate):
+        return replace(strikes(candidate), related=("stale-read",))
+
+    search = new_search(bug, original())
+    run_search(search, bug, max_tries=4)
+    assert search.best.kinds == ()
+
+
+def test_a_rare_bug_gets_the_workload_that_shows_it_often():
+    rare = Bug(1, "abcdefghijkl", chance=0.01)
+
+    def bug(candidate):
+        is_frequent = candidate.others.get("workload") == "set"
+        return Outcome(("lost-write",), seconds=5, seen_s=1) if is_frequent else rare(candidate)
+
+    finding = run_search(new_search(bug, original(), workloads=["set", "kv"]), bug)
+    assert (finding.scenario.config.workload, finding.scenario.schedule.steps) == ("set", ())
+    assert finding.tally == Tally(10, 10)
+
+
+def test_a_frequent_bug_keeps_its_workload():
+    bug = Bug(1, "g")
+    assert run_search(new_search(bug, original(), workloads=["set"]), bug).scenario.config.workload == "register"
+
+
+def test_a_workload_that_is_built_on_an_operation_of_the_proof_comes_first():
+    assert other_workloads(RunConfig(seed=1), ["write", "cas"])[0] == "set"
+    assert other_workloads(RunConfig(seed=1), ["write", "read"])[0] != "set"
+    assert other_workloads(RunConfig(seed=1, workload="jobs.py:Jobs"), ["claim"]) == []
+
+
+@pytest.mark.parametrize("needs_all", [False, True])
+@pytest.mark.parametrize("mildest", range(3))
+def test_the_mildest_fault_that_shows_the_bug_is_left(mildest, needs_all):
+    triggers = ("stop", "kill", "power-loss", "power-loss:all")[mildest:]
+    whole = original(triggers[-1:], steps=4)
+    whole = whole.only([replace(step, fault=FAULTS[step.kind]("all")) for step in whole.schedule.steps])
+
+    def hits_enough(candidate):
+        return not needs_all or all(step.fault.target == "all" for step in candidate.schedule.steps)
+
+    bug = Bug(1, triggers, possible=hits_enough)
+    (step,) = run_search(new_search(bug, whole), bug).scenario.schedule.steps
+    assert (step.kind, step.fault) == (triggers[0], FAULTS[triggers[0]]("all" if needs_all else "one"))
+
+
+def test_operations_are_dropped_unless_the_bug_needs_them():
+    kinds, witness = {"submit", "claim", "cancel", "finish", "stats"}, ("stats", "submit")
+    strikes = Bug(1, "g", possible=lambda candidate: "claim" not in candidate.skipped_operations)
+
+    def bug(candidate):
+        return replace(strikes(candidate), served=tuple(kinds - {*candidate.skipped_operations}), witness=witness)
+
+    finding = run_search(new_search(bug, original()), bug)
+    assert (finding.scenario.config.skip_operations, finding.operations) == ("cancel,finish", witness)
+
+
+@pytest.mark.slow
+def test_more_time_makes_the_fix_of_a_rare_bug_cheaper_to_confirm():
+    bug, numbers, log = Bug(1, "g"), count(), TryLog()
+    first = new_search(bug, original(), log)
+    bug.possible = lambda candidate: "g" in candidate.kinds and next(numbers) % 4 == 0
+    short = run_search(first, bug)
+    second = Search(first.original, first.first, log)
+    long = run_search(second, bug, total_s=7200, max_tries=400)
+    assert long.tally.came_back >= 8
+    assert long.clean_runs_needed < short.clean_runs_needed
+    assert f"{long.clean_runs_needed} clean runs, about" in cost_sentence(long)

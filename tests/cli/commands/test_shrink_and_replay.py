@@ -26,6 +26,7 @@ def capsize(line, cwd):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("capsize.campaign.testbeds.simulated_shrinker.MAX_TRIES", 10)
@@ -36,7 +37,7 @@ def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
     assert len(ElementTree.parse("junit.xml").findall(".//failure")) == 1
     capsys.readouterr()
     assert invoke(["replay", "tests/bug.json", "--opt", "mutant=", "--json"]) == 0
-    assert json.loads(capsys.readouterr().out)["findings"][0]["clean_runs"] == 1
+    assert json.loads(capsys.readouterr().out)["findings"][0]["clean_runs"] >= 24
 
 
 @pytest.mark.slow
@@ -62,7 +63,7 @@ def test_the_bug_of_pebble_is_found_shrunk_repaired_and_confirmed(tmp_path):
     finding = read_finding(first / "tests" / "bug.json")
     assert {step.kind for step in finding.scenario.schedule.steps} == {"isolate-leader"}
     issue = next(line.split()[1] for line in out.splitlines() if line.startswith("  issue"))
-    assert f"comes back in {finding.tally}" in (first / issue).read_text()
+    assert f"reproduces in {finding.tally}" in (first / issue).read_text()
 
     first.rename(second)
     before = capsize("replay second/tests --json", tmp_path)

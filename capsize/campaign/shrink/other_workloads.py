@@ -1,0 +1,28 @@
+"""Chooses the workloads that may show a rare anomaly more often than that of its run."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from capsize.config import RunConfig
+from capsize.run.plan.planner import list_default_workloads, plan_run
+from capsize.workloads.framework.workload import Workload
+
+
+def other_workloads(config: RunConfig, witness: Collection[str]) -> list[str]:
+    """Return the system's other workloads. `witness` has the kinds of operations in the proof of the anomaly.
+
+    A workload comes first if it is built on such an operation, while that of the run only sends it now and then.
+    """
+    if ":" in config.workload:  # no built-in workload sends the user's own operations
+        return []
+    config = replace(config, faults=(), schedule="", skip_operations="")
+
+    def workload(name: str) -> Workload:
+        return plan_run(replace(config, workload=name)).workload
+
+    occasional = set(witness) - workload(config.workload).needs
+    others = {name: workload(name) for name in list_default_workloads(config) if name != config.workload}
+    names = [name for name, other in others.items() if other.model is not None and ":" not in name]
+    return sorted(names, key=lambda name: occasional.isdisjoint(others[name].needs))
