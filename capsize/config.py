@@ -154,18 +154,21 @@ class SchedulePattern:
     )
     fault_interval: float = option(
         0.0,
-        "Seconds between two faults of one kind; turns and brisk: of any kind; bursts: between two bursts.",
+        "Seconds between two faults of the same kind. With --mix turns or brisk, this applies to any two faults. "
+        "With --mix bursts, it is the time between bursts.",
         metavar="SECONDS",
-        left_out="the mix's own",
+        left_out="depends on --mix",
         between=(0, 3600),
     )
-    fault_duration: str = option("2-4", "Seconds that each fault lasts, from-to.")
+    fault_duration: str = option("2-4", "How long each fault lasts, as a range of seconds.")
     quiet_start: float = option(1.5, "Seconds of load before the first fault.", metavar="SECONDS", between=(0, 3600))
     quiet_period: float = option(
         0.0, "Seconds without any fault after each --fault-interval.", metavar="SECONDS", between=(0, 3600)
     )
     quorum: str = option(
-        "any", "keep: faults always leave a quorum; lose: they never do; any.", words=("any", "keep", "lose")
+        "any",
+        "Whether faults must leave a quorum (keep), must break it (lose), or may do either (any).",
+        words=("any", "keep", "lose"),
     )
     given: tuple[str, ...] = field(default=(), repr=False)
     """The fields whose options the user gave; see `is_given`."""
@@ -375,13 +378,11 @@ class RunConfig:
         short="-f",
         left_out=USUAL,
     )
-    skip_faults: str = option("", "Default faults to leave out, with commas.", metavar="NAMES")
-    skip_operations: str = option("", "Kinds of operations that the load leaves out, with commas.", metavar="NAMES")
+    skip_faults: str = option("", "Comma-separated default faults to skip.", metavar="NAMES")
+    skip_operations: str = option("", "Comma-separated operations that clients do not send.", metavar="NAMES")
     seed: int = field(
         metadata={
-            "option": Option(
-                "The same seed repeats schedule and requests.", short="-s", left_out="random", between=(0, 2**63 - 1)
-            )
+            "option": Option("Seed for the faults and requests.", short="-s", left_out="random", between=(0, 2**63 - 1))
         }
     )
     time_limit_s: float = option(
@@ -395,38 +396,39 @@ class RunConfig:
     nodes: int = option(5, "Number of nodes.", short="-n", left_out="5, or every host of --nodes-file", between=(1, 99))
     concurrency: int = option(3, "Clients per node.", short="-c", between=(1, 100))
     rate: float = option(
-        USUAL_RATE, "Operations per second, of all clients together.", short="-r", between=(0.1, 100_000)
+        USUAL_RATE, "Total operations per second, across all clients.", short="-r", between=(0.1, 100_000)
     )
     backend: str = option(
         "auto",
-        "Where nodes run: docker, local or ssh. auto: ssh with --nodes-file, else docker if it runs, else local.",
+        "Where nodes run: docker, local or ssh. auto prefers docker to local, and picks ssh with --nodes-file.",
     )
     disk: str = option(
         "auto",
         "Where nodes keep data: ext4 (needs root), fuse (capsize's own file system) or plain (no disk faults). "
-        "auto: the first that works.",
+        "auto picks the first one that works.",
         words=DISKS,
     )
     name: str = option("", "Name of the folder in the store.", left_out="the workload's name")
     options: Mapping[str, str] = field(
         default_factory=dict[str, str],
-        metadata={"option": Option("Option of the system, key=value; repeatable.", flag="--opt")},
+        metadata={"option": Option("Set a system option as key=value; repeatable.", flag="--opt")},
     )
     then: Mapping[str, str] = field(
         default_factory=dict[str, str],
-        metadata={"option": Option("Upgrade each node to this option of the system, key=value; repeatable.")},
+        metadata={"option": Option("Upgrade the nodes by changing this option, as key=value; repeatable.")},
     )
     timeout_s: float = option(1.0, "Seconds that a client waits for an answer.", metavar="SECONDS", between=(0.05, 600))
     """Short: a client that waits for a write in a cut-off leader sends nothing to the next one meanwhile."""
     recovery_timeout_s: float = option(
         30.0,
-        "Seconds that a node has to serve again. The cluster has three times as long if it declares no election_s.",
+        "Seconds that a node may take to recover. Unless the adapter sets election_s, the cluster as a whole "
+        "may take three times as long.",
         metavar="SECONDS",
         between=(1, 3_600),
     )
     schedule: str = option("", "Follow this schedule.json instead of generating one.", metavar="FILE")
     pattern: SchedulePattern = SchedulePattern()
-    stop_at_anomaly: bool = option(False, "End load and faults at the first anomaly.")
+    stop_at_anomaly: bool = option(False, "Stop the run at the first anomaly.")
     ssh: Ssh = Ssh()
     given: tuple[str, ...] = ()
     """The fields whose options the user gave; see `is_given`."""

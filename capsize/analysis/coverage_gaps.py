@@ -219,7 +219,7 @@ def _build_command(config: RunConfig, faults: tuple[str, ...]) -> str:
     if len(faults) > MAX_OVERLAPPING and config.pattern.mix == SchedulePattern().mix:
         pattern = replace(config.pattern, mix="turns")
         config = replace(config, pattern=pattern, time_limit_s=max(config.time_limit_s, TURN_S * len(faults)))
-    return config.command().rpartition(" --seed ")[0]
+    return config.command(with_seed=False)
 
 
 def traits_of(name: str) -> Collection[str]:

@@ -91,14 +91,14 @@ PATH = click.Path(path_type=Path)
 store = click.option("--store", type=PATH, default=Path("store"), help="Folder that keeps all runs.")
 junit = click.option("--junit", type=PATH, help="Write JUnit XML to this file.")
 summary = click.option(
-    "--summary", type=PATH, help="Write a Markdown summary to this file. $GITHUB_STEP_SUMMARY gets one anyway."
+    "--summary", type=PATH, help="Write a Markdown summary to this file. GitHub jobs always get a summary."
 )
 ignore = click.option(
     "--ignore",
     multiple=True,
     metavar="FINDING",
     callback=lambda _context, _option, texts: name_list(texts),
-    help="Name of an anomaly, a finding or a known bug that is no failure; repeatable.",
+    help="Do not fail for this anomaly, finding or known bug; repeatable.",
 )
 as_json = click.option("--json", "as_json", is_flag=True, help="Print the result as JSON.")
 program = click.option(
@@ -112,7 +112,7 @@ workers = click.option(
     "--workers",
     default="auto",
     metavar="N|ADDRESS",
-    help="Number of processes, or the address of a Dask scheduler; auto uses what this machine can serve "
+    help="Number of processes, or the address of a Dask scheduler. auto picks a number that fits this machine "
     "(docs/how-to/scale.md).",
 )
 quiet = click.option("--quiet", "-q", is_flag=True, help="Print warnings only, no progress.")

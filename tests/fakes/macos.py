@@ -129,8 +129,11 @@ def renumber_signals() -> None:
 def net_connections(process: Any, kind: str) -> list[SimpleNamespace]:
     """Stand in for psutil's method, which asks macOS about the files of one process only.
 
-    On Linux it parses all sockets of the machine, which is too slow to keep a cluster connected.
+    On Linux it parses all sockets of the machine, which is too slow to keep a cluster connected. Only the
+    proxy asks that often, so other callers get psutil's full answer.
     """
+    if not sys._getframe(1).f_globals["__name__"].endswith("network.callers"):
+        return process._proc.net_connections(kind)
     files: set[str] = set()
     for link in Path(f"/proc/{process.pid}/fd").iterdir():
         with contextlib.suppress(OSError):

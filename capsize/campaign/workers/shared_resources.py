@@ -114,7 +114,7 @@ def _files_at(path: Path, folders: tuple[str, ...]) -> Iterator[Path]:
 
 def _written_files(pid: int) -> Iterator[str]:
     """Yield the files that a process has open for writing. psutil would ask their disk, which a fault may stall."""
-    for link in Path(f"/proc/{pid}/fd").iterdir():
+    for link in Path(f"/proc/{pid}/fd").glob("*"):  # macOS has no such folder
         with suppress(OSError):
             if link.lstat().st_mode & stat.S_IWUSR and (target := link.readlink()).is_absolute():
                 yield str(target)

@@ -22,7 +22,7 @@ COMMAND_GROUPS = {
         "simulate": "Run a Raft library in virtual time.",
         "check": "Check histories and stored runs.",
     },
-    "Repair it": {
+    "Fix it": {
         "shrink": "Reduce a failure to a small, reliable reproducer.",
         "replay": "Check whether a bug is still there.",
         "bisect": "Find the versions that introduced and fixed a bug.",

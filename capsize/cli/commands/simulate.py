@@ -37,24 +37,25 @@ REPORT = Path("report.html")
     "--nodes", "-n", type=options.Number(int, 1, runs.MAX_NODES), show_default="generated", help="Number of nodes."
 )
 @click.option(
-    "--operations", type=options.Number(int, 1), show_default="generated", help="Operations of all clients in each run."
+    "--operations",
+    type=options.Number(int, 1),
+    show_default="generated",
+    help="Total number of operations in each run.",
 )
 @click.option(
     "--core",
     metavar="COMMAND",
     default=runs.REFERENCE,
     show_default="the reference Raft",
-    help="Simulate your own Raft library behind this program (docs/how-to/simulate-a-library.md).",
+    help="Command that starts the driver of your Raft library (docs/how-to/simulate-a-library.md).",
 )
+@click.option("--system", show_default=False, help="Simulate the Raft library that this system uses, for example etcd.")
 @click.option(
-    "--system", show_default=False, help="Simulate the Raft library of this system, as etcd; it is built once."
-)
-@click.option(
-    "--opt", "-o", multiple=True, metavar="NAME=VALUE", help="A setting of the core, or of --system; repeatable."
+    "--opt", "-o", multiple=True, metavar="NAME=VALUE", help="Set an option of the driver or of --system; repeatable."
 )
 @click.option("--faults", "-f", metavar="LIST", show_default="generated", help="Use only these faults, or none.")
-@click.option("--twice", is_flag=True, help="Simulate each run twice, and compare.")
-@click.option("--mutant", multiple=True, help="Add this bug to the Raft (`capsize list mutants`); repeatable.")
+@click.option("--twice", is_flag=True, help="Simulate each run twice, to check for determinism.")
+@click.option("--mutant", multiple=True, help="Plant a bug in the reference Raft (`capsize list mutants`); repeatable.")
 @click.option("--schedule", type=options.PATH, help="Follow this schedule.json, of a simulated or a real run.")
 @click.option("--trial", type=options.PATH, help="Repeat this trial.json of a hunt exactly.")
 @click.option(
@@ -62,16 +63,15 @@ REPORT = Path("report.html")
     is_flag=False,
     flag_value="all",
     metavar="[NAMES|FILE]",
-    help="Play scripts instead of random runs: as they are, and with each single fault at each step "
-    "(docs/reference/scripts.md).",
+    help="Play scripts instead of random runs, trying every fault at every step (docs/reference/scripts.md).",
 )
 @click.option(
     "--coverage",
     is_flag=False,
     flag_value="raft",
     metavar="[PATTERN]",
-    help="List the functions and branches that no run reached, in the files whose path matches this regular expression "
-    "(without one: raft). Needs a --core that was built for Go's or LLVM's coverage.",
+    help="List the functions and branches that no run reached. PATTERN is a regular expression that selects the files, "
+    "and defaults to raft. The driver must be built with Go's or LLVM's coverage.",
 )
 @click.option("--save-schedule", type=options.PATH, help="Write the schedule of the last run to this file.")
 @click.option(
@@ -92,10 +92,11 @@ REPORT = Path("report.html")
 def simulate(workers: str, jobs: int | None, as_json: bool, **given: Any) -> int:
     """Run a Raft library in virtual time.
 
-    Generates sizes, settings, load and faults from each seed, as a hunt does. The same seed repeats a run exactly. Each
-    is checked like a real run.
+    Each seed decides the cluster size, settings, load and faults of one run. The same seed repeats that run exactly.
+    capsize checks simulated runs just like real ones.
 
-    Exit code 1: a run is invalid; 2: half of the runs proved too little, or a kind of request never succeeded.
+    The exit code is 1 if any run is invalid. It is 2 if half of the runs are unknown, or if one kind of request never
+    succeeded.
     """
     with Progress(status_every_s=STATUS_EVERY_S) as progress:
         simulation = runs.simulate(**given, workers=jobs or workers, listener=progress)
