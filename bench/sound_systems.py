@@ -27,11 +27,16 @@ from capsize.cluster.loading.find import make
 from capsize.config import RunConfig
 
 FIGURES = Path(__file__).resolve().parent / "figures" / "sound_systems.jsonl"
+JOBS = Path(__file__).resolve().parents[1] / "examples" / "jobs" / "capsize-tests"
 SEEDS = range(101, 111)
 SYSTEMS = {
     "reference": RunConfig(seed=0, backend="local"),
     "etcd": RunConfig(seed=0, backend="local", system="etcd"),
     **{server: default_runs(server, NO_BUG)[0] for server in SERVERS},
+    "jobs": RunConfig(seed=0, backend="local", system=str(JOBS / "system.toml"), workload=f"{JOBS / 'spec.py'}:Jobs"),
+    "etcd-leases": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-leases"),
+    "etcd-auth": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-auth"),
+    "nats-streams": RunConfig(seed=0, backend="local", system="nats", workload="nats-streams"),
 }
 
 
@@ -40,10 +45,11 @@ def recorded(path: Path) -> list[dict[str, Any]]:
     return list(map(json.loads, path.read_text().splitlines())) if path.exists() else []
 
 
-def measure(path: Path, store: Path) -> None:
+def measure(path: Path, store: Path, names: Sequence[str]) -> None:
     """Make the runs that the file lacks, and add them."""
     done = {(run["system"], run["seed"]) for run in recorded(path)}
-    for name, config in SYSTEMS.items():
+    for name in names:
+        config = SYSTEMS[name]
         make(config.system, config.options).prepare()
         for seed in (seed for seed in SEEDS if (name, seed) not in done):
             began = time.monotonic()
@@ -69,12 +75,13 @@ def main() -> int:
     """Make the missing runs, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--figures", type=Path, default=FIGURES, metavar="FILE")
+    parser.add_argument("--only", nargs="+", choices=SYSTEMS, default=list(SYSTEMS))
     parser.add_argument("--table", action="store_true")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     asked = parser.parse_args()
     if not asked.table:
         with tempfile.TemporaryDirectory(prefix="capsize-sound-") as folder:
-            measure(asked.figures, asked.store or Path(folder))
+            measure(asked.figures, asked.store or Path(folder), asked.only)
     print("\n".join(table(recorded(asked.figures))))
     return 0
 

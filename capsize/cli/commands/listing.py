@@ -55,10 +55,10 @@ def _overview(backend: str | None) -> Iterator[str]:
     from capsize.cluster.loading.find import installed_systems
     from capsize.nemesis.families import TYPICAL_FAULTS, family_of
     from capsize.nemesis.faults import FAULTS
-    from capsize.workloads import WORKLOADS
+    from capsize.workloads.registry import SYSTEM_SPECS, WORKLOADS
 
     yield from ("systems", *_wrapped("  ", installed_systems()), "")
-    yield from ("workloads", *_wrapped("  ", WORKLOADS), "")
+    yield from ("workloads", *_wrapped("  ", [*WORKLOADS, *SYSTEM_SPECS]), "")
     yield "faults"
     width = max(map(len, TYPICAL_FAULTS))
     for family in (*TYPICAL_FAULTS, None):
@@ -131,11 +131,16 @@ def _systems() -> list[dict[str, Any]]:
 
 
 def _workloads() -> list[dict[str, Any]]:
-    from capsize.workloads import WORKLOADS
+    from capsize.class_loader import load_object
+    from capsize.workloads.registry import SYSTEM_SPECS, WORKLOADS
 
-    return [
+    general = [
         {"name": word, "says": cls.__doc__, "more": f"model {cls.model.name}" if cls.model else ""}
         for word, cls in WORKLOADS.items()
+    ]
+    return general + [
+        {"name": name, "says": load_object(path, flag="--workload", what="workload").__doc__, "more": ""}
+        for name, path in SYSTEM_SPECS.items()
     ]
 
 

@@ -18,6 +18,7 @@ from capsize.nemesis.target import asks_for_status
 from capsize.nemesis.trigger import Failpoint
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.workloads import Workload
+from capsize.workloads.registry import SYSTEM_SPECS
 
 OWN_CLIENTS_ONLY = frozenset({"add", "broadcast", "echo", "generate", "send", "watch"})
 """Operations that cannot be built on a key-value map: the adapter must bring a client for them."""
@@ -31,6 +32,8 @@ def check_system(config: RunConfig, system: System, workload: Workload) -> None:
         raise Refused(f"--nodes: {config.system} always has {system.node_count} nodes, not {config.nodes}")
     if config.stop_at_anomaly and workload.model is None:
         raise Refused(f"--stop-at-anomaly: {config.workload} has no model; its checkers need the whole history")
+    if workload.name in SYSTEM_SPECS and not system.has_own_client(workload.name):
+        raise Refused(f"--workload: {config.system} has no client for {workload.name} (docs/reference/systems.md)")
     lacks = frozenset(system.lacks) | (set() if system.isolation else {"txn"})
     unoffered = [] if _names_workload(system, workload.name) else sorted(workload.needs & OWN_CLIENTS_ONLY - system.has)
     missing = unoffered or sorted(workload.needs & lacks)

@@ -23,15 +23,17 @@ from capsize.cluster.fetch.executables import why_unfit
 from capsize.cluster.fetch.platforms import this_machine
 from capsize.cluster.fetch.versions import is_before, is_release, version_option
 from capsize.cluster.node import Command, Node
-from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, get_json, post_json
+from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, get_json
 from capsize.cluster.simulated_libraries import etcd_raft
 from capsize.cluster.system import NO_CLOCK_IN_GO, Library, NodeStatus, RareState, System, choice, number
 from capsize.cluster.systems import releases
 from capsize.cluster.systems.etcd import backups, flags
 from capsize.cluster.systems.etcd.bugs import KNOWN_BUGS
 from capsize.cluster.systems.etcd.client import EtcdClient
+from capsize.cluster.systems.etcd.gateway import Gateway
 from capsize.cluster.systems.etcd.lock import EtcdLockClient
 from capsize.cluster.systems.etcd.monitors import LeaseMonitor, Monitor, WatchMonitor, list_unchecked
+from capsize.cluster.systems.etcd.spec_clients import SPEC_CLIENTS
 from capsize.errors import AdapterError, DefiniteError
 
 __all__ = ["Etcd", "EtcdClient"]
@@ -101,6 +103,8 @@ class Etcd(System):
         self.election_s = max(System.election_s, 3 * self.election_ms / 1000)
         self.snapshot_count = number(options, "snapshot_count", 10_000, least=1, most=10_000_000)
         self.lock_lease_s = self.lease_s = number(options, "lease_s", 2, least=0, most=3600)
+        self._gateway = Gateway()
+        self._is_monitored = True
         self._monitors: dict[str, tuple[Monitor, ...]] = {}
         self._turns: dict[int, Iterator[int]] = {}
         """Process -> the count of its requests. It outlives a client, because each failure ends one."""
@@ -218,7 +222,9 @@ class Etcd(System):
         ]
         if self._starts_alone(node):
             argv.append("--force-new-cluster")
-        env = {"ETCD_UNSUPPORTED_ARCH": "arm64"} if is_before(self.version, 3, 5) else {}  # else it exits on arm64
+        env = {"ETCD_BCRYPT_COST": "4"}  # the least; by default, logins would take most of the CPU
+        if is_before(self.version, 3, 5):
+            env["ETCD_UNSUPPORTED_ARCH"] = "arm64"  # else it exits on arm64
         return Command(tuple(argv if self.fsync else [*argv, "--unsafe-no-fsync"]), env)
 
     def client(self, node: Node, process: int) -> Client:
@@ -228,6 +234,8 @@ class Etcd(System):
         )
 
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
+        if workload in SPEC_CLIENTS:
+            return SPEC_CLIENTS[workload](node, self._gateway, opened=self._end_monitoring)
         if workload != "lock" or not self.lease_s:
             return None
         return EtcdLockClient(node, EtcdClient(node), ttl_s=self.lease_s)
@@ -237,7 +245,7 @@ class Etcd(System):
 
     def status(self, node: Node) -> NodeStatus:
         try:
-            answer = post_json(node.reach("client"), "/v3/maintenance/status", {})
+            answer = self._gateway.post(node, "maintenance/status", {})
         except HttpStatusError as error:
             if error.status != NOT_FOUND:
                 raise
@@ -257,16 +265,30 @@ class Etcd(System):
         )
 
     def release(self, node: Node) -> str:
-        return str(post_json(node.reach("client"), "/v3/maintenance/status", {})["version"])
+        return str(self._gateway.post(node, "maintenance/status", {})["version"])
 
     def _poll_monitors(self, node: Node) -> tuple[Mapping[str, Any], ...]:
         """Return the latest observations of the lease and the watch that are kept open through this node."""
+        if not self._is_monitored:
+            return ()
         if node.name not in self._monitors:
             watch = WatchMonitor(node)
             self._monitors[node.name] = (watch, LeaseMonitor(node)) if self.lease_s else (watch,)
         return tuple(observation for monitor in self._monitors[node.name] for observation in monitor.poll())
 
+    def _end_monitoring(self) -> None:
+        """Leave the cluster to a workload that lists all leases, or that locks out clients without a login."""
+        self._is_monitored = False
+        self._stop_monitors()
+
+    def _stop_monitors(self) -> None:
+        for name in list(self._monitors):
+            for monitor in self._monitors.pop(name, ()):
+                monitor.stop()
+
     def unchecked(self) -> Mapping[str, str]:
+        if not self._is_monitored:
+            return dict.fromkeys((LeaseMonitor.check, WatchMonitor.check), "this workload needs the cluster for itself")
         reasons = list_unchecked(monitor for of_node in self._monitors.values() for monitor in of_node)
         return reasons if self.lease_s else {**reasons, LeaseMonitor.check: "--opt lease_s=0 switches leases off"}
 
@@ -274,7 +296,7 @@ class Etcd(System):
         target = self.status(to)
         ids = {name: member for member, name in self._members.items()}
         body = {"targetID": ids[target.node]}
-        post_json(leader.reach("client"), "/v3/maintenance/transfer-leadership", body, timeout_s=5.0)
+        self._gateway.post(leader, "maintenance/transfer-leadership", body, timeout_s=5.0)
 
     def library(self) -> Library:
         core = etcd_raft(self.binary(), instead=str(self.chosen.get("raft", "")), released=is_release(self.version))
@@ -293,7 +315,7 @@ class Etcd(System):
 
     def add_member(self, through: Node, node: Node) -> None:
         """Add a node as a learner, which gets the data before it votes; once it runs, make it a voter."""
-        client, name = through.reach("client"), node.name
+        name = node.name
         members = self._listed(through, linearizable=True)
         member = {self._node_name(member): member for member in members}.get(name)
         if member is None:
@@ -303,29 +325,29 @@ class Etcd(System):
                 self._learners[name] = False
                 self._joining[name] = self._initial_cluster(members)
             if node.process().alive:
-                self._promote(client, name, member)
+                self._promote(through, name, member)
 
     def _add_learner(self, through: Node, node: Node) -> None:
-        client, name = through.reach("client"), node.name
+        name = node.name
         _, urls = self._entries.get(name, ("", [_peer_url(node)]))
         learner = {} if is_before(self.release(through), 3, 4) else {"isLearner": True}
-        answer = post_json(client, "/v3/cluster/member/add", {"peerURLs": urls, **learner}, timeout_s=5.0)
+        answer = self._gateway.post(through, "cluster/member/add", {"peerURLs": urls, **learner}, timeout_s=5.0)
         self._joining[name] = self._initial_cluster(answer["members"])
         if learner:
             self._learners[name] = False
         if learner and self.updates_learners:
             update = {"ID": answer["member"]["ID"], "peerURLs": urls}  # a new address must not make it a voter
-            post_json(client, "/v3/cluster/member/update", update, timeout_s=5.0)
+            self._gateway.post(through, "cluster/member/update", update, timeout_s=5.0)
 
     def _initial_cluster(self, members: Sequence[Mapping[str, Any]]) -> str:
         """Return the --initial-cluster of a server that joins these members."""
         entries = [self._entries[name] for member in members if (name := self._node_name(member))]
         return ",".join(f"{name}={url}" for name, urls in entries for url in urls)
 
-    def _promote(self, client: tuple[str, int], name: str, member: Mapping[str, Any]) -> None:
+    def _promote(self, through: Node, name: str, member: Mapping[str, Any]) -> None:
         """Make a learner a voter. Raises HttpStatusError if it lacks data, or if etcd does not know it as a learner."""
         try:
-            post_json(client, "/v3/cluster/member/promote", {"ID": str(member["ID"])}, timeout_s=5.0)
+            self._gateway.post(through, "cluster/member/promote", {"ID": str(member["ID"])}, timeout_s=5.0)
         except Exception as error:
             refused = isinstance(error, HttpStatusError) and error.status == REFUSED
             if not refused or member.get("isLearner") or not self._learners[name]:
@@ -339,7 +361,7 @@ class Etcd(System):
             if self._node_name(member) == node.name:
                 self._learners.pop(node.name, None)
                 body = {"ID": str(member["ID"])}
-                post_json(through.reach("client"), "/v3/cluster/member/remove", body, timeout_s=5.0)
+                self._gateway.post(through, "cluster/member/remove", body, timeout_s=5.0)
 
     def joined(self, node: Node, command: Command) -> Command:
         if self._starts_alone(node):
@@ -356,7 +378,7 @@ class Etcd(System):
     def _listed(self, node: Node, *, linearizable: bool = False) -> Sequence[Mapping[str, Any]]:
         """Return etcd's list of members, with learners. Before 3.5 it may be stale even with `linearizable`."""
         body = {"linearizable": True} if linearizable else {}
-        answer = post_json(node.reach("client"), "/v3/cluster/member/list", body, timeout_s=2.0)
+        answer = self._gateway.post(node, "cluster/member/list", body, timeout_s=2.0)
         return list(answer.get("members", ()))
 
     def _node_name(self, member: Mapping[str, Any]) -> str | None:
@@ -386,7 +408,7 @@ class Etcd(System):
         return node.name in self._forced and node.process().pid == self._forced[node.name]
 
     def backup(self, node: Node) -> bytes:
-        return backups.save(node)
+        return backups.save(node, self._gateway)
 
     def restore(self, node: Node, backup: bytes) -> None:
         self._forget_cluster()
@@ -395,9 +417,7 @@ class Etcd(System):
 
     def _forget_cluster(self) -> None:
         """Forget what was true of the lost cluster: its leases may be gone, and its revisions come again."""
-        for name in list(self._monitors):
-            for monitor in self._monitors.pop(name, ()):
-                monitor.stop()
+        self._stop_monitors()
         self._learners.clear()
 
     # -- snapshots and replicas ----------------------------------------------------------------------------------
@@ -407,11 +427,10 @@ class Etcd(System):
         `replica` still needs the newest change: etcd 3.5.1 returns no hash for the compacted revision itself. etcd
         truncates the Raft log itself, every `snapshot_count` entries.
         """
-        client = node.reach("client")
-        revision = int(post_json(client, "/v3/maintenance/status", {})["header"]["revision"])
+        revision = int(self._gateway.post(node, "maintenance/status", {})["header"]["revision"])
         with contextlib.suppress(HttpStatusError):  # already compacted, perhaps through another node
-            post_json(client, "/v3/kv/compaction", {"revision": str(revision - 1), "physical": True}, timeout_s=5.0)
-        post_json(client, "/v3/maintenance/defragment", {}, timeout_s=10.0)
+            self._gateway.post(node, "kv/compaction", {"revision": str(revision - 1), "physical": True}, timeout_s=5.0)
+        self._gateway.post(node, "maintenance/defragment", {}, timeout_s=10.0)
 
     def replica(self, node: Node, at: int | None) -> tuple[int, str]:
         """Return revision `at` (or the newest) and etcd's hash of all keys and their history up to it (HashKV).

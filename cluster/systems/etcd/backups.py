@@ -8,21 +8,20 @@ import json
 from pathlib import Path
 
 from capsize.cluster.node import Node
-from capsize.cluster.protocols.http_client import post_json
+from capsize.cluster.systems.etcd.gateway import Gateway
 from capsize.errors import AdapterError
 
 SAVE_S = 20.0
 RESTORE_S = 50.0
 
 
-def save(node: Node) -> bytes:
+def save(node: Node, gateway: Gateway) -> bytes:
     """Return the member's database, followed by its checksum.
 
     A member sends what it has applied. After a linearizable read, that is every write acknowledged before.
     """
-    client = node.reach("client")
-    post_json(client, "/v3/kv/range", {"key": "AA=="}, timeout_s=5.0)
-    return joined_parts(post_json(client, "/v3/maintenance/snapshot", {}, timeout_s=SAVE_S))
+    gateway.post(node, "kv/range", {"key": "AA=="}, timeout_s=5.0)
+    return joined_parts(gateway.post(node, "maintenance/snapshot", {}, timeout_s=SAVE_S))
 
 
 def joined_parts(stream: object) -> bytes:

@@ -227,10 +227,7 @@ class EtcdClient(Client):
         try:
             return self.http.post(path, body)
         except HttpStatusError as error:
-            body = error.body if isinstance(error.body, dict) else {}
-            message = body.get("message", error.body)
-            if body.get("code") in DEFINITE_CODES or message == TOO_MANY_REQUESTS:
-                raise DefiniteError(str(message)) from error
+            raise_if_definite(error)
             raise
 
     def _meta(self, answer: Any, revision: int | None = None) -> Mapping[str, Value]:
@@ -240,6 +237,14 @@ class EtcdClient(Client):
             "term": int(header.get("raft_term", 0)),
             "served_by": self.node.name,
         }
+
+
+def raise_if_definite(error: HttpStatusError) -> None:
+    """Raise DefiniteError if etcd's error proves that the request had no effect."""
+    body = error.body if isinstance(error.body, dict) else {}
+    message = body.get("message", error.body)
+    if body.get("code") in DEFINITE_CODES or message == TOO_MANY_REQUESTS:
+        raise DefiniteError(str(message)) from error
 
 
 def _last_keys(entries: Sequence[Mapping[str, str]]) -> tuple[Mapping[str, str], Sequence[Mapping[str, str]]]:

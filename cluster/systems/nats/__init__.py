@@ -30,6 +30,7 @@ from capsize.cluster.systems import releases
 from capsize.cluster.systems.nats.bugs import KNOWN_BUGS
 from capsize.cluster.systems.nats.client import LOG_BYTES, MESSAGE_BYTES, STREAM, JetStreamClient
 from capsize.cluster.systems.nats.dedup import KEPT, Repeats
+from capsize.cluster.systems.nats.spec_client import StreamsClient
 from capsize.cluster.systems.nats.streams import LastId, QueueClient, SetClient, StreamClient
 from capsize.config import SLOW_FAULTS
 from capsize.errors import AdapterError, UsageError
@@ -177,6 +178,8 @@ class Nats(System):
         return self._client(JetStreamClient, node)
 
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
+        if workload == "nats-streams":
+            return StreamsClient(self._client(JetStreamClient, node), is_everywhere=self._copies >= len(self.nodes))
         kinds: dict[str, type[JetStreamClient]] = {"set": SetClient, "queue": QueueClient}
         return self._client(kinds[workload], node) if workload in kinds else None
 

@@ -8,6 +8,7 @@ import pytest
 
 from capsize.cluster.node import Command, Node
 from capsize.cluster.systems import etcd
+from capsize.cluster.systems.etcd import gateway
 from capsize.cluster.systems.etcd.flags import data_folder, joining, setting
 
 NEW = "etcd1=http://etcd1:2380,etcd2=http://etcd2:2380"
@@ -65,11 +66,11 @@ def three_servers(monkeypatch: pytest.MonkeyPatch, *, lose: str = "") -> etcd.Et
         for number in (1, 2, 3)
     }
 
-    def answer(address: tuple[str, int], path: str, body: dict[str, Any], timeout_s: float = 1.0) -> Any:
+    def answer(node: Node, path: str, body: dict[str, Any], timeout_s: float = 1.0) -> Any:
         match path.rpartition("/")[2]:
             case "status":
                 indexes = {"raftTerm": 2, "raftIndex": 9, "raftAppliedIndex": 9}
-                return {"header": {"member_id": str(address[1])}, "version": "3.5.1", **indexes}
+                return {"header": {"member_id": node.name[-1]}, "version": "3.5.1", **indexes}
             case "remove":
                 del listed[int(body["ID"])]
             case "add":
@@ -83,7 +84,7 @@ def three_servers(monkeypatch: pytest.MonkeyPatch, *, lose: str = "") -> etcd.Et
                 pass
         return {"members": [*listed.values()]}
 
-    monkeypatch.setattr(etcd, "post_json", answer)
+    monkeypatch.setattr(gateway, "send", answer)
     system = etcd.Etcd()
     system.nodes = tuple(cast(Node, Server(name)) for name in ("shop_1", "shop_2", "shop_3"))
     return system

@@ -1,0 +1,84 @@
+"""The streams and consumers of NATS JetStream, as its API reference describes them.
+
+The methods have no bodies, because JetStream does not promise that these requests are linearizable: the metadata, each
+stream and each consumer are Raft groups of their own. capsize checks that the servers agree and keep their state.
+"""
+
+from __future__ import annotations
+
+from capsize.spec import Spec, command, query, seen, unique
+
+STREAMS = ["a", "b", "c"]
+CONSUMERS = ["first", "second"]
+SUBJECTS = ["x", "y", "z"]
+LIMITS = [-1, 1, 20, 1000]
+"""-1 means no limit."""
+
+
+class Streams(Spec, one_state=True):
+    """Create, fill, consume and delete JetStream's streams."""
+
+    @command(stream=STREAMS, max_msgs=LIMITS, max_msgs_per_subject=LIMITS, weight=0.5)
+    def create_stream(self, stream: str, max_msgs: int = -1, max_msgs_per_subject: int = -1) -> None:
+        """Create a stream that drops its oldest messages at these limits."""
+
+    @command(stream=STREAMS, max_msgs=LIMITS, max_msgs_per_subject=LIMITS, weight=0.05)
+    def update_stream(self, stream: str, max_msgs: int = -1, max_msgs_per_subject: int = -1) -> None:
+        """Change a stream's limits."""
+
+    @command(stream=STREAMS, weight=0.03)
+    def delete_stream(self, stream: str) -> None:
+        """Delete a stream with its messages and consumers."""
+
+    @command(stream=STREAMS, subject=SUBJECTS, text=unique("message {}"), weight=5)
+    def publish(self, stream: str, subject: str, text: str) -> None:
+        """Add a message. The answer has its sequence number."""
+
+    @command(stream=STREAMS, seq=seen("publish.seq"), weight=0.3)
+    def delete_message(self, stream: str, seq: int) -> None:
+        """Delete one message."""
+
+    @command(stream=STREAMS, subject=SUBJECTS, keep=[0, 1, 10], weight=0.05)
+    def purge(self, stream: str, subject: str | None = None, keep: int = 0) -> None:
+        """Delete the messages of a stream or of one subject, except for the newest `keep`."""
+
+    @command(
+        stream=STREAMS,
+        consumer=CONSUMERS,
+        subject=SUBJECTS,
+        deliver_policy=["all", "last", "new"],
+        max_ack_pending=LIMITS,
+        weight=0.3,
+    )
+    def put_consumer(
+        self, stream: str, consumer: str, subject: str = "*", deliver_policy: str = "all", max_ack_pending: int = 1000
+    ) -> None:
+        """Create a durable pull consumer, or change it."""
+
+    @command(stream=STREAMS, consumer=CONSUMERS, weight=0.05)
+    def delete_consumer(self, stream: str, consumer: str) -> None:
+        """Delete a consumer."""
+
+    @command(stream=STREAMS, consumer=CONSUMERS, reply=["+ACK", "-NAK", "+TERM"], weight=2)
+    def fetch(self, stream: str, consumer: str, reply: str | None = None) -> None:
+        """Take a consumer's next message. Without a reply it stays unacknowledged."""
+
+    @query(weight=0.3)
+    def stream_names(self) -> None:
+        """List the streams."""
+
+    @query(stream=STREAMS, weight=0.3)
+    def stream_info(self, stream: str) -> None:
+        """Return a stream's limits and counts."""
+
+    @query(stream=STREAMS, consumer=CONSUMERS, weight=0.3)
+    def consumer_info(self, stream: str, consumer: str) -> None:
+        """Return a consumer's settings and counts."""
+
+    @query(stream=STREAMS, subject=SUBJECTS, weight=0.3)
+    def last_message(self, stream: str, subject: str) -> None:
+        """Return the newest message of a subject."""
+
+    @query(stream=STREAMS, local=True)
+    def local_copy(self, stream: str) -> None:
+        """Return what one server's monitoring page says of its copy of a stream and its consumers."""
