@@ -107,6 +107,7 @@ def replay_as_data(replay: Replay, root: Path, path: Path) -> dict[str, Any]:
         "anomaly": replay.anomaly,
         "came_back": replay.came_back,
         "changed": replay.has_changed,
+        "runs": replay.runs,
         "clean_runs": replay.clean,
         "needed_runs": replay.needed,
         "uncounted_runs": replay.doubtful,
