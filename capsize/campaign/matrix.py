@@ -16,6 +16,7 @@ from typing import Any
 from capsize.analysis.ignoring import Ignored
 from capsize.campaign.family_table import count_families
 from capsize.campaign.hunt.tried import Tried
+from capsize.campaign.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.campaign.workers import InProcess, Workers, in_order
 from capsize.campaign.workload_check import describe, find_unusable
 from capsize.cluster.backends.choose import backend_for_run, try_node_image
@@ -39,6 +40,7 @@ from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.runner import Finished, run
 from capsize.text.formatting import terminal_line
+from capsize.workloads.framework.loading import default_workload
 
 logger = logging.getLogger(__name__)
 
@@ -95,6 +97,8 @@ def matrix(
                 base, system=system, workload=workload, faults=chosen, seed=seed, options=options, nodes=nodes
             )
             config = replace(config, then=options_of(system, systems, base.then, flag="--then"))
+            if not is_given(base, "workload") and workload == base.workload:
+                config = replace(config, workload=default_workload(load(system)) or workload)
             configs.append(choose_for_campaign(config, number, supports_workload) if chosen == (DEFAULT,) else config)
     for config in configs[: len(systems) * len(workloads) * len(faults)]:
         plan_run(config)
@@ -177,6 +181,7 @@ def execute(
     file = CampaignFile(root, configs[0].seed, argv, len(configs))
     task = OneRun(root, tuple(argv), file.name, listener, open_backend)
     tried = {config.system: Tried() for config in configs}
+    has_noted = False
     with interruptible() as interruption:
         interruption.gentle = True
 
@@ -207,6 +212,9 @@ def execute(
                 folder = root / finished.folder.parent.name / finished.folder.name
                 report = finished.report and folder / finished.report.name
                 outcome = RunOutcome(config, replace(finished, folder=folder, report=report))
+                if not has_noted and finished.verdict.valid is False and may_have_shared(folder, workers.size):
+                    has_noted = True
+                    listener.log(PARALLEL_NOTE)
                 with suppress(StoreError):
                     for sentence in tried[config.system].add_faults(folder):
                         listener.log(f"{'left out' if config.has_default_faults else 'warning':<9} {sentence}")

@@ -19,6 +19,7 @@ from capsize.cluster.client import BoundedClient
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import Node
+from capsize.cluster.probe_requests import ProbeRequests
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError, DefiniteError, NotLeader, in_words
 from capsize.history.operation import Invocation
@@ -91,7 +92,7 @@ def _try_all(cluster: Cluster, config: RunConfig, names: Sequence[str]) -> Itera
         workload.fit(system)
         return workload
 
-    fit(config.workload)
+    cluster.probe_requests = ProbeRequests(system, fit(config.workload))
     cluster.prepare(frozenset())
     cluster.start()
     cluster.wait_ready(max(READY_S, config.recovery_timeout_s))

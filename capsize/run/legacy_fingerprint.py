@@ -1,6 +1,7 @@
 """The fingerprints that release 0.6 computed. Its findings have them, and can be compared with nothing else.
 
 Do not improve this file: if a digest changes, the unchanged program of a stored finding counts as changed.
+Copies of containers always do, because their digest included the image of capsize's own nodes.
 """
 
 from __future__ import annotations
@@ -25,7 +26,6 @@ from capsize.run.fingerprint import CLUSTER_PACKAGE, combine_digests, digests_of
 
 LAUNCHERS = {
     CLUSTER_PACKAGE / "network" / "attach.py": "d19a6406c364fb765cc1a525f66c5a23ccb7ca081cec81e586f7d450529aef9a",
-    CLUSTER_PACKAGE / "loading" / "entrypoint.py": "54f9ea80aca53944fe59b4b6ef090aafb3997695dad3b1a3bedbff6afb11aebb",
 }
 """capsize's own files that counted, with the digests that they had."""
 

@@ -30,6 +30,7 @@ from capsize.campaign.hunt.search import Search
 from capsize.campaign.hunt.state import HuntState
 from capsize.campaign.hunt.status import status_line
 from capsize.campaign.hunt.triage import JobResult, Repetition, Triage
+from capsize.campaign.parallel_note import PARALLEL_NOTE, may_have_shared
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess, Workers
@@ -178,7 +179,10 @@ class Hunt:
                     self._start_jobs(limits, workers, interruption)
             if end_reason and not self._running:
                 return end_reason
+            known, side_by_side = len(self.findings), len(self._running)
             self._collect_jobs(interruption)
+            if any(may_have_shared(new.run(new.first), side_by_side) for new in self.findings[known:]):
+                self._log(PARALLEL_NOTE)
             self.state.seconds = time.monotonic() - began_s
             self._process_results(interruption)
             if self._has_new_run:
