@@ -212,7 +212,7 @@ def execute(
                 folder = root / finished.folder.parent.name / finished.folder.name
                 report = finished.report and folder / finished.report.name
                 outcome = RunOutcome(config, replace(finished, folder=folder, report=report))
-                if not has_noted and finished.verdict.valid is False and may_have_shared(folder, workers.size):
+                if not has_noted and may_have_shared(folder, workers.size):
                     has_noted = True
                     listener.log(PARALLEL_NOTE)
                 with suppress(StoreError):

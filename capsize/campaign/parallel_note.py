@@ -11,8 +11,9 @@ PARALLEL_NOTE = "note      several runs ran at a time; if your servers share a f
 
 
 def may_have_shared(run: Path, workers: int) -> bool:
-    """Return whether the user's servers ran as processes of this machine, beside those of other runs."""
+    """Return whether a run failed while the user's servers ran as local processes, beside those of other runs."""
     if workers <= 1:
         return False
-    facts = StoredRun.read(run).facts
-    return facts.child("backend").text("name") == "local" and is_users_own(facts.child("config").text("system"))
+    stored = StoredRun.read(run)
+    is_local = stored.facts.child("backend").text("name") == "local"
+    return stored.verdict.valid is False and is_local and is_users_own(stored.facts.child("config").text("system"))
