@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import abstractmethod
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, nullcontext
 
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
@@ -23,24 +23,27 @@ class RunsImages(System):
     def node_image(self, then: System | None) -> str:
         """Return the image of the nodes. It has the files of this system's images, and those of `then`."""
 
-    @abstractmethod
     def host_names(self) -> Sequence[Sequence[str]]:
         """Return the further DNS names of each node, in the order of the nodes; () if there are none."""
+        return ()
 
-    @abstractmethod
     def starting(self, start: Start) -> AbstractContextManager[Start]:
         """Provide a function for the first start of each node: it waits for the node's dependencies, then starts it.
 
         Jobs and health checks run meanwhile. The end of the block waits for the jobs.
         """
+        return nullcontext(start)
 
-    @abstractmethod
+    def has_jobs(self) -> bool:
+        """Return whether there are jobs or health checks. Either may be what forms the cluster."""
+        return False
+
     def repeat_jobs(self) -> None:
         """Run the jobs and health checks that form the cluster again, after all nodes have started without data."""
 
-    @abstractmethod
     def differences(self) -> Mapping[str, Sequence[str]]:
         """Return what the copies lack compared with their originals, each with the names of the affected nodes."""
+        return {}
 
     @abstractmethod
     def image_digests(self) -> Sequence[str]:

@@ -10,6 +10,7 @@ from concurrent.futures import Future
 
 from capsize.cluster.client import in_background
 from capsize.cluster.node import Node
+from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import System
 from capsize.errors import BackendError, CapsizeError, in_words
 
@@ -37,31 +38,36 @@ class ClusterSetUp:
     def _wanted(self) -> bool:
         return "set_up_cluster" in self._system.capabilities()
 
-    def begin(self) -> None:
-        """Set the cluster up as soon as all nodes run, unless that is under way."""
-        if self._wanted and (self._running is None or self._running.done()):
+    def begin(self, *, with_jobs: bool = False) -> None:
+        """Set the cluster up as soon as all nodes run, unless that is under way. At the first start, jobs have run."""
+        if (self._wanted or with_jobs) and (self._running is None or self._running.done()):
             self.problem = "the set-up waits for all nodes to run"
-            self._running = in_background("set-up", self._repeat)
+            self._running = in_background("set-up", lambda: self._repeat(with_jobs=with_jobs))
 
     def before_restart(self) -> None:
         """Begin the set-up again if no node runs, and none has data."""
-        if self._wanted:
+        with_jobs = isinstance(self._system, RunsImages) and self._system.has_jobs()
+        if self._wanted or with_jobs:
             with self._lock:
                 if not any(node.process().alive for node in self._nodes) and all(map(_is_empty, self._nodes)):
-                    self.begin()
+                    self.begin(with_jobs=with_jobs)
 
     def stop(self) -> None:
         """Make no further attempt."""
         self._stopped.set()
 
-    def _repeat(self) -> None:
+    def _repeat(self, *, with_jobs: bool) -> None:
         failure = ""
         deadline = time.monotonic() + max(WITHIN_S, self._system.start_timeout_s)
         while time.monotonic() < deadline:
             try:
                 if all(node.process().alive for node in self._nodes):
                     self.problem = failure or "the set-up has not ended"
-                    self._system.set_up_cluster(self._client_nodes[0])
+                    if with_jobs and isinstance(self._system, RunsImages):
+                        self._system.repeat_jobs()
+                        with_jobs = False
+                    if self._wanted:
+                        self._system.set_up_cluster(self._client_nodes[0])
                     self.problem = ""
                     return
             except Exception as error:  # the adapter may raise anything while the servers start

@@ -81,6 +81,8 @@ class DockerBackend(Backend):
         self.base = base
         self.container: Mapping[str, Any] = {}
         self.image = ""
+        self.image_id = ""
+        """The id of the node image, if an adapter class has its own."""
         self.node_names: Sequence[str] = ()
         self._aliases: Sequence[Sequence[str]] = ()
         self._asked = disk
@@ -127,12 +129,16 @@ class DockerBackend(Backend):
                 system.prepare_images()
 
     def fit(self, system: System, then: System | None = None) -> None:
-        self.container, self.image, self.node_names = system.container, system.image, system.node_names
+        self.image, self.node_names = system.image, system.node_names
         if isinstance(system, RunsImages):
             with docker_errors(f"docker: cannot copy the images of {system.name}"):
                 self.image, self._aliases = system.node_image(then), system.host_names()
         elif then is not None and then.image != system.image:
             raise Refused("--then: a node cannot change its Docker image; let `install` upload what changes")
+        elif self.image:
+            with contextlib.suppress(docker.errors.ImageNotFound):  # `create` reports it
+                self.image_id = self._client.api.inspect_image(self.image)["Id"]
+        self.container = system.container
 
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
         self._manifest = RunManifest.open(self.label)

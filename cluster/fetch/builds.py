@@ -63,6 +63,14 @@ def once_for_command(setting: object, make: Callable[[], Any]) -> Any:
         return json.loads(result.read_text())
 
 
+def result_for_command(setting: object) -> Any:
+    """Return what `once_for_command` has made for this setting; None if it has not finished."""
+    if (shared := command_folder()) is not None:
+        with contextlib.suppress(FileNotFoundError, ValueError):
+            return json.loads((shared / digest(setting) / "result.json").read_text())
+    return None
+
+
 def run_build(
     what: str,
     argv: Sequence[str],

@@ -35,19 +35,20 @@ def from_image(name: str, member: str) -> Path:
     """
     program = posixpath.basename(member)
     with _engine(f"the image {name}") as client:
-        image = _image(client, name)
+        image = pulled_image(client, name)
 
         def fill(work: Path) -> None:
-            with _container(client.api, image["Id"], ["true"]) as container:
+            with temporary_container(client.api, image["Id"], ["true"]) as container:
                 paths = _candidates(image.get("Config") or {}, member)
-                if not any(_copy_file(client.api, container, path, work / program) for path in paths):
+                if not any(copy_file(client.api, container, path, work / program) for path in paths):
                     raise AdapterError(f"the image {name} has no {member} as its entry point, on its PATH or in /")
 
         folder = f"image/{program}-{image['Id'].rpartition(':')[2][:12]}"
         return find_member(once(folder, fill, doing=f"copying {program} out of the image {name}"), program, name)
 
 
-def _image(client: Any, name: str) -> Any:
+def pulled_image(client: Any, name: str) -> Any:
+    """Return what the engine knows about an image; pull it if it is missing."""
     with contextlib.suppress(docker.errors.NotFound):
         return client.api.inspect_image(name)
     if mirror_setting() is not None:
@@ -69,7 +70,7 @@ def _candidates(config: dict[str, Any], member: str) -> list[str]:
     return [*started, *(posixpath.join("/", each, member) for each in folders)]
 
 
-def _copy_file(api: Any, container: str, path: str, target: Path) -> bool:
+def copy_file(api: Any, container: str, path: str, target: Path) -> bool:
     """Copy a file of a container, following links; return False if there is no such file."""
     for _ in range(MAX_LINKS):
         try:
@@ -132,7 +133,7 @@ def apt_in_container(name: str) -> Generator[ContainerApt]:
         raise FetchError(what, reason, "; use --backend docker, or run capsize on a machine like the nodes")
     with _engine(f"{what} without a fitting apt on this machine") as client:
         lifetime = ["sleep", str(int(3 * FETCH_TIMEOUT_S))]
-        with _container(client.api, node_image(client), lifetime) as container:
+        with temporary_container(client.api, node_image(client), lifetime) as container:
             client.api.start(container)
             apt = ContainerApt(client.api, container, nodes.arch)
             apt.update(what)
@@ -152,7 +153,7 @@ def _engine(what: str) -> Generator[Any]:
 
 
 @contextlib.contextmanager
-def _container(api: Any, image: str, command: Sequence[str]) -> Generator[str]:
+def temporary_container(api: Any, image: str, command: Sequence[str]) -> Generator[str]:
     """Create a container and remove it afterwards. Its labels let `capsize cleanup` do so if this process is killed."""
     labels = {RUN_LABEL: f"files-{os.getpid()}", OWNER_LABEL: str(ProcessIdentity.this())}
     container = api.create_container(image, list(command), labels=labels)["Id"]

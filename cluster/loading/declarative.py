@@ -12,7 +12,7 @@ import subprocess
 import sys
 import tempfile
 import weakref
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, cached_property
 from itertools import chain
@@ -25,7 +25,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.fetch.command_scope import command_folder
 from capsize.cluster.loading.built_files import build_files
 from capsize.cluster.loading.declarations import REQUESTS
-from capsize.cluster.loading.node_tables import arguments_of, node_table, node_tables, own_port, port_names
+from capsize.cluster.loading.node_tables import arguments_of, has_image, node_table, node_tables, own_port, port_names
 from capsize.cluster.loading.requested_hooks import HookRequests
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.json_lines import JsonLinesClient, LineClient, ProgramClient
@@ -104,25 +104,37 @@ class DescribedSystem(System):
             mode = 0o755 if source.is_file() and source.stat().st_mode & 0o100 else 0o644
             node.upload(source, f"{node.install_dir}/{source.name}", mode=mode)
         for name, text in self._table(node)["configs"].items():
-            node.upload(fill(text, self._values_with_peers(node)).encode(), f"{node.install_dir}/{name}")
+            node.upload(fill(text, self._values_with_peers(node)).encode(), config_path(node, name))
 
     def command(self, node: Node) -> Command:
         table = self._table(node)
         values = self._values_with_peers(node)
         joins = node.name in self._joined or (self.one_founder and node.name != self.nodes[0].name)
-        words = [*table["command"], *table.get("joining" if joins else "founding", [])]
+        words = [*table.get("command", []), *table.get("joining" if joins else "founding", [])]
         if node.name in self._forced and node.process().pid == self._forced[node.name]:
             words += table.get("alone", [])
         argv = [fill(argument, values) for argument in words]
-        if node.role is None and not any("{peers}" in word or "{members}" in word for word in arguments_of(table)):
+        texts = arguments_of(table)
+        if has_image(table):  # images often take their peers from the environment
+            texts += map(str, table["env"].values())
+        if not table.get("command"):
+            argv = [*self._default_command(node), *argv]
+        if node.role is None and not any("{peers}" in word or "{members}" in word for word in texts):
             argv += chain(*(self._peer_arguments(peer, node, values) for peer in self.nodes if peer.name != node.name))
         env = {str(name): fill(str(value), values) for name, value in table["env"].items()}
         cwd = fill(table["cwd"], values) if "cwd" in table else None
         command = self.started(node, Command(tuple(argv), env, cwd, str(table.get("log", "node.log"))))
         command = replace(command, stacks=self._stacks(node))
-        if table.get("init"):
-            command = command.with_init([fill(argument, values) for argument in table["init"]], node.data_dir)
+        command = self._launched(node, command, [fill(argument, values) for argument in table.get("init", [])])
         return command.as_service() if table.get("service") else command
+
+    def _default_command(self, node: Node) -> Sequence[str]:
+        """Return the command of a node whose table has none."""
+        return ()
+
+    def _launched(self, node: Node, command: Command, init: Sequence[str]) -> Command:
+        """Return what the agent starts, so that `command` runs, and `init` before it if the node has no data."""
+        return command.with_init(init, node.data_dir) if init else command
 
     def _stacks(self, node: Node) -> tuple[str, ...]:
         """Return the command `node.stacks`; the agent fills in {pid}."""
@@ -166,7 +178,10 @@ class DescribedSystem(System):
 
     def commands(self) -> Iterable[Command]:
         """Return how the user starts the servers, with placeholders."""
-        return [Command(tuple(table["command"]), env=table["env"]) for table in node_tables(self.description).values()]
+        return [
+            Command(tuple(table.get("command", ())), env=table["env"])
+            for table in node_tables(self.description).values()
+        ]
 
     def started(self, node: Node, command: Command) -> Command:
         """Return the command for the next start of `node`, here the user's own one."""
@@ -224,7 +239,7 @@ class DescribedSystem(System):
 
     def _why_no_clock(self) -> str:
         """Return why the server's clock cannot be set; "" if it can, or if `build` has not made the server yet."""
-        programs = {str(command.argv[0]).removeprefix("{install}/") for command in self.commands()}
+        programs = {str(each.argv[0]).removeprefix("{install}/") for each in self.commands() if each.argv}
         servers = [path.resolve() for path in self._files if path.name in programs and path.is_file()]
         for server in servers:
             if why := _why_not_preloaded(str(server), server.stat().st_mtime_ns):
@@ -329,6 +344,11 @@ class WithOwnClients(DescribedSystem):
 def _why_not_preloaded(program: str, built_ns: int) -> str:
     """Cache the answer for each build: every fault of a hunt needs it, and it takes reading the whole program."""
     return why_not_preloaded(program, "")
+
+
+def config_path(node: Node, name: str) -> str:
+    """Return where a node has a file of `configs`. In an image, `name` may be an absolute path."""
+    return f"{node.install_dir}/{name.replace('/', '%')}"
 
 
 def options_of(table: Mapping[str, Any]) -> dict[str, list[str]]:

@@ -7,12 +7,21 @@ from typing import Any
 
 MERGED = ("env", "configs")
 """The tables to which a role adds entries. Its other keys replace those of `[node]`."""
+IMAGE_KEYS = ("image", "dockerfile")
 
 
 def node_table(description: Mapping[str, Any], role: str | None) -> dict[str, Any]:
     """Return the keys of `[node]` as they hold for one role; None is the role of a system without roles."""
     shared, own = description.get("node", {}), description.get("roles", {}).get(role, {})
-    return {**shared, **own, **{key: {**shared.get(key, {}), **own.get(key, {})} for key in MERGED}}
+    table = {key: value for key, value in {**shared, **own}.items() if key not in IMAGE_KEYS}
+    image = next(filter(has_image, (own, shared)), description)
+    table |= {key: image[key] for key in IMAGE_KEYS if image.get(key)}
+    return table | {key: {**shared.get(key, {}), **own.get(key, {})} for key in MERGED}
+
+
+def has_image(table: Mapping[str, Any]) -> bool:
+    """Return whether a table names an image or a Dockerfile."""
+    return any(table.get(key) for key in IMAGE_KEYS)
 
 
 def node_tables(description: Mapping[str, Any]) -> dict[str | None, dict[str, Any]]:

@@ -34,7 +34,8 @@ from capsize.cluster.loading.builtin_client import PORTS, WithKnownClients, fact
 from capsize.cluster.loading.check import validate
 from capsize.cluster.loading.declarations import ATTRIBUTES, CONSTANTS, REQUESTS
 from capsize.cluster.loading.declarative import LEFT_OUT, PLACEHOLDER, DescribedSystem, WithOwnClients, options_of
-from capsize.cluster.loading.node_tables import container_names, node_tables, port_names
+from capsize.cluster.loading.image_keys import Dockerfile, default_containers, image_problems, needs_docker
+from capsize.cluster.loading.node_tables import container_names, has_image, node_tables, port_names
 from capsize.cluster.loading.requested_hooks import requested
 from capsize.cluster.loading.typed_values import WrongValueError, convert
 from capsize.cluster.roles import Role
@@ -52,6 +53,9 @@ TOP_KEYS: Mapping[str, Any] = {
     "roles": dict[str, dict[str, Any]],
     "direct": list[Any],
     "containers": list[Any],
+    "dockerfile": str | Dockerfile,
+    "compose": str | list[str],
+    "jobs": list[str],
     "node": dict[str, Any],
     "client": dict[str, Any],
     "options": dict[str, Any],
@@ -69,6 +73,8 @@ NODE_KEYS: Mapping[str, Any] = {
     "cwd": str,
     "log": str,
     "service": bool,
+    "image": str,
+    "dockerfile": str | Dockerfile,
     "stacks": list[Any],
 }
 ROLE_KEYS: Mapping[str, Any] = {
@@ -101,10 +107,12 @@ def load(path: Path | str) -> type[System]:
         table = tomllib.loads(read_given(path, "--system"))
     except (tomllib.TOMLDecodeError, RecursionError) as error:
         raise AdapterError(f"{path} is not valid TOML: {error}") from None
-    problems = _key_problems(table) or _role_problems(table) or _reference_problems(table)
+    problems = _key_problems(table) or _role_problems(table) or image_problems(table) or _reference_problems(table)
     if not problems:
         if containers := container_names(table):
             table["containers"] = containers
+        elif "compose" in table:
+            table["containers"] = default_containers(table, path.resolve().parent)
         hooks = _hooks(table)
         body = {**_attributes(table), **hooks, "own_hooks": frozenset(hooks), "description": table}
         body |= {"folder": path.resolve().parent, "__doc__": f"Described in {path}."}
@@ -120,9 +128,13 @@ def load(path: Path | str) -> type[System]:
 def _bases(table: Mapping[str, Any]) -> tuple[type[DescribedSystem], ...]:
     bases: list[type[DescribedSystem]] = []
     if table.get("containers"):
-        from capsize.cluster.loading.containers import ContainedSystem  # here: it imports docker
+        from capsize.cluster.loading.containers import CopiedSystem  # here: it imports docker
 
-        bases.append(ContainedSystem)
+        bases.append(CopiedSystem)
+    elif any(map(has_image, node_tables(table).values())):
+        from capsize.cluster.loading.image_system import ImageSystem
+
+        bases.append(ImageSystem)
     if table["client"].get("workloads"):
         bases.append(WithOwnClients)
     if table["client"].get("system"):
@@ -152,6 +164,11 @@ def _attributes(table: Mapping[str, Any]) -> dict[str, Any]:
             for name, role in table.get("roles", {}).items()
         },
     }
+    if needs_docker(table):
+        implied["only_on"] = "docker"
+    if containers:
+        why = "a start script may hide a server whose clock cannot be shifted"
+        implied["unfair"] = {"clock": why, **stated.pop("unfair", {})}
     if table["client"].get("system"):
         implied |= facts_of(table["client"], implied)
         if not containers:  # another server that speaks the same protocol may have many Raft groups
@@ -193,7 +210,8 @@ def _key_problems(table: Mapping[str, Any]) -> list[str]:
     if not table.get("name"):
         problems.append("name is missing")
     node, client = (part if isinstance(part := table.get(key), dict) else {} for key in ("node", "client"))
-    if not node.get("command") and not table.get("roles") and ("node" in table or not table.get("containers")):
+    is_copied = "compose" in table or (table.get("containers") and node.keys() <= {"stacks"})
+    if not (node.get("command") or table.get("roles") or is_copied or has_image(table) or has_image(node)):
         problems.append("node.command is missing")
     if not (client.get("command") or client.get("port") or client.get("system")):
         problems.append("client.command is missing, or client.port")
@@ -212,15 +230,16 @@ def _role_problems(table: Mapping[str, Any]) -> list[str]:
     problems += [f"roles: {name} is named twice" for name in sorted(set(containers)) if containers.count(name) > 1]
     for name, role in roles.items():
         where = f"roles.{name}."
-        if containers:
+        if containers or "compose" in table:
             if not role.get("containers"):
                 problems.append(f"{where}containers is missing; either all roles have containers, or none")
-            unused = sorted(role.keys() & {"count", *NODE_KEYS})
+            unused = sorted(role.keys() & {"count", *NODE_KEYS} - {"stacks"})
             problems += [f"{where}{key} has no effect beside containers" for key in unused]
         else:
             if not role.get("count"):
                 problems.append(f"{where}count is missing; expected 1 or more")
-            if not node_tables(table)[name].get("command"):
+            node = node_tables(table)[name]
+            if not node.get("command") and not has_image(node):
                 problems.append(f"{where}command is missing")
         problems += _port_problems(role, where)
     return problems + _port_problems(table, "")
@@ -290,7 +309,7 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
     if table.get("roles"):
         anywhere.add("role")
     on_controller = set(anywhere)
-    if any(node.get("command") for node in nodes.values()):
+    if any(node.get("command") or has_image(node) for node in nodes.values()):
         on_controller |= {"members", *(f"members.{role}" for role in _listable_roles(table))}
     for role in nodes:
         problems += _node_problems(table, role, anywhere - {f"reach.{port}" for port in ports})
@@ -317,7 +336,7 @@ def _node_problems(table: Mapping[str, Any], role: str | None, anywhere: set[str
     problems = [
         f"{prefix}configs: {name!r} is not a plain file name"
         for name in node["configs"]
-        if name != Path(name).name or name in ("", "..")
+        if (name != Path(name).name or name in ("", "..")) and not (has_image(node) and name.startswith("/"))
     ]
     texts = {key: node.get(key, []) for key in ("command", "init", "founding", "joining", "alone")}
     texts |= {"configs": node["configs"].values(), "env": node["env"].values(), "cwd": [node.get("cwd", "")]}

@@ -11,7 +11,7 @@ import click
 
 from capsize.cli import options
 from capsize.cluster.backends.cleanup import cleanup as sweep
-from capsize.cluster.loading.container_images import remove_images
+from capsize.cluster.containers.node_image import remove_images
 from capsize.config import Ssh, check_backend_options
 from capsize.text.formatting import terminal_line
 

@@ -40,6 +40,8 @@ class Firewall:
         self.shapes: dict[str, dict[str, Any]] = {}
         self.restricted: tuple[str, list[str]] = ("", [])
         self.shaper: Helper | None = None
+        self.fixed: dict[str, str] = {}
+        """The real address of a node -> the fixed one that servers see instead."""
 
     @request("network", within_s=30.0)
     def prepare(self) -> None:
@@ -58,6 +60,33 @@ class Firewall:
             run(["iptables", "-w", "-I", "INPUT", "-j", self.chain])
         self.ready = True
 
+    @request("network", within_s=30.0)
+    def translate(self, own: str, fixed: dict[str, str]) -> None:
+        """Let the server see fixed addresses: real address -> "172.20.0.11/24". `own` is its real one.
+
+        Packets between nodes keep the real addresses. So faults work as usual, and the user's own network and
+        other runs can have the same fixed addresses.
+        """
+        if self.fixed:
+            return
+        self.fixed = {real: address.partition("/")[0] for real, address in fixed.items()}
+        rules = ""
+        for real, address in self.fixed.items():
+            if real == own:
+                rules += f"-A PREROUTING -d {real} -j DNAT --to-destination {address}\n"
+                rules += f"-A POSTROUTING -s {address} ! -o lo -j SNAT --to-source {real}\n"
+            else:
+                rules += f"-A OUTPUT -d {address} -j DNAT --to-destination {real}\n"
+                rules += f"-A INPUT -s {real} -j SNAT --to-source {address}\n"
+        run(["iptables-restore", "-w", "--noflush"], feed=f"*nat\n{rules}COMMIT\n")
+        if own in fixed:  # it must be the first address of the interface
+            _, device, _, real = run(["ip", "-o", "address", "show", "to", own]).split()[:4]
+            changes = (("add", fixed[own]), ("del", real), ("add", real))
+            lines = [f"address {action} {address} dev {device}" for action, address in changes]
+            routes = run(["ip", "route", "show", "default"]).splitlines()
+            lines += [f"route replace {route} src {self.fixed[own]}" for route in routes]
+            run(["ip", "-batch", "-"], feed="\n".join(lines) + "\n")
+
     @request("network")
     def drop(self, sources: list[str], severed: list[str]) -> None:
         """Drop packets from `sources`; reset connections with those in `severed` at their next packet.
@@ -67,7 +96,8 @@ class Firewall:
         self.severed = [f"-s {peer} -p tcp" for peer in severed if peer in sources]
         self.severed += [
             f"-s {peer} -p tcp --sport {peer_port} --dport {own_port}"
-            for peer, peer_port, own_port in _connections({*severed} - {*sources})
+            for peer in sorted({*severed} - {*sources})
+            for _, peer_port, own_port in _connections({peer, self.fixed.get(peer, peer)})
         ]
         self.apply(list(sources), self.shapes)
 

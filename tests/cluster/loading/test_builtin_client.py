@@ -7,7 +7,8 @@ from typing import Any, cast
 
 import pytest
 
-from capsize.cluster.loading.containers import Container
+from capsize.cluster.containers.container import read_container
+from capsize.cluster.containers.mounted_files import HostFiles
 from capsize.cluster.loading.find import load, make
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.json_lines import ProgramClient
@@ -97,11 +98,10 @@ def test_disk_faults_need_the_data_on_a_disk_that_capsize_controls(
     file = tmp_path / "system.toml"
     file.write_text(f'name = "mine"\ncontainers = ["a-1"]\n[client]\n{client}\n')
     system: Any = load(str(file))()
-    server = Container(
-        name="a-1", image="", hostname="a", names=(), argv=("etcd", "--name=n1"), env={}, cwd="/srv", volumes=volumes
-    )
-    system.containers = [server]
-    assert system._data(server) == data
+    config = {"Image": "etcd", "Hostname": "a", "Cmd": ["etcd", "--name=n1"], "WorkingDir": "/srv", "Volumes": volumes}
+    facts = {"Name": "a-1", "Image": "7", "Config": config, "HostConfig": {}, "Mounts": []}
+    system._read_containers = lambda: ([read_container("a-1", facts, HostFiles(()))], [])
+    assert [mount.target for mount in system.containers[0].mounts] == [*volumes, *filter(None, [data])]
     assert ("a-1 has no volume" in system.refuses("docker").get("power", "")) is (not data and not volumes)
 
 

@@ -70,7 +70,8 @@ def test_what_compose_made_is_found_copied_and_hurt(
     system = make("capsize-tests/system.toml", {})
     system.prepare()
     backend = DockerBackend(f"contained-{os.getpid()}")
-    backend.container, backend.image = system.container, system.image
+    backend.prepare_images(system)
+    backend.fit(system)
     cluster = Cluster(system, backend, backend.create(3))
     try:
         cluster.start()
@@ -85,7 +86,7 @@ def test_what_compose_made_is_found_copied_and_hurt(
         assert found.count(0) >= 2
     finally:
         backend.destroy()
-        docker.from_env().images.remove(system.image)
+        docker.from_env().images.remove(backend.image)
     assert {docker.from_env().containers.get(name).status for name in composed} == {"created"}
 
 
@@ -144,7 +145,6 @@ print(json.dumps({
 @pytest.mark.realtime
 @pytest.mark.docker
 @pytest.mark.slow
-@pytest.mark.xdist_group("builds and removes the same image")
 @pytest.mark.parametrize("disk", ["plain", "auto"])
 def test_a_copied_server_has_what_docker_gives_the_first_one(tmp_path: Path, disk: str) -> None:
     """The same program says what it finds: first in its own container, then in the copy."""
@@ -178,16 +178,16 @@ def test_a_copied_server_has_what_docker_gives_the_first_one(tmp_path: Path, dis
         )
         system = make(str(tmp_path / "system.toml"), {})
         system.prepare()
-        backend.container, backend.image = system.container, system.image
+        backend.prepare_images(system)
+        backend.fit(system)
         (node,) = system.nodes = tuple(backend.create(1))
         system.install(node)
         command = system.command(node)
         done = node.run(command.argv)
-        copy = json.loads(done.out)
+        copy = json.loads(done.out.splitlines()[0])
     finally:
         backend.destroy()
         first.remove(force=True, v=True)
-        client.images.remove(backend.image)
     assert copy["env"] == own["env"]
     assert own["env"]["HOSTNAME"] == "raft-1"
     assert own["env"]["HOME"] == "/var/backups"

@@ -6,15 +6,14 @@ Writing several hundred MB into each node, and removing them again, took longer 
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import hashlib
 import io
-import os
 import tarfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from capsize.cluster.fetch.announce import announced
+from capsize.cluster.fetch.builds import locked
 from capsize.cluster.fetch.packages import cache_dir
 from capsize.errors import BackendError
 
@@ -23,7 +22,10 @@ if TYPE_CHECKING:
 
 FOLDER = "/capsize/images"
 OF = "capsize.copies"
-"""Label of such an image: the containers that it was made for."""
+"""Label of such an image: the names of the images whose files it has."""
+BUILT = "capsize-build"
+"""The repository of the images that capsize builds from the user's Dockerfiles."""
+OWN_TAGS = ("capsize-node:", f"{BUILT}:")
 
 
 def files_of(image: str) -> str:
@@ -31,10 +33,10 @@ def files_of(image: str) -> str:
     return f"{FOLDER}/{_short(image)}"
 
 
-def node_image_with(images: Iterable[str], *, containers: Iterable[str]) -> str:
-    """Return the tag of a node image with the files of all `images`; make it unless Docker has it.
+def node_image_with(images: Mapping[str, str]) -> str:
+    """Return the tag of a node image with the files of all `images` (id -> name); make it unless Docker has it.
 
-    Then remove the one that was made for the same `containers` before, since their image has changed.
+    Then remove the one that was made for the same names before, since they stand for other images now.
     """
     import docker.errors
 
@@ -42,28 +44,24 @@ def node_image_with(images: Iterable[str], *, containers: Iterable[str]) -> str:
     from capsize.cluster.backends.docker_engine import connect, node_image
 
     client = connect(REMOVED_WITHIN_S)
-    plain, wanted, names = node_image(client), sorted(set(images)), ",".join(sorted(containers))
+    plain, wanted, names = node_image(client), sorted(images), ",".join(sorted(set(images.values())))
     tag = f"{plain}-{hashlib.sha256(repr(wanted).encode()).hexdigest()[:12]}"
     cache_dir().mkdir(parents=True, exist_ok=True)
-    lock = os.open(cache_dir(), os.O_RDONLY)
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # several runs may start at once
+    with locked(cache_dir()):  # several runs may start at once
         with contextlib.suppress(docker.errors.ImageNotFound):
             client.images.get(tag)
             return tag
-        with announced(f"copying the image of {names}, this time only; `capsize cleanup` removes the copy"):
+        with announced(f"copying the image {names}, this time only; `capsize cleanup` removes the copy"):
             _make(client.api, plain, wanted, tag, names)
         for old in client.images.list(filters={"label": f"{OF}={names}"}):
-            if tag not in old.tags:
+            if tag not in old.tags and any(plain in each for each in old.tags):
                 with contextlib.suppress(docker.errors.APIError):  # another run uses it
                     client.images.remove(str(old.id))
-    finally:
-        os.close(lock)
     return tag
 
 
 def remove_images() -> Cleaned:
-    """Remove the images that were made here, and the node images of other versions; spare those that a run uses.
+    """Remove the images that capsize copied or built, and the node images of other versions, unless a run uses them.
 
     The next run that needs one makes it again.
     """
@@ -77,13 +75,19 @@ def remove_images() -> Cleaned:
         client = connect(REMOVED_WITHIN_S)
     except BackendError:  # then there are no images, or clean-up has reported it
         return cleaned
+    doomed = [(image, "built from a Dockerfile") for image in client.images.list(BUILT)]
     for image in client.images.list(filters={"label": IMAGE_LABEL}):
-        if OF not in image.labels and not is_of_another_version(image):
+        if OF in image.labels:
+            doomed.append((image, f"copied from {image.labels[OF]}"))
+        elif is_of_another_version(image):
+            doomed.append((image, "of another version of capsize"))
+    for image, source in doomed:
+        own_tags = [tag for tag in image.tags if tag.rpartition("/")[2].startswith(OWN_TAGS)]
+        if image.tags and not own_tags:  # the user's image has inherited our label
             continue
-        source = f"copied from {image.labels[OF]}" if OF in image.labels else "of another version of capsize"
-        what = f"image {', '.join(image.tags) or image.short_id}, {source}"
+        what = f"image {', '.join(own_tags) or image.short_id}, {source}"
         try:
-            for name in image.tags or [str(image.id)]:  # one image may have several tags
+            for name in own_tags or [str(image.id)]:  # one image may have several tags
                 client.images.remove(name)
             cleaned.removed.append(what)
         except docker.errors.ImageNotFound:
@@ -94,27 +98,15 @@ def remove_images() -> Cleaned:
 
 
 def _make(api: Any, plain: str, images: list[str], tag: str, names: str) -> None:
-    from capsize.cluster.backends.docker_engine import OWNER_LABEL, RUN_LABEL
-    from capsize.cluster.backends.run_manifest import ProcessIdentity
+    from capsize.cluster.fetch.images import temporary_container
 
-    # The labels let clean-up remove the containers if this process is killed.
-    labels = {RUN_LABEL: f"image-{os.getpid()}", OWNER_LABEL: str(ProcessIdentity.this())}
-    made: list[str] = []
-
-    def container(image: str) -> str:
-        made.append(api.create_container(image, ["true"], labels=labels)["Id"])
-        return made[-1]
-
-    try:
-        node = container(plain)
+    with temporary_container(api, plain, ["true"]) as node:
         api.put_archive(node, "/", _folders([FOLDER, *map(files_of, images)]))
         for image in images:
-            api.put_archive(node, files_of(image), api.export(container(image), chunk_size=1 << 20))
+            with temporary_container(api, image, ["true"]) as source:
+                api.put_archive(node, files_of(image), api.export(source, chunk_size=1 << 20))
         repository, _, version = tag.partition(":")
         api.commit(node, repository, version, changes=[f"LABEL {OF}={names}"])
-    finally:
-        for each in made:
-            api.remove_container(each, force=True, v=True)
 
 
 def _folders(paths: Iterable[str]) -> bytes:

@@ -10,7 +10,7 @@ from docker.errors import APIError
 
 from capsize.cluster.backends import docker_engine
 from capsize.cluster.backends.docker_engine import IMAGE_LABEL
-from capsize.cluster.loading.container_images import OF, remove_images
+from capsize.cluster.containers.node_image import OF, remove_images
 from capsize.errors import BackendError
 
 
@@ -20,14 +20,17 @@ class Images:
     def __init__(self) -> None:
         current = docker_engine._image_of(docker_engine.BASE)[0]
         copied = {IMAGE_LABEL: "node", OF: "etcd-1,etcd-2"}
-        self.left = {"copy": copied, "used": copied, "old": {IMAGE_LABEL: "node"}, current: {IMAGE_LABEL: "node"}}
+        node = {IMAGE_LABEL: "node"}
+        self.left = {"capsize-node:copy": copied, "capsize-node:used": copied, "capsize-node:old": node, current: node}
+        self.left |= {"made-from-ours:1": node, "capsize-build:kv": {}, "shop-kv:latest": {}}
 
-    def list(self, *, filters: dict[str, str]) -> list[Any]:
-        assert filters == {"label": IMAGE_LABEL}
-        return [SimpleNamespace(id="7", tags=[tag], labels=labels) for tag, labels in self.left.items()]
+    def list(self, name: str | None = None, filters: dict[str, str] | None = None) -> list[Any]:
+        if name:
+            return [SimpleNamespace(id="8", tags=["shop-kv:latest", f"{name}:kv"], labels={})]
+        return [SimpleNamespace(id="7", tags=[tag], labels=labels) for tag, labels in self.left.items() if labels]
 
     def remove(self, tag: str) -> None:
-        if tag == "used":
+        if tag.endswith("used"):
             raise APIError("409", explanation="conflict: container 7 uses it")
         del self.left[tag]
 
@@ -38,8 +41,9 @@ def test_copied_images_and_those_of_other_versions_are_removed_unless_a_run_uses
     images = Images()
     monkeypatch.setattr(docker_engine, "connect", lambda _: SimpleNamespace(images=images))
     cleaned = remove_images()
-    assert [*images.left] == ["used", docker_engine._image_of(docker_engine.BASE)[0]]
-    assert cleaned.removed == ["image copy, copied from etcd-1,etcd-2", "image old, of another version of capsize"]
+    current = docker_engine._image_of(docker_engine.BASE)[0]
+    assert [*images.left] == ["capsize-node:used", current, "made-from-ours:1", "shop-kv:latest"]
+    assert "image capsize-node:copy, copied from etcd-1,etcd-2" in cleaned.removed
     assert "container 7 uses it" in cleaned.spared[0]
 
 

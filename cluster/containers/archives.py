@@ -1,0 +1,51 @@
+"""Tar archives with one top entry, in which mounts travel between containers with their owners and modes."""
+
+from __future__ import annotations
+
+import copy
+import hashlib
+import io
+import tarfile
+from pathlib import PurePosixPath
+
+from capsize.cluster.fetch.builds import digest
+
+
+def overlaps(one: str | None, other: str | None) -> bool:
+    """Return whether the sources of two mounts have files in common."""
+    if one is None or other is None:
+        return False
+    return PurePosixPath(one).is_relative_to(other) or PurePosixPath(other).is_relative_to(one)
+
+
+def moved(archive: bytes, target: str, *, source: str = "/", wanted: str = "/") -> bytes:
+    """Return an archive to unpack at "/". `archive` holds the path `source`; its part in `wanted` goes to `target`."""
+    file = io.BytesIO()
+    with tarfile.open(fileobj=io.BytesIO(archive)) as old, tarfile.open(fileobj=file, mode="w") as new:
+        for entry in old.getmembers():
+            path = PurePosixPath(source, entry.name.partition("/")[2])
+            if path.is_relative_to(wanted):
+                original = old.getmember(entry.linkname) if entry.islnk() else entry
+                renamed = copy.copy(original)
+                renamed.name, renamed.pax_headers = str(target.lstrip("/") / path.relative_to(wanted)), {}
+                new.addfile(renamed, old.extractfile(original) if original.isfile() else None)
+    return file.getvalue()
+
+
+def empty_folder(mode: int) -> bytes:
+    """Return an archive with an empty folder."""
+    file, folder = io.BytesIO(), tarfile.TarInfo("top")
+    folder.type, folder.mode = tarfile.DIRTYPE, mode
+    with tarfile.open(fileobj=file, mode="w") as tar:
+        tar.addfile(folder)
+    return file.getvalue()
+
+
+def content_digest(archive: bytes) -> str:
+    """Return a digest of the names and contents in an archive, without times and owners."""
+    contents: dict[str, str] = {}
+    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+        for entry in tar:
+            if entry.isfile() and (file := tar.extractfile(entry)):
+                contents[entry.name.partition("/")[2]] = hashlib.sha256(file.read()).hexdigest()
+    return digest(contents)
