@@ -10,13 +10,21 @@ import shlex
 import shutil
 import sys
 from collections.abc import Iterable, Mapping
+from itertools import takewhile
 from pathlib import Path
 
 import click
 
+from capsize.cli.scaffold.container_files import (
+    compose_files,
+    dockerfile_config,
+    dockerfile_line,
+    engine_if_any,
+    find_dockerfile,
+)
 from capsize.cli.scaffold.discover_containers import (
     NO_CONTAINERS,
-    compose_files,
+    MadeContainers,
     create_command,
     find_composed,
     made_containers,
@@ -26,7 +34,7 @@ from capsize.cli.scaffold.discover_programs import find_programs
 from capsize.cli.scaffold.driver import CORES, init_core
 from capsize.cli.scaffold.operations import SPEC_FILE, SPEC_LINE, fit_operations
 from capsize.cli.scaffold.requirement import requirement, what_to_fill_in
-from capsize.errors import UsageError
+from capsize.errors import AdapterError, UsageError
 
 TEMPLATES = Path(__file__).parent.parent / "scaffold" / "templates"
 CLIENTS = {
@@ -78,7 +86,8 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
 
     FOLDER (capsize-tests) gets a description of the system, a client that speaks HTTP, and a pytest test;
     .github/workflows gets a workflow. Then fill in the two places marked (1) and (2). Files that you changed are never
-    replaced.
+    replaced. If this folder has a compose file or a Dockerfile, the description names it
+    (docs/how-to/test-an-image.md).
 
     With --spec, the server needs no keys to read and write. FOLDER also gets a class, in which you describe its
     operations (docs/how-to/test-a-state-machine.md).
@@ -124,7 +133,7 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
     installed = f"{{install}}/{Path(server).name}"
     words = {
         "NAME": re.sub(r"[^a-z0-9]+", "-", here.name.lower()).strip("-") or "mine",
-        "BUILD": f"build = {json.dumps(builds)}    # runs in this folder before each test\n" if builds else "",
+        "BUILD": _build_line(builds),
         "SERVER": server,
         "SERVER_NAME": Path(server).name,
         "FOLDER": str(folder),
@@ -138,21 +147,23 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
         "PORT": "client",
         "COMPOSE": "",
     }
-    described, cluster = "system.toml", NO_CONTAINERS
-    files = compose_files()
-    unknown = server == f"{back}/{NO_SERVER}"
-    if files or (found is None and unknown):
-        compose, made = find_composed(files) if files else (None, made_containers(None))
-        is_main_file = compose is not None and compose.match("*compose.y*ml") and compose.parent == Path()
-        if compose and is_main_file and unknown and made is not None and not made.names:
-            raise UsageError(
-                f"{compose} has no containers yet; run `{create_command(compose)}`, then this command again"
-            )
-        if made is not None and made.names and (made.alike or unknown):
-            cluster, described = made, "known.toml" if made.known and not (lang or spec) else "containers.toml"
-            words |= made.words(compose)
-        elif compose:
-            print(f"note   after `{create_command(compose)}`, capsize init can use the containers of {compose}")
+    described, dockerfile = "system.toml", find_dockerfile()
+    compose, cluster = _containers(
+        has_server=dockerfile is not None or server != f"{back}/{NO_SERVER}", runs=found is not None
+    )
+    if cluster.names:
+        described = "known.toml" if cluster.known and not (lang or spec) else "containers.toml"
+        words |= cluster.words(compose, folder) | {"BUILD": _build_line(build)}
+    elif dockerfile is not None:
+        config, line = dockerfile_config(dockerfile), dockerfile_line(dockerfile, back)
+        start = list(
+            takewhile(lambda word: not word.startswith("--"), [*config.get("Entrypoint", ()), *config.get("Cmd", ())])
+        )
+        if not programs or (start and engine_if_any() is not None):
+            print(f"found  {dockerfile}; the nodes run its image")
+            words |= {"DOCKERFILE": line, "BUILD": _build_line(build), "START": _listed(start or [NO_SERVER])}
+        else:
+            print(f"note   to test the image instead, replace `files` by: {line}")
     wanted = {
         folder / "system.toml": described,
         folder / file: file,
@@ -201,9 +212,38 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
     return 0
 
 
+def _containers(*, has_server: bool, runs: bool) -> tuple[Path | None, MadeContainers]:
+    """Return the compose file and the containers to test. Beside a server of this folder, only a cluster counts."""
+    files = compose_files()
+    if not files:
+        return None, NO_CONTAINERS if has_server or runs else made_containers(None) or NO_CONTAINERS
+    try:
+        compose, made = find_composed(files)
+    except AdapterError as error:
+        if (
+            not has_server
+            and engine_if_any() is not None
+            and files[0].match("*compose.y*ml")
+            and files[0].parent == Path()
+        ):
+            raise UsageError(f"{error}; or run `{create_command(files[0])}`, then this command again") from None
+        print(f"note   {files[0]} is not used: {error}")
+        return None, NO_CONTAINERS
+    if has_server and not (made.alike and len(made.names) > 1):
+        print(f"note   {compose} is not used: it has no replicated service")
+        return None, NO_CONTAINERS
+    return compose, made
+
+
+def _build_line(build: str) -> str:
+    return f"build = {json.dumps(build)}    # runs in this folder, once for each capsize command\n" if build else ""
+
+
 def _filled(template: str, words: Mapping[str, str], *, spec: bool) -> str:
     """Return the text of a template with these words in its places."""
     text = fit_operations((TEMPLATES / template).read_text(), spec=spec)
+    if "DOCKERFILE" in words:
+        text = re.sub(r'files = \["@SERVER@"\].*', "@DOCKERFILE@", text)
     for name, value in words.items():
         text = text.replace(f"@{name}@", value)
     return text

@@ -6,11 +6,9 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
+from capsize.cluster.containers.facts import Facts, command_of
 from capsize.cluster.loading.builtin_client import PORTS
-from capsize.cluster.node import Command
 
-Container = Mapping[str, Any]
-"""What `docker inspect` prints."""
 FALLBACK_PORT = 8080
 FOR_CLIENTS = re.compile(r"client|http|api|rest|sql|^port$", re.IGNORECASE)
 FOR_OTHERS = re.compile(r"raft|peer|cluster|join|gossip|quorum|metric|monitor|admin|debug|dns|jmx|proxy", re.IGNORECASE)
@@ -18,29 +16,22 @@ NEAR = 10
 """Nodes with ports of their own count up from the usual one."""
 
 
-def command_of(container: Container) -> Command:
-    """Return the command and the environment of a container."""
-    config = container["Config"]
-    env = dict(pair.split("=", 1) for pair in config["Env"] or () if "=" in pair)
-    return Command((*(config["Entrypoint"] or ()), *(config["Cmd"] or ())), env)
-
-
-def likely_ports(container: Container) -> list[int]:
+def likely_ports(container: Facts) -> list[int]:
     """Return the TCP ports of a container, the most likely one for clients first."""
     named = _named_ports(container)
     of_clients = _named_for_clients(container)
-    exposed, published = container["Config"].get("ExposedPorts"), _published(container)
+    exposed, published = container["Config"].get("ExposedPorts"), published_ports(container)
     of_others = {port for name, port in named if FOR_OTHERS.search(name)} | _numbers(exposed, "udp")
     ports = _numbers(exposed, "tcp") | published | of_clients
     return sorted(ports, key=lambda port: (port not in of_clients, port in of_others, port not in published, port))
 
 
-def states_port(container: Container) -> bool:
+def states_port(container: Facts) -> bool:
     """Return whether the container itself, and not only its image, has a port that may be for clients."""
-    return bool(_published(container) or _named_for_clients(container))
+    return bool(published_ports(container) or _named_for_clients(container))
 
 
-def known_ports(system: str, container: Container) -> dict[str, int]:
+def known_ports(system: str, container: Facts) -> dict[str, int]:
     """Return the ports of a system for which capsize has clients, by the names that those use."""
     ports, command, named = dict(PORTS[system]), command_of(container), dict(_named_ports(container))
     if system == "etcd":
@@ -52,7 +43,7 @@ def known_ports(system: str, container: Container) -> dict[str, int]:
         return ports
     settings = {"client": ("p", "port", "ZOO_PORT_NUMBER", "ZOOKEEPER_CLIENT_PORT"), "monitor": ("m", "http_port")}
     for name, usual in PORTS[system].items():
-        published = min((port for port in _published(container) if usual <= port < usual + NEAR), default=usual)
+        published = min((port for port in published_ports(container) if usual <= port < usual + NEAR), default=usual)
         ports[name] = next((named[key] for key in settings[name] if key in named), published)
     own_entry = rf"server\.{re.escape(command.env.get('ZOO_MY_ID', ''))}=\S*;(?:\S*:)?(\d+)"
     if port := re.search(own_entry, command.env.get("ZOO_SERVERS", "")):
@@ -60,7 +51,7 @@ def known_ports(system: str, container: Container) -> dict[str, int]:
     return ports
 
 
-def _named_ports(container: Container) -> list[tuple[str, int]]:
+def _named_ports(container: Facts) -> list[tuple[str, int]]:
     """Return the ports in the flags and variables of a container, each with the name of its setting."""
     command = command_of(container)
     flags = re.findall(r"(?<!\S)--?([\w.-]+)[= ]+([^\s-]\S*)", " ".join(command.argv))
@@ -71,11 +62,12 @@ def _named_ports(container: Container) -> list[tuple[str, int]]:
     return named
 
 
-def _named_for_clients(container: Container) -> set[int]:
+def _named_for_clients(container: Facts) -> set[int]:
     return {port for name, port in _named_ports(container) if FOR_CLIENTS.search(name) and not FOR_OTHERS.search(name)}
 
 
-def _published(container: Container) -> set[int]:
+def published_ports(container: Facts) -> set[int]:
+    """Return the TCP ports that the container publishes on the host."""
     return _numbers(container.get("HostConfig", {}).get("PortBindings"), "tcp")
 
 

@@ -1,31 +1,40 @@
-"""Finds the containers of a cluster for `capsize init`: made by Docker Compose for a folder, or running."""
+"""Finds the containers of a cluster for `capsize init`: in a compose file, made by Compose, or running."""
 
 from __future__ import annotations
 
+import contextlib
 import json
+import os
 import re
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from capsize.cli.scaffold.container_files import engine_if_any, services_of
 from capsize.cli.scaffold.container_ports import (
     FALLBACK_PORT,
-    Container,
-    command_of,
     known_ports,
     likely_ports,
     states_port,
 )
-from capsize.cli.scaffold.container_roles import name_of, split_roles, takes_clients, with_partners
+from capsize.cli.scaffold.container_roles import client_roles, image_of, replica_sets, split_roles, with_partners
+from capsize.cluster.containers.compose import USUAL_FILES
+from capsize.cluster.containers.facts import (
+    Facts,
+    command_of,
+    find_named,
+    is_job,
+    jobs_of,
+    label,
+    name_of,
+    program_of,
+    short_name,
+)
 from capsize.cluster.loading.builtin_client import PORTS
-from capsize.errors import BackendError
+from capsize.errors import AdapterError
 from capsize.text.formatting import count
 
-COMPOSE_FILE = re.compile(r"(.*[-_.])?(docker)?compose([-_.].*)?\.ya?ml", re.IGNORECASE)
-USUAL_COMPOSE_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
-"""Compose finds these without -f."""
-COMPOSE_FOLDERS = (".", "docker", "compose", "docker-compose", "deploy", "deployment", "deployments")
 FINDS = "capsize finds the leader and changes members itself; the program below sends the operations"
 WHOSE = "a finding that disappears without `command`, with capsize's own client, is a bug of yours"
 THEN = 'use this once the client answers "status": then faults can hit the leader'
@@ -66,19 +75,30 @@ class MadeContainers:
     own_ports: Mapping[str, Sequence[int]] = field(default_factory=dict[str, Sequence[int]])
     """If the containers differ: the name of a port -> its number in each of them."""
     roles: tuple[MadeRole, ...] = ()
-    compose_file: str | None = None
-    """The name of the file that Compose made them from."""
+    jobs: tuple[str, ...] = ()
+    compose_files: tuple[Path, ...] = ()
+    """The files that Compose made them from."""
+    is_readable: bool = False
+    """Whether Compose finds them in these files now. Then the containers themselves are not needed."""
 
     @property
     def description(self) -> str:
         """One line for the user."""
         return f"{count(len(self.names), 'container')}{f' of {self.known}' * bool(self.known)}: {', '.join(self.names)}"
 
-    def words(self, compose: Path | None) -> dict[str, str]:
-        """Return the words for the templates that `capsize init` fills in."""
+    def words(self, compose: Path | None, folder: Path) -> dict[str, str]:
+        """Return the words for the templates that `capsize init` writes to `folder`."""
+        lines: list[str] = []
+        if self.is_readable:
+            paths = [os.path.relpath(file, folder) for file in self.compose_files]
+            lines.append(f"compose = {json.dumps(paths if len(paths) > 1 else paths[0])}\n")
+        if not self.roles:
+            lines.append(f"containers = {json.dumps(self.names)}\n")
+        if self.jobs:
+            lines.append(f"jobs = {json.dumps(self.jobs)}    # they set the cluster up, and end\n")
         own_ports = ", ".join(f"{name} = {list(numbers)}" for name, numbers in self.own_ports.items())
         return {
-            "CONTAINERS": "" if self.roles else f"containers = {json.dumps(self.names)}\n",
+            "CONTAINERS": "".join(lines),
             "ROLES": "".join(f"{role.table}\n" for role in self.roles),
             "PORT": self.ports[0],
             "KNOWN": self.known,
@@ -87,7 +107,7 @@ class MadeContainers:
             "SYSTEM": f'system = "{self.known}"    # {FINDS}\n# {WHOSE}\n' if self.known else "",
             "STATUS": "" if self.known else f"# status = true    # {THEN}\n",
             "COMPOSE": f"      - run: {create_command(compose)}   # capsize copies these containers\n"
-            if compose
+            if compose and not self.is_readable
             else "",
         }
 
@@ -95,82 +115,91 @@ class MadeContainers:
 NO_CONTAINERS = MadeContainers((), ())
 
 
-def compose_files() -> list[Path]:
-    """Return the compose files of the current folder and its usual subfolders, those with the usual names first."""
-    files: list[Path] = []
-    for folder in filter(Path.is_dir, map(Path, COMPOSE_FOLDERS)):
-        own = [path for path in folder.glob("*") if COMPOSE_FILE.fullmatch(path.name)]
-        files += sorted(own, key=lambda path: (path.name not in USUAL_COMPOSE_FILES, path.name))
-    return files
-
-
 def create_command(compose: Path) -> str:
     """Return the command that makes the containers of a compose file."""
-    flags = [] if str(compose) in USUAL_COMPOSE_FILES else ["-f", str(compose)]
+    flags = [] if str(compose) in USUAL_FILES else ["-f", str(compose)]
     return shlex.join(["docker", "compose", *flags, "create"])
 
 
-def find_composed(files: Sequence[Path]) -> tuple[Path, MadeContainers | None]:
-    """Return the compose file that has containers, with them; else the first file."""
-    made = None
+def find_composed(files: Sequence[Path]) -> tuple[Path, MadeContainers]:
+    """Return the compose file whose containers exist, else the first that has a cluster, with its containers.
+
+    Raises AdapterError if there are no containers, and Compose can read no file.
+    """
     for folder in dict.fromkeys(path.parent for path in files):
         made = made_containers(folder.absolute())
         if made is not None and made.names:
+            with contextlib.suppress(AdapterError):
+                project = services_of(made.compose_files) if made.compose_files else []
+                made = replace(made, is_readable=all(find_named(name, project) for name in (*made.names, *made.jobs)))
             own = [path for path in files if path.parent == folder]
-            return next((path for path in own if path.name == made.compose_file), own[0]), made
-    return files[0], made
+            return next((path for path in own if path.absolute() in made.compose_files), own[0]), made
+    found: dict[Path, MadeContainers] = {}
+    errors: list[AdapterError] = []
+    for file in files:
+        try:
+            project = services_of([file])
+        except AdapterError as error:
+            errors.append(error)
+        else:
+            cluster = _cluster_among([{**each, "Name": short_name(each, project)} for each in project])
+            found[file] = replace(cluster, compose_files=(file,), is_readable=True)
+    if not found:
+        raise errors[0]
+    return max(found.items(), key=lambda pair: pair[1].alike and len(pair[1].names) > 1)
 
 
 def made_containers(composed: Path | None) -> MadeContainers | None:
     """Return the containers of the cluster that Compose made for a folder; for None, of one that runs.
 
-    Of several images, take a known system, then the most frequent one: other services, such as a web application, may
-    stand beside it. Returns None without a Docker engine. `names` is empty if there is no such cluster.
+    Returns None without a Docker engine. `names` is empty if there is no such cluster.
     """
-    from capsize.cluster.backends.docker_engine import OWNER_LABEL, connect
+    from capsize.cluster.backends.docker_engine import OWNER_LABEL
 
-    try:
-        client = connect(3)
-    except BackendError:
+    client = engine_if_any()
+    if client is None:
         return None
-    of_folder: dict[str, str | list[str] | bool] | None = (
-        {"label": f"com.docker.compose.project.working_dir={composed}"} if composed else None
-    )
+    of_folder = {"label": f"com.docker.compose.project.working_dir={composed}"} if composed else None
     listed = client.containers.list(all=composed is not None, filters=of_folder, ignore_removed=True)
-    made = [each.attrs for each in listed]
-    by_image: dict[str, list[Container]] = {}
-    for facts in made:
-        if OWNER_LABEL not in (facts["Config"]["Labels"] or {}) and not _single_use(facts):
-            by_image.setdefault(facts["Image"], []).append(facts)
+    made = [each.attrs for each in listed if OWNER_LABEL not in (each.attrs["Config"]["Labels"] or {})]
+    made = [each for each in made if label(each, "oneoff") != "True"]
     if not composed:
-        by_image = {image: them for image, them in by_image.items() if len(them) >= LEAST}
-    if not by_image:
+        by_image = [[other for other in made if image_of(other) == image_of(each)] for each in made]
+        made = max((them for them in by_image if len(them) >= LEAST), key=_rank, default=[])
+    return _cluster_among(made)
+
+
+def _cluster_among(project: Sequence[Facts]) -> MadeContainers:
+    """Return the cluster with its jobs. Other services, such as a web application, may stand beside it."""
+    servers = sorted((each for each in project if not is_job(each, project)), key=name_of)
+    sets = replica_sets(servers)
+    if not sets:
         return NO_CONTAINERS
-    chosen = max(by_image.values(), key=lambda them: (bool(_known(them)), len(them)))
-    if len(chosen) == 1 < len(by_image) and not _known(chosen):
-        return replace(_described([facts for them in by_image.values() for facts in them]), alike=False)
-    if composed and not _known(chosen):
-        chosen = with_partners(chosen, by_image.values())
-    cluster = _described(chosen)
-    others = sorted(name_of(each) for them in by_image.values() for each in them if each not in chosen)
-    if composed and others:
-        return replace(cluster, note=f"{cluster.note}\nnot taken as part of the cluster: {', '.join(others)}")
-    return cluster
+    chosen = max(sets, key=_rank)
+    if not _known(chosen):
+        chosen = with_partners(chosen, sets)
+    alike = len(chosen) > 1 or len(sets) == 1 or bool(_known(chosen))
+    nodes = chosen if alike else servers
+    jobs, cluster = jobs_of(nodes, project), _described(nodes)
+    notes = [cluster.note]
+    if jobs:
+        notes.append(f"taking {', '.join(map(name_of, jobs))} for set-up. If that is wrong, change `jobs`")
+    if others := sorted(name_of(each) for each in project if each not in (*nodes, *jobs)):
+        notes.append(f"not taken as part of the cluster: {', '.join(others)}")
+    return replace(cluster, alike=alike, jobs=tuple(map(name_of, jobs)), note="\n".join(notes))
 
 
-def _single_use(container: Container) -> bool:
-    """Return whether `docker compose run` made the container, or it only runs etcdctl, to set up a cluster."""
-    words = " ".join(command_of(container).argv)
-    tool = "etcdctl" in words and not re.search(r"(^|[\s/])etcd(\s|$)", words)
-    return tool or (container["Config"]["Labels"] or {}).get("com.docker.compose.oneoff") == "True"
+def _rank(containers: Sequence[Facts]) -> tuple[bool, bool, int]:
+    """Prefer replicated servers, then a known system, then more containers."""
+    return len(containers) > 1, bool(_known(containers)), len(containers)
 
 
-def _described(containers: Sequence[Container]) -> MadeContainers:
+def _described(containers: Sequence[Facts]) -> MadeContainers:
     containers = sorted(containers, key=name_of)
     known, notes = _known(containers), list[str]()
     by_role = {} if known else split_roles(containers)
     roles = tuple(
-        MadeRole(name, tuple(map(name_of, own)), takes_clients(name, by_role)) for name, own in by_role.items()
+        MadeRole(name, tuple(map(name_of, own)), name in client_roles(by_role)) for name, own in by_role.items()
     )
     if roles:
         containers = [container for own in by_role.values() for container in own]
@@ -184,7 +213,7 @@ def _described(containers: Sequence[Container]) -> MadeContainers:
     if known == "etcd" and _etcd_needs_tls(containers[0]):
         known = ""
         notes.append("this etcd needs TLS, which capsize's own clients do not speak")
-    files = (containers[0]["Config"]["Labels"] or {}).get("com.docker.compose.project.config_files")
+    files = filter(None, label(containers[0], "project.config_files").split(","))
     return MadeContainers(
         tuple(map(name_of, containers)),
         ports,
@@ -192,11 +221,11 @@ def _described(containers: Sequence[Container]) -> MadeContainers:
         note="\n".join(notes),
         own_ports=own_ports,
         roles=roles,
-        compose_file=Path(files.split(",")[0]).name if files else None,
+        compose_files=tuple(map(Path, files)),
     )
 
 
-def _own_ports(containers: Sequence[Container], known: str) -> dict[str, list[int]]:
+def _own_ports(containers: Sequence[Facts], known: str) -> dict[str, list[int]]:
     """Return each container's port for clients, and those other ports of a known system that are not the usual ones."""
     if known:
         ports = {name: [known_ports(known, each)[name] for each in containers] for name in PORTS[known]}
@@ -204,13 +233,13 @@ def _own_ports(containers: Sequence[Container], known: str) -> dict[str, list[in
     numbers: list[int] = []
     for container in containers:
         # Often only one node publishes its port, and the others have the same.
-        same_image = [each for each in containers if each["Image"] == container["Image"]]
-        model = next(filter(states_port, (container, *same_image)), container)
+        replicas = next(them for them in replica_sets(containers) if container in them)
+        model = next(filter(states_port, (container, *replicas)), container)
         numbers.append(next(iter(likely_ports(model)), FALLBACK_PORT))
     return {"client": numbers}
 
 
-def _port_note(containers: Sequence[Container], chosen: Sequence[int], known: str) -> str:
+def _port_note(containers: Sequence[Facts], chosen: Sequence[int], known: str) -> str:
     """Return which port was taken for clients, and which others there are."""
     seen = {port for container in containers for port in likely_ports(container)}
     note = f"taking port {', '.join(map(str, dict.fromkeys(chosen)))} for clients"
@@ -221,17 +250,13 @@ def _port_note(containers: Sequence[Container], chosen: Sequence[int], known: st
     return f"{note}. If that is wrong, change `ports` and its placeholder"
 
 
-def _etcd_needs_tls(container: Container) -> bool:
+def _etcd_needs_tls(container: Facts) -> bool:
     from capsize.cluster.systems.etcd.flags import setting
 
     return setting("listen-client-urls", command_of(container)).startswith("https:")
 
 
-def _known(containers: Sequence[Container]) -> str:
+def _known(containers: Sequence[Facts]) -> str:
     """Return which of `PORTS` these containers run, by their image and their program; "" for other systems."""
-    for facts in containers:
-        text = " ".join([facts["Config"]["Image"].rpartition("/")[2], *command_of(facts).argv[:1]]).lower()
-        for name in PORTS:
-            if re.search(rf"\b{name}(-server)?\b", text):
-                return name
-    return ""
+    texts = [f"{each['Config']['Image'].rpartition('/')[2]} {program_of(each)}".lower() for each in containers]
+    return next((name for name in PORTS if all(re.search(rf"\b{name}(-server)?\b", text) for text in texts)), "")

@@ -291,13 +291,14 @@ def test_a_changed_description_is_kept_and_the_missing_line_printed(
     assert 'command = ["./client", "{reach.2379}"] under [client]' in capsys.readouterr().out
 
 
-def test_a_compose_file_without_containers_asks_for_them_before_anything_is_written(
+def test_a_compose_file_that_cannot_be_read_is_reported_before_anything_is_written(
     folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capsize.cli.scaffold.discover_containers.made_containers", lambda composed: NO_CONTAINERS)
+    monkeypatch.setattr("capsize.cli.commands.init.engine_if_any", object)
     (folder / "docker-compose.yml").write_text("")
     assert invoke(["init"]) == 254
-    assert "docker-compose.yml has no containers yet; run `docker compose create`" in capsys.readouterr().err
+    assert "or run `docker compose create`" in capsys.readouterr().err
     assert not (folder / "capsize-tests").exists()
     (folder / "go.mod").write_text("module example.com/kv\n")
     (folder / "main.go").write_text("package main\n")

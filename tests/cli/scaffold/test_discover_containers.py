@@ -109,3 +109,77 @@ def test_init_writes_the_roles_of_a_compose_file(file, found, tmp_path, monkeypa
     assert system.description["ports"] == {"client": [9333, 9333, 9333, 8080, 8080]}
     assert "cluster: web" in capsys.readouterr().out
     assert f"docker compose -f {file} create" in Path(".github/workflows/capsize.yml").read_text()
+
+
+def service(name, image, command, needs=(), publishes=None, condition="service_started"):
+    made = container(f"shop-{name}-1", image or f"shop-{name}", *command.split())
+    labels = {"project": "shop", "service": name, "depends_on": ",".join(f"{each}:{condition}:false" for each in needs)}
+    made.attrs["Config"]["Labels"] = {f"com.docker.compose.{key}": value for key, value in labels.items()}
+    made.attrs["HostConfig"] = {"PortBindings": {f"{publishes}/tcp": []} if publishes else {}}
+    return made
+
+
+def three(stem, *arguments, **more):
+    return [service(f"{stem}{number}", *arguments, **more) for number in (1, 2, 3)]
+
+
+def names(*services):
+    return tuple(f"shop-{name}-1" for name in services)
+
+
+@pytest.mark.parametrize("services", [("kv1", "kv2", "kv3"), ("alpha", "beta", "gamma")])
+def test_services_that_each_build_their_own_image_are_one_cluster(found, services):
+    made = found(*(service(name, None, f"/kv --id {name}") for name in services), service("web", None, "/web --db kv1"))
+    assert (made.names, made.alike) == (names(*services), True)
+
+
+@pytest.mark.parametrize(
+    ("name", "image", "command"),
+    [("init", "kv", "init --host kv1"), ("joiner", "kv", "kvctl add kv2"), ("once", "curl", "curl -XPOST kv1:7001/go")],
+)
+def test_a_job_that_follows_the_servers_is_no_node(found, name, image, command):
+    made = found(*three("kv", "kv", "serve --http :7001"), service(name, image, command, needs=["kv1"]))
+    assert (made.names, made.roles, made.jobs) == (names("kv1", "kv2", "kv3"), (), names(name))
+
+
+def test_a_job_is_one_whose_end_the_servers_wait_for(found):
+    servers = three("kv", "kv", "serve", needs=["keys"], condition="service_completed_successfully")
+    assert found(*servers, service("keys", "openssl", "req")).jobs == names("keys")
+
+
+def test_a_founder_is_a_node_whatever_its_name(found):
+    made = found(service("bootstrap", "kv", "serve --first"), *three("kv", "kv", "serve --join bootstrap:7000"))
+    assert (len(made.names), made.jobs) == (4, ())
+    assert all(role.clients for role in made.roles)
+
+
+def test_a_front_that_names_only_the_metadata_nodes_takes_the_clients(found):
+    made = found(
+        *three("meta", "shop/meta", "--http :7000"),
+        *three("store", "shop/store", "--port 7200 --meta meta1:7000", needs=["meta1"]),
+        service("front", "sql", "--http :7300 --meta meta1:7000", needs=["store1"], publishes=7300),
+        service("graphs", "grafana/grafana", "run", needs=["meta1", "store1"], publishes=3000),
+    )
+    assert {role.name: role.clients for role in made.roles} == {"front": True, "meta": False, "store": False}
+
+
+def test_an_application_in_the_image_of_a_known_system_is_not_that_system(found):
+    made = found(*three("etcd", "all", "etcd"), *three("orders", "all", "orders --locks etcd1:2379"))
+    assert (made.names, made.known) == (names("etcd1", "etcd2", "etcd3"), "etcd")
+
+
+@pytest.mark.parametrize(
+    ("file", "stated"),
+    [("Dockerfile", "../Dockerfile"), ("docker/Dockerfile", {"path": "../docker/Dockerfile", "context": ".."})],
+)
+def test_init_names_a_dockerfile_and_its_program(file, stated, found, tmp_path, monkeypatch):
+    found()
+    monkeypatch.chdir(tmp_path)
+    Path(file).parent.mkdir(exist_ok=True)
+    Path(file).write_text(
+        '\ufeffFROM a\r\nCMD make\r\nCOPY . .\r\nfrom b\r\nentrypoint \\\r\n ["/kv", "serve", "--help"]\r\n'
+    )
+    assert init.main([], standalone_mode=False) == 0
+    description = load("capsize-tests/system.toml").description
+    assert (description["dockerfile"], description.get("files")) == (stated, None)
+    assert description["node"]["command"][:3] == ["/kv", "serve", "--id={name}"]
