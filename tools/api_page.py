@@ -15,6 +15,7 @@ from capsize import api
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "reference" / "python.md"
 MARK = "<!-- tools/api_page.py writes the rest of this page from the code. -->\n"
 EXTENSION_MODULES = (
+    "spec",
     "adapter",
     "workloads",
     "nemesis",

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from capsize.api.checking.paths import Check, check
     from capsize.api.listener import Listener
+    from capsize.api.replaying import Replayed, ReplayedFinding, replay
     from capsize.api.result import Result
     from capsize.api.run_config import RunOptions
     from capsize.api.running import run
@@ -24,6 +25,9 @@ _MODULES = {
     "RunOptions": "api.run_config",
     "check": "api.checking.paths",
     "simulate": "api.simulation.runs",
+    "replay": "api.replaying",
+    "Replayed": "api.replaying",
+    "ReplayedFinding": "api.replaying",
     "open_run": "api.stored",
     "Result": "api.result",
     "Run": "api.stored",
@@ -40,6 +44,8 @@ __all__ = [
     "CapsizeError",
     "Check",
     "Listener",
+    "Replayed",
+    "ReplayedFinding",
     "Result",
     "Run",
     "RunOptions",
@@ -47,6 +53,7 @@ __all__ = [
     "Verdict",
     "check",
     "open_run",
+    "replay",
     "run",
     "simulate",
 ]
