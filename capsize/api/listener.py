@@ -43,13 +43,15 @@ def called_by(listener: Listener) -> Generator[None, None, None]:
     import logging
     import signal
 
+    from capsize.cluster.fetch.command_scope import one_command
     from capsize.run.interrupts import ENDING_SIGNALS, watching
 
     logger, handler = logging.getLogger("capsize"), logging.NullHandler()
     logger.addHandler(handler)
     with watching() as interruption:
         try:
-            yield
+            with one_command():
+                yield
         finally:
             logger.removeHandler(handler)
             for number in ENDING_SIGNALS:
