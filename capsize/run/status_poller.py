@@ -131,7 +131,7 @@ class StatusPoller:
                 node = self._cluster.node(name)
                 words, lines = self._cluster.crash_output(node), self._cluster.last_lines(node)
                 value = {"node": name, "pid": state.pid, "code": state.code, "last_words": words, "last_lines": lines}
-                self._recorder.nemesis("crash", value)
+                self._recorder.nemesis("crash", {**value, "watched": self._cluster.is_on_this_machine(node)})
                 log.info("the process of %s ended by itself (code %s): %s", name, state.code, words)
                 crashed.append(name)
         return crashed

@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Any, NamedTuple
 
 from capsize.history.cluster.active_faults import ActiveFault, faults_between
-from capsize.history.cluster.fault_table import Harm
+from capsize.history.cluster.fault_table import Harm, fault_facts
 from capsize.history.cluster.groups import is_majority_of
 from capsize.history.cluster.node_status import LETTERS, is_learner
 from capsize.history.cluster.timeline import RecordedFault, Timeline, names
@@ -48,6 +48,9 @@ class Roster:
         self._timeline = timeline
         self._nodes = frozenset(nodes)
         self._faults = timeline.intended()
+        if line := timeline.phases.get("survival"):  # the check of the state kills all nodes, outside any fault
+            killed = names(line.value.get("nodes"))
+            self._faults.append(ActiveFault("kill", killed, line.time_ns, None, facts=fault_facts("kill")))
 
     # -- what capsize did to a node ----------------------------------------------------------------------------------
     def may_have(self, harm: Harm, node: str, start_ns: int, end_ns: int, *, declared: bool = False) -> bool:

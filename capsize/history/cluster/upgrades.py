@@ -46,6 +46,10 @@ def list_changes(timeline: Timeline) -> list[Change]:
             for node in fault.targets:
                 release = JsonObject.of(fault.detail("probe").get(node)).text("release")
                 changes.append(Change(time_ns, node, word == "upgrade", release, bool(fault.landed), fault.start_ns))
+    for line in timeline.lines("state-step"):
+        if line.value.get("step") == "upgrade":  # of the idle cluster, after the load
+            nodes = JsonObject.of(line.value).texts("nodes")
+            changes += [Change(line.time_ns, node, True, "", True, line.time_ns) for node in nodes]
     return sorted(changes, key=lambda change: change.time_ns)
 
 
