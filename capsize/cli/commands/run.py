@@ -20,6 +20,7 @@ from capsize.config import RunConfig, SchedulePattern, replay_limit_s, words_of
 from capsize.history.store import SCHEDULE
 from capsize.report.text import note_lines, render
 from capsize.text.wrapping import wrapped
+from capsize.workloads.registry import WORKLOADS
 
 if TYPE_CHECKING:
     from capsize.report.stored_run import StoredRun
@@ -115,7 +116,7 @@ def hunt_command(config: RunConfig, ignore: Sequence[str]) -> str:
     words = ["capsize", "hunt", "--for", "10m", "--system", config.system]
     for flag, settings in (("--opt", config.options), ("--then", config.then)):
         words += [word for key, value in sorted(settings.items()) for word in (flag, f"{key}={value}")]
-    if ":" in config.workload:  # a hunt generates only built-in workloads
+    if config.workload not in WORKLOADS:  # a hunt generates only these
         words += ["--workload", config.workload]
     words += words_of(config, without=[each.name for each in fields(config) if each.name not in KEPT_IN_HUNTS])
     return shlex.join([*words, *(word for name in ignore for word in ("--ignore", name))])
