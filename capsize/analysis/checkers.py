@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from capsize.analysis import coverage_gaps, library_verdict, raft_checks
 from capsize.analysis.conclusion import CheckResults
@@ -35,9 +35,11 @@ from capsize.checker.cluster.trouble import list_troubles
 from capsize.checker.cluster.unsynced_files import check_synced_files
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.liveness.progress import check_progress
+from capsize.checker.survival.verdict import check_survival
 from capsize.checker.workloads.revisions import check_revisions
 from capsize.cluster.roles import client_names
 from capsize.errors import StoreError
+from capsize.history.edits import with_cells
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict, merge
 
@@ -78,6 +80,11 @@ def _check_progress(evidence: Evidence) -> list[Verdict]:
 
 def _check_members(evidence: Evidence) -> list[Verdict]:
     verdict = check_members(evidence.history)
+    return [] if verdict is None else [verdict]
+
+
+def _check_survival(evidence: Evidence) -> list[Verdict]:
+    verdict = check_survival(evidence.timeline)
     return [] if verdict is None else [verdict]
 
 
@@ -166,6 +173,7 @@ CHECKERS: Mapping[str, Row] = {
     "polled-state": Row(lambda evidence: [PolledState().check(evidence.history, evidence.budget)]),
     "observations": Row(_check_observations),
     "replicas": Row(lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)]),
+    "survival": Row(_check_survival),
     "readmission": Row(lambda evidence: [check_readmission(evidence.history)]),
     "members": Row(_check_members),
     "progress": Row(_check_progress),
@@ -187,6 +195,15 @@ CHECKERS: Mapping[str, Row] = {
 """No checker depends on another. Their order is that of the reasons in a verdict."""
 
 
+def _without_nodes(verdict: Verdict) -> Verdict:
+    """Return a verdict whose operations name no node: a client that routes its requests may have used any."""
+    anomalies = (
+        replace(anomaly, operations=tuple(replace(op, node=None) for op in anomaly.operations))
+        for anomaly in verdict.anomalies
+    )
+    return replace(verdict, anomalies=tuple(anomalies))
+
+
 def run_checkers(evidence: Evidence) -> CheckResults:
     """Run all checkers. One that breaks answers "unknown", never valid.
 
@@ -201,6 +218,10 @@ def run_checkers(evidence: Evidence) -> CheckResults:
             raise
         except Exception as error:
             results[name] = [broken(name, error)]
+
+    if not isinstance(evidence, SimulatedEvidence) and evidence.system.client_routes:
+        history = with_cells(history, list(range(len(history))), node=-1)
+        results = {name: list(map(_without_nodes, verdicts)) for name, verdicts in results.items()}
 
     def merge_with(of_workload: Sequence[Verdict]) -> Verdict:
         by_checker = {**results, WORKLOAD: of_workload}

@@ -51,6 +51,8 @@ from capsize.run.record import RunRecord
 from capsize.run.results import check_run, preload, proves_stall
 from capsize.run.stacks import collect_at_end, collect_under_faults
 from capsize.run.status_poller import StatusPoller
+from capsize.run.survival.experiment import SurvivalExperiment
+from capsize.run.survival.steps import with_upgrade_postponed
 from capsize.run.teardown import (
     collect_logs_for_error,
     compare_replicas,
@@ -101,6 +103,7 @@ class ClusterSession:
         """All messages so far."""
         self._listener = listener
         self._library: LibrarySimulation | None = None
+        self._survival: SurvivalExperiment | None = None
         self._ready_s = 0.0
         self._is_quiesced = False
         self._interruption_reported = False
@@ -153,7 +156,7 @@ class ClusterSession:
         except (AdapterError, BackendError) as error:
             raise type(error)(f"{error}{collect_logs_for_error(cluster, self.record.nodes_folder)}") from error
         self.record.add_running_servers(self.plan, cluster)
-        self._advance_plan(plan_for_ready_cluster(self.plan))
+        self._advance_plan(with_upgrade_postponed(plan_for_ready_cluster(self.plan)))
         self.record.write_schedule(self.plan.schedule)
         self.log(f"cluster   {len(cluster.nodes)} nodes of {self.config.system}, ready after {self._ready_s:.1f} s")
 
@@ -234,8 +237,22 @@ class ClusterSession:
         self._stack.callback(self._voters.stop)
         self._voters.start(self._first_members)
         self.poller.start()
+        if workload.query_rules:
+            self._prepare_survival()
         self.recorder.phase("load")
         in_background("imports", preload)
+
+    def _prepare_survival(self) -> None:
+        self._survival = SurvivalExperiment(
+            self.plan,
+            self.cluster,
+            self.recorder,
+            self.clock,
+            interrupted=self.interruption,
+            show=self._show_only,
+            has_crash=self.poller.detect_crashes,
+        )
+        self._survival.ask_empty_cluster()
 
     # -- load and faults --------------------------------------------------------------------------------------------
     def simulate_library(self, module: str) -> None:
@@ -340,13 +357,14 @@ class ClusterSession:
         with self.advise_on_errors():
             self.quiesce()
             self._raise_failure()
+            serves = False
             if not self.interruption.is_set():
                 self.recorder.phase("recover")
                 last = LastRequests(self.probes, self.interruption, has_stalled=self.liveness.has_stalled)
                 self._recover(last)
                 self._raise_failure()
                 if not self.interruption.is_set():
-                    self._read_finally(last)
+                    serves = self._read_finally(last)
                     self._raise_failure()
                     self._detect_retries()
             self._report_interruption()
@@ -356,6 +374,7 @@ class ClusterSession:
             self.poller.stop()
             self._voters.stop()
             self.clients.close()
+            self._try_survival(serves=serves)
             self.watch.stop()
             self.recorder.phase("done")
             self.recorder.close()
@@ -418,7 +437,8 @@ class ClusterSession:
             is_hopeless=last.is_hopeless,
         )
 
-    def _read_finally(self, last: LastRequests) -> None:
+    def _read_finally(self, last: LastRequests) -> bool:
+        """Return whether the cluster answered."""
         if settles_s := self.plan.workload.settles_s:
             self.show(f"settling for {settles_s:g} s")
             self.interruption.wait(settles_s)
@@ -460,11 +480,26 @@ class ClusterSession:
             )
         for problem in unreachable(self.cluster):
             self.nemesis.report(problem)
+        return serves
+
+    def _try_survival(self, *, serves: bool) -> None:
+        """It restarts nodes outside any fault, so it comes when clients, probes and polls have ended."""
+        if self._survival is None:
+            return
+        if self.interruption.is_set() or "stopped" in self.record.metadata:
+            self._survival.skip("the run ended early")
+        elif self.liveness.has_stalled or not serves:
+            self._survival.skip("the cluster had stalled")
+        else:
+            self.recorder.phase("survival", nodes=list(self._active.names))
+            self._survival.run()
+            self._report_interruption()
+            self._raise_failure()
 
     def _detect_retries(self) -> None:
         """Add a note if the client of a user's own adapter repeats writes."""
         own = is_users_own(self.config.system)
-        if own and "write" not in self.plan.system.lacks and retries_writes(self.cluster):
+        if own and retries_writes(self.cluster):
             self._warn(NOTE)
 
     def _finish_library(self) -> None:
