@@ -15,6 +15,8 @@ class CheckResult:
     check: str
     verdict: Grade
     message: str
+    lines: tuple[str, ...] = ()
+    """Shown below the message, such as a sequence of operations."""
 
 
 def good(check: str, message: str) -> CheckResult:

@@ -11,22 +11,25 @@ from pathlib import Path
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.system import OPTIONAL, System
-from capsize.doctor import groups, leadership, lifecycle, optional_hooks, outcomes, recovery
+from capsize.doctor import groups, leadership, lifecycle, optional_hooks, outcomes, recovery, routing, sequences
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import Coverage, coverage
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.gains import gains
 from capsize.doctor.reading import COMPARE, misread
-from capsize.errors import CapsizeError, in_words
+from capsize.doctor.workload_cluster import WorkloadCluster
+from capsize.errors import CapsizeError, Declined, in_words
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
 from capsize.run.machine_watch import raise_file_limit
 from capsize.run.plan.requirements import refused_while_running
 from capsize.run.teardown import collect_logs_for_error, remove_cluster
 from capsize.text.formatting import count
+from capsize.workloads import Workload
 
 Check = Callable[[ExaminedCluster], Iterator[CheckResult]]
 
 CHECKS: Mapping[str, Check] = {
+    "model": sequences.model,
     "left-over": lifecycle.left_over,
     "answers": outcomes.answers,
     "lost-answers": outcomes.lost_answers,
@@ -60,7 +63,7 @@ LONG_S = 5.0
 """A check that takes longer says what it does."""
 GIVES_UP = frozenset({"kill"})
 """Checks after which the examination ends if they fail: the others need to kill processes."""
-NEED_NO_WRITES = frozenset({"kill", "transfer", "logs"})
+NEED_NO_WRITES = frozenset({"model", "kill", "transfer", "logs"})
 NEED_KEPT_STATE = frozenset({"restart", "snapshot", "dump-log", "recover-quorum"})
 """Checks of what a node still has after its process has ended."""
 VERDICTS_REST_ON = frozenset({"answers", "lost-answers", "lost-answer", "timeout", "refused"})
@@ -97,6 +100,7 @@ def examine(
     only: Collection[str] = (),
     log: Callable[[CheckResult], object] = lambda result: None,
     logs: Path | None = None,
+    make_workload: Callable[[], Workload] | None = None,
 ) -> Examination:
     """Run all checks, or `only` some, and return their results. The cluster is removed afterwards.
 
@@ -104,20 +108,27 @@ def examine(
 
     `make_system` is called for each new cluster, `make_backend` with a label for each new set of hosts. After Ctrl-C or
     SIGTERM, the cluster is removed, then EndedEarly is raised.
+
+    With `make_workload`, the checks use the operations of that workload. Otherwise they read and write keys.
     """
+
+    def make_cluster(backend: Backend) -> ExaminedCluster:
+        if make_workload is None:
+            return ExaminedCluster(make_system, backend, nodes, timeout_s=timeout_s)
+        return WorkloadCluster(make_system, backend, nodes, timeout_s=timeout_s, make_workload=make_workload)
+
     with interruptible() as interruption:
         try:
-            return _examine(make_system, make_backend, nodes, timeout_s, only, log, logs, interruption)
+            return _examine(make_cluster, make_backend, nodes, only, log, logs, interruption)
         except Interrupted as interrupted:
             kept = f"; the nodes' logs are in {logs}" if logs and logs.exists() else ""
             raise EndedEarly(f"interrupted by {interrupted.by}; the cluster has been removed{kept}") from None
 
 
 def _examine(
-    make_system: Callable[[], System],
+    make_cluster: Callable[[Backend], ExaminedCluster],
     make_backend: Callable[[str], Backend],
     nodes: int,
-    timeout_s: float,
     only: Collection[str],
     log: Callable[[CheckResult], object],
     logs: Path | None,
@@ -144,7 +155,7 @@ def _examine(
     wanted = [name for name in NAMES[1:] if not only or name in only]
     with new_hosts(label) as backend, ExitStack() as stack:
         with announced(f"{START}: making {count(nodes, 'node')}", word="waiting"):
-            cluster = ExaminedCluster(make_system, backend, nodes, timeout_s=timeout_s)
+            cluster = make_cluster(backend)
         stack.enter_context(_logs_kept_if_interrupted(cluster, logs, interruption))
         try:
             with announced(f"{START}: until the cluster accepts a write", word="waiting"):
@@ -152,14 +163,14 @@ def _examine(
         except CapsizeError as error:
             why = str(error)
             if why.startswith("--workload: "):  # a Maelstrom program that is no key-value store
-                why = f"{why.removeprefix('--workload: ')}. The doctor only examines key-value stores; use capsize run"
+                why = f"{why.removeprefix('--workload: ')}. Name a workload that it has with --workload"
             report(bad(START, f"{why}{collect_logs_for_error(cluster, logs) if logs else ''}"))
             return examination
-        accepted = "a client" if cluster.lacks("write") else "a write"
+        accepted = "a client" if cluster.lacks("write") else "a request"
         report(good(START, f"{nodes} nodes on {backend.name} accepted {accepted}"))
         for name in tuple(wanted):
             if operation := _lacking_operation(cluster, name):
-                report(skipped(name, f"needs {operation}, which `lacks` names"))
+                report(skipped(name, f"needs {operation}, which `lacks` names; name your workload with --workload"))
                 wanted.remove(name)
         refused = refused_while_running(cluster)
         examination.coverage = coverage(cluster.system, backend, refused)
@@ -177,8 +188,12 @@ def _examine(
             report(bad("addresses", problem))
         elif backend.relayed:
             report(note("addresses", RELAYED))
-        if fit and FRESH in wanted and "left-over" not in wanted:
-            cluster.write(FIXED_KEY, cluster.number())
+        if fit and FRESH in wanted:
+            try:
+                cluster.store(FIXED_KEY, cluster.number())
+            except CapsizeError as error:
+                report(skipped(FRESH, str(error)))
+                wanted.remove(FRESH)
         if logs and not examination.healthy and (kept := collect_logs_for_error(cluster, logs)):
             report(note("logs", f"there are problems{kept}"))
         if not fit:
@@ -187,9 +202,11 @@ def _examine(
         with new_hosts(f"{label}-2") as backend:  # a second cluster must have no data of the first
             try:
                 with announced(f"{FRESH}: a second cluster, which must be empty", word="waiting"):
-                    cluster = ExaminedCluster(make_system, backend, nodes, timeout_s=timeout_s)
-                    cluster.bring_up()
-                for result in lifecycle.left_over(cluster):
+                    second = make_cluster(backend)
+                    second.bring_up()
+                if isinstance(cluster, WorkloadCluster) and isinstance(second, WorkloadCluster):
+                    second.effects = cluster.effects
+                for result in lifecycle.left_over(second):
                     report(result)
             except Exception as error:  # the adapter may raise anything
                 report(bad(FRESH, f"a second cluster did not come up: {in_words(error)}"))
@@ -232,12 +249,15 @@ def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[Ch
             report(skipped(name, f"restarts nodes, but {cluster.why_forgets}"))
             continue
         verdicts: list[str] = []
-        does = (CHECKS[name].__doc__ or "").partition("\n")[0].rstrip(".")
+        check = (routing.CHECKS if cluster.system.client_routes else CHECKS).get(name, CHECKS[name])
+        does = (check.__doc__ or "").partition("\n")[0].rstrip(".")
         try:
             with announced(f"{name}: {does}", after_s=LONG_S, word="waiting"):
-                for result in CHECKS[name](cluster):
+                for result in check(cluster):
                     verdicts.append(result.verdict)
                     report(result)
+        except Declined as reason:
+            report(skipped(name, str(reason)))
         except Exception as error:  # the adapter may raise anything; the other checks go on
             report(bad(name, f"the check broke: {error if isinstance(error, CapsizeError) else in_words(error)}"))
             verdicts.append("bad")

@@ -15,7 +15,7 @@ from capsize.cluster.client import BoundedClient, Client
 from capsize.cluster.cluster import LONGER_START, Cluster
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
-from capsize.errors import AdapterError, DefiniteError, in_words
+from capsize.errors import AdapterError, Declined, DefiniteError, in_words
 from capsize.history.operation import Invocation, Reply, Value
 
 T = TypeVar("T")
@@ -34,7 +34,7 @@ def tried(step: Callable[[], T]) -> T:
     for _ in range(TRIES - 1):
         try:
             return step()
-        except AdapterError:
+        except (AdapterError, Declined):
             raise
         except Exception:  # a client may raise anything
             continue
@@ -52,6 +52,8 @@ class ExaminedCluster(Cluster):
         """Whether the cluster did not come up after its last start."""
         self.why_forgets = ""
         """Why a restart would lose the state of a node, as `ask_forgets` last heard."""
+        self.is_pinned = True
+        """False once a client has been seen to use another node than its own."""
         self._examined_group: str | None = None
         self._make_system = make_system
         self._numbers = itertools.count(1_000_001)
@@ -65,6 +67,15 @@ class ExaminedCluster(Cluster):
         node = self.client_nodes[0]
         return next((word for word in OBJECTS if self.system.own_client(word, node, next(self._process_ids))), "")
 
+    @property
+    def is_map(self) -> bool:
+        """Whether the checks use `read` and `write`."""
+        return not self.workload
+
+    def object_key(self, key: str) -> Value:
+        """Return the key that requests have for a key of the doctor."""
+        return key
+
     def writing(self, key: str, value: Value) -> Invocation:
         """Return the operation that writes `value` to `key`."""
         return Invocation(OBJECTS.get(self.workload, ("write",))[0], key, value)
@@ -73,11 +84,19 @@ class ExaminedCluster(Cluster):
         """Return the operation that reads `key`; on a queue, it removes the value."""
         return Invocation(OBJECTS.get(self.workload, ("", "read"))[1], key)
 
+    def store(self, key: str, value: Value, *, among: tuple[Node, ...] | None = None) -> None:
+        """Write so that `holds` can look for it later."""
+        self.write(key, value, among=among)
+
     def holds(self, key: str, value: Value) -> dict[str, bool]:
         """Return for each node whether it has `value` under `key`. For a queue, only the first node is asked."""
         asked = self.client_nodes[:1] if self.workload == "queue" else self.client_nodes
         wanted = (value,) if self.workload == "set" else value
         return {node.name: self.read(node, key) == wanted for node in asked}
+
+    def has_itself(self, node: Node, key: str, value: Value) -> bool:
+        """Like `holds`, but ask this node once, and no other one. Raises whatever its client raises."""
+        return self.ask(node, self.reading(key)).result == value
 
     @property
     def reports_leader(self) -> bool:
@@ -126,8 +145,11 @@ class ExaminedCluster(Cluster):
         self.wait_ready(READY_S)
         self.is_gone = False
 
-    def start_anew(self) -> None:
-        """Install and start a new system on the same hosts, which keep their files."""
+    def wipe_all(self) -> None:
+        """Kill all nodes, empty their data directories, and start a new system on the same hosts."""
+        self.kill_all()
+        for node in self.nodes:
+            node.wipe()
         super().__init__(self._make_system(), self.backend, self.nodes)
         self.bring_up()
 
@@ -162,27 +184,29 @@ class ExaminedCluster(Cluster):
 
     def write(self, key: str, value: Value, *, within_s: float = 20.0, among: tuple[Node, ...] | None = None) -> Node:
         """Write on the first node that accepts it, and return that node. Raises AdapterError if none does in time."""
-        serving = tuple(node for node in among or self.nodes if node in self.client_nodes)
-        within_s = max(within_s + self.system.rejoin_s, self.system.start_timeout_s)
-        return self._anywhere(self.writing(key, value), within_s, serving)
+        return self.send_anywhere(lambda: self.writing(key, value), within_s, among)
 
     def read(self, node: Node, key: str, *, within_s: float = 20.0) -> Value:
-        """Read on this node until it answers. If it refuses, try another one in between: it may not be the leader."""
+        """Return what `query` answers for `key`."""
+        return self.query(node, self.reading(key), within_s=within_s)
+
+    def query(self, node: Node, op: Invocation, *, within_s: float = 20.0) -> Value:
+        """Ask this node until it answers. If it refuses, try another one in between: it may not be the leader."""
         within_s += self.system.rejoin_s
         deadline = time.monotonic() + within_s
         others = itertools.cycle([each for each in self.client_nodes if each is not node] or [node])
         asked = node
         while True:
             try:
-                return self.ask(asked, self.reading(key)).result
+                return self.ask(asked, op).result
             except Exception as error:  # a client may raise anything; it means "not yet"
                 if time.monotonic() > deadline:
-                    problem = f"a read on {node.name} was not answered within {within_s:g} s: {in_words(error)}"
+                    problem = f"{op.f} on {node.name} was not answered within {within_s:g} s: {in_words(error)}"
                     raise AdapterError(f"{problem}; {LONGER_READ}") from error
                 asked = next(others) if asked is node and isinstance(error, DefiniteError) else node
                 time.sleep(0.1)
 
-    def read_with(self, client: Client, key: str, *, within_s: float = 20.0) -> Value:
+    def read_with(self, client: Client, op: Invocation, *, within_s: float = 20.0) -> Value:
         """Read with this client until it gets an answer: right after another check, a cluster may not be ready.
 
         Raises AdapterError if there is no answer in time.
@@ -191,7 +215,7 @@ class ExaminedCluster(Cluster):
         deadline = time.monotonic() + within_s
         while True:
             try:
-                return client.invoke(Invocation("read", key)).result
+                return client.invoke(op).result
             except Exception as error:  # a client may raise anything; it means "not yet"
                 if time.monotonic() > deadline:
                     problem = f"a read was not answered within {within_s:g} s: {in_words(error)}"
@@ -209,17 +233,20 @@ class ExaminedCluster(Cluster):
     def restart_all(self) -> None:
         """Restart all nodes, and wait until one accepts a write. A system that `forgets` gets a new cluster."""
         if self.why_forgets:
-            self.kill_all()
-            for node in self.nodes:
-                node.wipe()
-            self.start_anew()
+            self.wipe_all()
             return
         self.at_once(self.restart)
         self._come_up()
 
-    def _anywhere(self, op: Invocation, within_s: float, among: tuple[Node, ...]) -> Node:
+    def send_anywhere(
+        self, next_request: Callable[[], Invocation], within_s: float = 20.0, among: tuple[Node, ...] | None = None
+    ) -> Node:
+        """Try the nodes in turn until one accepts a request, and return it. Raises AdapterError if none does."""
+        serving = [node for node in among or self.nodes if node in self.client_nodes]
+        within_s = max(within_s + self.system.rejoin_s, self.system.start_timeout_s)
         last = "no node was asked"
-        for _, node in zip(attempts(within_s, 0.02), itertools.cycle(among)):
+        for _, node in zip(attempts(within_s, 0.02), itertools.cycle(serving)):
+            op = next_request()
             try:
                 self.ask(node, op)
                 return node

@@ -5,10 +5,13 @@ A run demands service from those nodes alone, so a wrong description would give 
 
 from __future__ import annotations
 
+import difflib
 import signal
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.node import Node
+from capsize.cluster.system import GroupStatus
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.errors import AdapterError
@@ -17,6 +20,9 @@ from capsize.text.joining import joined
 
 KEYS, MAX_GROUPS = 20, 4
 MIN_WAIT_S, ELECTIONS = 10.0, 3
+WRITES = 5
+REPORTED_S = 5.0
+"""How long a status may take to show new entries."""
 
 
 def groups(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -26,10 +32,14 @@ def groups(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     cluster.statuses()
     names = cluster.groups.names
     found = f"status() names {count(len(names), 'group')}"
+    if problem := unknown_needs(_replicas(cluster), names):
+        yield bad("groups", problem)
+        return
     if "group_of" not in cluster.system.capabilities():
         yield note("groups", f"{found}; without group_of, service is demanded only while all have a quorum")
         return
     verified: list[str] = []
+    counted: list[str] = []
     for group, key in list(_keys_by_group(cluster).items())[:MAX_GROUPS]:
         cluster.write(key, cluster.number())
         spare = _spare_nodes(cluster, group)
@@ -37,6 +47,13 @@ def groups(cluster: ExaminedCluster) -> Iterator[CheckResult]:
             yield bad("groups", f"group_of puts {key} into the group {group}, which no node's status names")
             return
         if not spare:
+            grown = _groups_that_grow(cluster, key, group)
+            if group in grown:
+                counted.append(group)
+            elif grown:
+                problem = f"group_of puts {key} into {group}, but its writes went into the log of {joined(grown, 'or')}"
+                yield bad("groups", f"{problem}: correct group_of")
+                return
             continue
         voters = f"{group} on {joined(cluster.groups.voters(group))}"
         if not _is_written_without(cluster, key, spare):
@@ -50,18 +67,65 @@ def groups(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         verified.append(voters)
     if verified:
         yield good("groups", f"{found}; a quorum alone takes the writes of {'; '.join(verified)}")
+    elif counted:
+        yield good("groups", f"{found}; writes go into the logs that group_of names ({', '.join(counted)})")
     else:
-        yield note("groups", f"{found}; group_of is verified only with more --nodes than a key's groups have voters")
+        yield note(
+            "groups",
+            f"{found}; group_of is verified only if the status has their commit_index, or with more --nodes than a "
+            "key's groups have voters",
+        )
+
+
+def unknown_needs(replicas: Sequence[Mapping[str, GroupStatus]], names: Sequence[str]) -> str | None:
+    """Return a problem if a group needs one that is not among `names`. A run would never demand its service."""
+    for of_node in replicas:
+        for name, status in of_node.items():
+            for needed in status.needs:
+                if needed not in names:
+                    nearest = joined(difflib.get_close_matches(str(needed), names, cutoff=0), "or")
+                    return f"the group {name} needs {needed!r}, which no node's status names; did you mean {nearest}?"
+    return None
+
+
+def _replicas(cluster: ExaminedCluster) -> list[Mapping[str, GroupStatus]]:
+    return [poll.status.groups or {} for poll in cluster.polls().values() if poll is not None]
+
+
+def _groups_that_grow(cluster: ExaminedCluster, key: str, expected: str) -> list[str]:
+    """Write to a key, and return the groups whose logs grew by as many entries; none if `expected` has no index."""
+    before = _log_ends(cluster)
+    if expected not in before:
+        return []
+    for _ in range(WRITES):
+        cluster.write(key, cluster.number())
+    if wait_until(lambda: _log_ends(cluster).get(expected, 0) >= before[expected] + WRITES, REPORTED_S, 0.2):
+        return [expected]
+    return [name for name, end in _log_ends(cluster).items() if end >= before.get(name, end) + WRITES]
+
+
+def _log_ends(cluster: ExaminedCluster) -> dict[str, int]:
+    ends: dict[str, int] = {}
+    for of_node in _replicas(cluster):
+        for name, status in of_node.items():
+            for index in (status.commit_index, status.applied_index):
+                if index is not None:
+                    ends[name] = max(index, ends.get(name, 0))
+    return ends
 
 
 def _keys_by_group(cluster: ExaminedCluster) -> dict[str, str]:
     keys = (cluster.key() for _ in range(KEYS))
-    return {group: key for key in keys if (group := cluster.system.group_of(cluster.client_nodes[0], key))}
+    return {
+        group: key
+        for key in keys
+        if (group := cluster.system.group_of(cluster.client_nodes[0], cluster.object_key(key)))
+    }
 
 
 def _spare_nodes(cluster: ExaminedCluster, group: str) -> list[Node]:
     """Return the voters of other groups, and a minority of its own; none if no other group has further nodes."""
-    replicas = [status.groups or {} for status in cluster.statuses().values() if status is not None]
+    replicas = _replicas(cluster)
     needs = {group}
     for _ in cluster.groups.names:  # a needed group may need further ones
         needs |= {other for of_node in replicas for name in needs & of_node.keys() for other in of_node[name].needs}

@@ -20,7 +20,7 @@ from capsize.config import SchedulePattern
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import why_missing
 from capsize.doctor.examined_cluster import TRIES, ExaminedCluster
-from capsize.errors import AdapterError
+from capsize.errors import AdapterError, Declined
 
 STALL_S = 0.08
 """Every election takes longer than this; a normal write is faster."""
@@ -43,7 +43,7 @@ def leader(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     cluster.write(key, cluster.number())
     group = None
     if cluster.groups.are_named and "group_of" in cluster.system.capabilities():
-        group = cluster.system.group_of(cluster.client_nodes[0], key)
+        group = cluster.system.group_of(cluster.client_nodes[0], cluster.object_key(key))
     if cluster.groups.are_named and group is None:
         yield note("leader", "not verified: only group_of can tell which group's leader takes a write")
         return
@@ -62,8 +62,10 @@ def _compare_stalls(cluster: ExaminedCluster, key: str) -> Iterator[CheckResult]
         after, later = _named(cluster, not_before=term)
         other = next(node for node in cluster.nodes if node is not after)
         without_other_s = _stall(cluster, other, key)
+        # A client that routes its requests may ask the paused follower for the route, and wait just as long.
+        is_shorter = without_leader_s < without_other_s / 2 and not cluster.system.client_routes
         # An election may come just before the first pause, and a busy machine may prolong the second stall.
-        in_doubt = later != term if without_leader_s < STALL_S else without_leader_s < without_other_s / 2
+        in_doubt = later != term if without_leader_s < STALL_S else is_shorter
         tries += 1
         if not in_doubt or tries == TRIES:
             break
@@ -78,7 +80,7 @@ def _compare_stalls(cluster: ExaminedCluster, key: str) -> Iterator[CheckResult]
                 f"set it to {math.ceil(1.5 * election_s)}",
             )
     stalls = f"writes stalled {without_leader_s:.2f} s without {named.name}, {without_other_s:.2f} s without a follower"
-    if without_leader_s < STALL_S or without_leader_s < without_other_s / 2:
+    if without_leader_s < STALL_S or is_shorter:
         yield bad("leader", f"status() names {named.name}, but {stalls}: it is not the node that takes writes")
     elif term is None or later is None:
         yield good("leader", f"the named leader takes the writes ({stalls})")
@@ -122,13 +124,8 @@ def slow_failover(failover_s: float) -> Iterator[CheckResult]:
 
 def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that a node commits nothing while all its links are cut, so that partitions really work."""
-    spared = cluster.system.refuses(cluster.backend.name)
-    if "network" not in cluster.backend.capabilities() or "network" in spared:
-        why = spared.get("network") or cluster.backend.why_not("network")
-        yield skipped("links", f"links cannot be cut here: {why}")
-        return
-    if len(cluster.nodes) < 3:
-        yield skipped("links", "needs three nodes")
+    if why := why_no_cuts(cluster):
+        yield skipped("links", why)
         return
     isolated = cluster.client_nodes[0]
     if cluster.reports_leader and (named := _named(cluster)[0]) in cluster.client_nodes:
@@ -139,19 +136,17 @@ def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     for node in others:
         node.drop_from([isolated])
     problem, result = "", None
-    key, value = cluster.key(), cluster.number()
     try:
         until = time.monotonic() + MISSED_WITHIN_S
         while time.monotonic() < until:
             cluster.ask(isolated, cluster.writing(cluster.key(), cluster.number()))
             time.sleep(0.1)
-        cluster.ask(isolated, cluster.writing(key, value))
         problem = f"{isolated.name} still acknowledged writes with all its links cut"
     except Exception:  # expected: the write is refused or gets no answer
         pass
     try:
         if problem:
-            result = _why_isolated_writes(cluster, problem, tuple(others), key, value)
+            result = _why_isolated_writes(cluster, problem, isolated, tuple(others))
     finally:
         cluster.heal()
     cluster.write(cluster.key(), cluster.number(), within_s=ELECTION_S)
@@ -165,23 +160,40 @@ def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield note("links", warning)
 
 
-def _why_isolated_writes(
-    cluster: ExaminedCluster, problem: str, others: tuple[Node, ...], key: str, value: int
-) -> CheckResult:
-    """Return whether the adapter bypasses the links, or the server acknowledges writes that no other node has."""
-    advice = (
-        "take the peers' addresses from peer.reach(port, frm=node); if that is impossible, have refuses() name "
-        '"network"'
-    )
+def why_no_cuts(cluster: ExaminedCluster) -> str | None:
+    """Return why the links cannot be checked."""
+    spared = cluster.system.refuses(cluster.backend.name)
+    if "network" not in cluster.backend.capabilities() or "network" in spared:
+        return f"links cannot be cut here: {spared.get('network') or cluster.backend.why_not('network')}"
+    if not cluster.is_pinned:
+        return "the client would go to another node (see refused)"
+    return "needs three nodes" if len(cluster.nodes) < 3 else None
+
+
+def address_advice(cluster: ExaminedCluster) -> str:
+    """Return how the servers must be given each other's addresses, so that capsize can cut their links."""
     if isinstance(cluster.system, DescribedSystem):
-        advice = (
+        return (
             "the servers must know each other by {peer.PORT}, and advertise {reach.PORT} or {host.reach}; if that is "
             'impossible, write refuses = {network = "why"}'
         )
-    for node in others:
-        with contextlib.suppress(Exception):  # the client may raise anything, for example during an election
-            if cluster.ask(node, cluster.reading(key)).result == value:
-                return bad("links", f"{problem}, and {node.name} has them: {advice}")
+    return (
+        "take the peers' addresses from peer.reach(port, frm=node); if that is impossible, have refuses() name "
+        '"network"'
+    )
+
+
+def _why_isolated_writes(
+    cluster: ExaminedCluster, problem: str, isolated: Node, others: tuple[Node, ...]
+) -> CheckResult:
+    """Return whether the adapter bypasses the links, or the server acknowledges writes that no other node has."""
+    advice, key, value = address_advice(cluster), cluster.key(), cluster.number()
+    with contextlib.suppress(AdapterError, Declined):
+        cluster.store(key, value, among=(isolated,))
+        for node in others:
+            with contextlib.suppress(Exception):  # the client may raise anything, for example during an election
+                if cluster.has_itself(node, key, value):
+                    return bad("links", f"{problem}, and {node.name} has them: {advice}")
     try:
         cluster.write(cluster.key(), cluster.number(), among=others, within_s=ELECTION_S / 2)
     except AdapterError:

@@ -12,6 +12,7 @@ from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.outcomes import CLIENT_TIMEOUT_S, outcome_of
 from capsize.doctor.survivors import survivors
+from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import AdapterError
 from capsize.trace.election_log import read_log
 
@@ -20,6 +21,9 @@ SETTLED_S = 6.0
 
 def left_over(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that a new cluster has no data of an earlier one."""
+    if isinstance(cluster, WorkloadCluster):
+        yield from _left_over_effects(cluster)
+        return
     answers = {node.name: cluster.read(node, FIXED_KEY) for node in cluster.client_nodes}
     there = {name: value for name, value in answers.items() if value not in (None, ())}
     if there:
@@ -33,11 +37,21 @@ def left_over(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     cluster.write(FIXED_KEY, cluster.number())
 
 
+def _left_over_effects(cluster: WorkloadCluster) -> Iterator[CheckResult]:
+    """Only the second cluster can be checked: capsize does not know what an empty one answers."""
+    if not cluster.effects.get(FIXED_KEY):
+        return
+    if there := [name for name, held in cluster.holds(FIXED_KEY, None).items() if held]:
+        yield bad("left-over", f"on a new cluster, {there[0]} answers with the data of an earlier one")
+    else:
+        yield good("left-over", "a new cluster is empty")
+
+
 def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that SIGKILL to the process which `command` started ends the whole server."""
-    still = cluster.kill_all()
     serving: list[str] = []
     request = cluster.writing(cluster.key(), 1) if cluster.lacks("read") else cluster.reading(FIXED_KEY)
+    still = cluster.kill_all()
     for node in cluster.client_nodes:
         client = cluster.unopened(node, timeout_s=CLIENT_TIMEOUT_S)
         try:
@@ -74,7 +88,7 @@ def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 def restart(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that acknowledged writes survive a kill and restart of all nodes, and that the processes are new."""
     key, value = cluster.key(), cluster.number()
-    cluster.write(key, value)
+    cluster.store(key, value)
     if cluster.workload:  # a server may lose a queue that is killed while it is created; runs check that
         time.sleep(SETTLED_S)
     before = {node.name: node.process().pid for node in cluster.nodes}
@@ -124,12 +138,9 @@ def _why_lost(cluster: ExaminedCluster) -> str:
 def wipe(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that no data is left after every data directory was emptied."""
     key, value = cluster.key(), cluster.number()
-    cluster.write(key, value)
-    cluster.kill_all()
-    for node in cluster.nodes:
-        node.wipe()
+    cluster.store(key, value)
     try:
-        cluster.start_anew()
+        cluster.wipe_all()
     except AdapterError as error:
         advice = "a step that forms the cluster belongs in `setup` or set_up_cluster(), which capsize repeats then"
         yield bad("wipe", f"the cluster did not come up after every data directory was emptied: {error}; {advice}")

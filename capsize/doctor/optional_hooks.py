@@ -50,7 +50,7 @@ def members(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     cluster.restart(gone)
     admin.add(gone.name, within_s=DONE_S)
     key, value = cluster.key(), cluster.number()
-    cluster.write(key, value)
+    cluster.store(key, value)
     if not cluster.holds(key, value).get(gone.name, True):
         yield bad("members", f"{gone.name} was removed and added again, but lacks a write that came later")
         return
@@ -63,7 +63,7 @@ def snapshot(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield skipped("snapshot", why_missing(cluster.system, ["snapshot"]))
         return
     key, value = cluster.key(), cluster.number()
-    cluster.write(key, value)
+    cluster.store(key, value)
     before = _bases(cluster)
     for node in cluster.voters():
         cluster.system.snapshot(node)
@@ -202,7 +202,7 @@ def replica(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield bad("replica", f"idle nodes differ: {sorted(states())}")
         return
     (before,) = agreed
-    cluster.write(cluster.key(), cluster.number())
+    cluster.store(cluster.key(), cluster.number())
     if not _eventually(lambda: len(after := states()) == 1 and next(iter(after))[1] != before[1]):
         yield bad("replica", f"the digest is {before[1]!r} before and after a write")
         return

@@ -48,6 +48,7 @@ def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that values are read as they were written, and find out which operations the system has."""
     if cluster.workload:
         yield from _own_answers(cluster)
+    if not cluster.is_map:  # `model` checks the answers to a workload
         return
     node, known, odd = cluster.write(cluster.key(), cluster.number()), ["read", "write"], False
     values: tuple[Value, ...] = (cluster.number(), f"word-{cluster.number()}")
@@ -160,7 +161,7 @@ def _fail(cluster: ExaminedCluster) -> str:
     return 'answer "fail"' if isinstance(cluster.system, DescribedSystem) else "raise DefiniteError"
 
 
-def _info(cluster: ExaminedCluster) -> str:
+def info_advice(cluster: ExaminedCluster) -> str:
     """Return how the author of this client says that the outcome is unknown."""
     described = isinstance(cluster.system, DescribedSystem)
     return 'answer "info"' if described else "raise any exception but DefiniteError"
@@ -199,11 +200,11 @@ def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str, tries
             "that happens twice looks like a bug of the server",
         )
     if write.outcome == "fail":
-        there = not cluster.lacks("read") and any(cluster.holds(key, value).values())
+        there = cluster.is_map and not cluster.lacks("read") and any(cluster.holds(key, value).values())
         return bad(
             check,
             f"{what}, and the client reported fail ({write.error}), but the outcome is unknown: "
-            f"{_info(cluster)}{'. The value was written' if there else ''}",
+            f"{info_advice(cluster)}{'. The value was written' if there else ''}",
         )
     if write.outcome == "ok":
         return bad(check, f"{what}, and the client reported ok without an answer")
@@ -219,10 +220,11 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     leader, _ = cluster.leader()
     # Not the leader: without it the others refuse, too, and a client that asks them would go unnoticed.
     node = next((node for node in reversed(cluster.client_nodes) if node is not leader), cluster.client_nodes[0])
+    request = cluster.writing(cluster.key(), cluster.number())
     node.kill()
     write = None
     for _ in range(3):  # the sockets of a killed process may live a moment longer
-        write = _on_dead(cluster, node)
+        write = write_on_dead(cluster, node, request)
         if write is None or write.outcome != "info":
             break
         time.sleep(0.2)
@@ -230,9 +232,11 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     if write is None or write.outcome == "fail":
         yield good("refused", "a refused connection is fail")
     elif write.outcome == "ok":
+        cluster.is_pinned = False
         yield bad(
             "refused",
-            f"a write on {node.name} was acknowledged, but its process is dead: the client is not pinned to its node",
+            f"a write on {node.name} was acknowledged, but its process is dead: the client is not pinned to its node. "
+            "Give it only that node's address; if its library routes requests itself, set `client_routes`",
         )
     else:
         yield bad(
@@ -242,12 +246,12 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         )
 
 
-def _on_dead(cluster: ExaminedCluster, node: Node) -> TimedOutcome | None:
+def write_on_dead(cluster: ExaminedCluster, node: Node, request: Invocation) -> TimedOutcome | None:
     """Return the outcome of a write on a dead node; None if the client could not even be opened."""
     client = cluster.unopened(node, timeout_s=CLIENT_TIMEOUT_S)
     try:
         client.open()
-        return outcome_of(client, cluster.writing(cluster.key(), cluster.number()))
+        return outcome_of(client, request)
     except Exception:  # nothing was sent: a run records fail
         return None
     finally:
@@ -261,12 +265,13 @@ def cache(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         return
     key, old, new = cluster.key(), cluster.number(), cluster.number()
     node = cluster.write(key, old)
+    query = cluster.reading(key)
     with cluster.client(node) as reader:
-        cluster.read_with(reader, key)
+        cluster.read_with(reader, query)
         cluster.write(key, new, among=(*(other for other in cluster.nodes if other is not node), node))
-        seen, fresh = cluster.read_with(reader, key), cluster.read(node, key)
+        seen, fresh = cluster.read_with(reader, query), cluster.query(node, query)
         cluster.kill_all()
-        dead = outcome_of(reader, Invocation("read", key))
+        dead = outcome_of(reader, query)
     cluster.restart_all()
     if dead.outcome == "ok":
         yield bad("cache", "a read is answered while every node is dead: it comes from a cache")

@@ -5,12 +5,12 @@ Checks of lost or left-over data compare such values. With a wrong client they w
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Callable
 
+from capsize.checker.spec.text import json_text
 from capsize.doctor.examined_cluster import ExaminedCluster
-from capsize.history.operation import Unordered, Value
+from capsize.history.operation import Value
 
 COMPARE = frozenset(
     {"left-over", "answers", "cache", "restart", "wipe", "snapshot", "members", "recover-quorum", "restore", "fresh"}
@@ -22,7 +22,7 @@ CATCHES_UP_S = 3.0
 
 def misread(cluster: ExaminedCluster, now: Callable[[], float] = time.monotonic) -> str:
     """Return what the client does wrong when it reads; "" if nothing."""
-    if cluster.workload:  # `answers` examines the clients of a queue or set
+    if not cluster.is_map:  # `answers` and `model` examine other clients
         return ""
     key, value = cluster.key(), cluster.number()
     node = cluster.write(key, value)
@@ -33,30 +33,14 @@ def misread(cluster: ExaminedCluster, now: Callable[[], float] = time.monotonic)
         return f"your client returns null for a read of a key that it has just written; return its value, {value}"
     if answer != value or type(answer) is not type(value):
         if _has(answer, value):
-            return f"your client returns {as_json(answer)} for a read; return only {value}"
+            return f"your client returns {json_text(answer)} for a read; return only {value}"
         return f"wrote {value!r}, read {answer!r}: values must come back unchanged"
     absent = cluster.read(node, cluster.key())
     if absent is not None:
-        return f"your client returns {as_json(absent)} for a key that was never written; return null"
+        return f"your client returns {json_text(absent)} for a key that was never written; return null"
     return ""
 
 
 def _has(answer: Value, value: Value) -> bool:
     """Return whether `value` is somewhere in an array or object."""
     return isinstance(answer, tuple) and any(item == value or _has(item, value) for item in answer)
-
-
-def as_json(value: Value) -> str:
-    """Return a value as the client program writes it.
-
-    >>> from capsize.history.operation import freeze
-    >>> as_json(freeze({"value": 5, "tags": ["a"]}))
-    '{"tags": ["a"], "value": 5}'
-    """
-
-    def thawed(part: Value) -> object:
-        if isinstance(part, Unordered):
-            return {str(name): thawed(item) for name, item in part}
-        return [thawed(item) for item in part] if isinstance(part, tuple) else part
-
-    return json.dumps(thawed(value))

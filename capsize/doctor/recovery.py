@@ -40,7 +40,7 @@ def _recover(cluster: ExaminedCluster, fault: Fault, advice: str) -> Iterator[Ch
         yield skipped(check, f"it needs {fault.least_nodes} nodes")
         return
     key, value = cluster.key(), cluster.number()
-    cluster.write(key, value)
+    cluster.store(key, value)
     lines = _inject(cluster, fault)
     if skips := [line["detail"]["reason"] for line in lines if line["phase"] == "skip"]:
         yield note(check, f"the recovery could not begin: {skips[0]}")
@@ -53,10 +53,7 @@ def _recover(cluster: ExaminedCluster, fault: Fault, advice: str) -> Iterator[Ch
         cluster.write(cluster.key(), cluster.number())
         yield good(check, "the recovered cluster has an earlier write, and takes a new one")
         return
-    cluster.kill_all()  # the later checks need a sound cluster
-    for node in cluster.nodes:
-        node.wipe()
-    cluster.start_anew()
+    cluster.wipe_all()  # the later checks need a sound cluster
 
 
 def _inject(cluster: ExaminedCluster, fault: Fault) -> list[Mapping[str, Any]]:

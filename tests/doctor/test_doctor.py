@@ -52,7 +52,7 @@ def nothing_stays() -> Iterator[None]:
 def test_a_right_adapter_is_healthy() -> None:
     examination = examined(ReferenceRaft)
     assert bad(examination) == {}
-    assert {result.check for result in examination.results} >= CHECKS.keys() - {"lost-answers", "groups"}
+    assert {result.check for result in examination.results} >= CHECKS.keys() - {"lost-answers", "groups", "model"}
     assert examination.coverage.lines()[0].startswith("evidence  L3")
     assert any(re.match(r"refused   (.*, )?pause-disk[,:]", line) for line in examination.coverage.lines())
 
@@ -244,7 +244,7 @@ def test_stalls_that_chance_can_explain_are_measured_again(
     terms: list[int], stalls_s: list[float], verdict: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     nodes = [SimpleNamespace(name=name) for name in ("n1", "n2", "n3")]
-    cluster: Any = SimpleNamespace(nodes=nodes)
+    cluster: Any = SimpleNamespace(nodes=nodes, system=System)
     named, stalled = iter(terms), iter(stalls_s)
     monkeypatch.setattr(leadership, "_named", lambda *_, **__: (nodes[0], next(named)))
     monkeypatch.setattr(leadership, "_stall", lambda *_: next(stalled))

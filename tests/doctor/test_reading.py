@@ -15,7 +15,7 @@ from capsize.history.operation import Value, freeze
 class Asked:
     """A cluster that keeps values, and whose client changes what it returns for a read."""
 
-    workload = ""
+    is_map = True
 
     def __init__(self, returned: Callable[[Any], object]) -> None:
         self.returned, self.values, self.last = returned, dict[str, int](), 1_000_000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -25,6 +25,8 @@ from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import prepare_system
 from capsize.text.formatting import count as counted_as
 from capsize.text.formatting import terminal_line
+from capsize.workloads import WORKLOADS, Workload
+from capsize.workloads.framework import loading
 
 MARKS = {"good": "good ", "bad": "BAD  ", "note": "note ", "skipped": "skip "}
 NEEDS_WORK = 1
@@ -40,6 +42,12 @@ MAX_GAINS = 2
 @options.program
 @options.of(RunConfig, only=("backend", "options", "timeout_s"), timeout_s=3.0)
 @click.option("--nodes", "-n", type=options.Number(int), show_default=str(NODES), help="Number of nodes.")
+@click.option(
+    "--workload",
+    "-w",
+    show_default="the class that SYSTEM names",
+    help="Check with the operations of this workload, such as spec.py:Jobs, in place of read and write.",
+)
 @click.option("--only", type=options.Words(), default=(), help="Comma-separated checks; by default all.")
 @options.of(Ssh)
 @options.store
@@ -51,6 +59,7 @@ def doctor(
     system: str,
     program: str | None,
     nodes: int | None,
+    workload: str | None,
     only: Sequence[str],
     store: Path,
     as_json: bool,
@@ -83,6 +92,7 @@ def doctor(
     check_backend_options(backend, ssh)
     with Progress(quiet=quiet or as_json, status_every_s=STATUS_EVERY_S) as progress:
         first = make(system, chosen)
+        make_workload = _workload_factory(workload or loading.default_workload(first))
         count = nodes if nodes is not None else first.node_count or min(NODES, options.hosts_in(ssh) or NODES)
         if declared_roles(first.roles) and count != first.node_count:
             raise UsageError(f"--nodes: the roles of {system} have {first.node_count} nodes, not {count}")
@@ -111,16 +121,19 @@ def doctor(
             only=only,
             log=show,
             logs=store / "doctor" / datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ"),
+            make_workload=make_workload,
         )
     named = [system, "--backend", backend] if program is None else ["--bin", program]
     argv = ["capsize", "doctor", *named, "--nodes", str(count), *words_of(ssh)]
     pairs = [f"{key}={value}" for key, value in sorted(chosen.items()) if program is None or key != "bin"]
     argv += [name for pair in pairs for name in ("--opt", pair)]
+    argv += ["--workload", workload] if workload else []
     argv += ["--only", ",".join(only)] if only else []
     gains = examination.gains if is_users_own(system) else []
     if as_json:
         findings = [
-            {"check": each.check, "verdict": each.verdict, "says": each.message} for each in examination.results
+            {"check": each.check, "verdict": each.verdict, "says": "\n".join((each.message, *each.lines))}
+            for each in examination.results
         ]
         coverage = [] if examination.coverage is None else examination.coverage.lines()
         answer = {"healthy": examination.healthy, "findings": findings, "coverage": coverage}
@@ -134,6 +147,13 @@ def doctor(
     return 0 if examination.healthy else NEEDS_WORK
 
 
+def _workload_factory(name: str | None) -> Callable[[], Workload] | None:
+    """Return what makes the workload for one client; None for the register, which has checks of its own."""
+    if name is None or type(loading.make(name, 0, 1)) is WORKLOADS["register"]:
+        return None
+    return lambda: loading.make(name, 0, 1)
+
+
 def _headline(examination: Examination, system: str, backend: str) -> str:
     problems = sum(result.verdict == "bad" for result in examination.results)
     checks = counted_as(len({result.check for result in examination.results if result.verdict != "skipped"}), "check")
@@ -145,7 +165,10 @@ def _headline(examination: Examination, system: str, backend: str) -> str:
 
 def _details(examination: Examination, gains: Sequence[str], *, verbose: bool) -> list[str]:
     """Return the problems, the notes, what can be tested, and what the adapter could add."""
-    lines = [f"{result.check}  {result.message}" for result in examination.results if result.verdict == "bad"]
+    lines: list[str] = []
+    for result in examination.results:
+        if result.verdict == "bad":
+            lines += [f"{result.check}  {result.message}", *(f"  {line}" for line in result.lines)]
     lines += [f"unchecked {result.check}: {result.message}" for result in examination.unchecked]
     lines += [f"note      {each.check}: {each.message}" for each in examination.results if each.verdict == "note"]
     if examination.coverage is not None:

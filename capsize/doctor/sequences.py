@@ -1,0 +1,201 @@
+"""Compare the workload's model with the server: one client, no faults. A difference is shrunk before it is shown."""
+
+from __future__ import annotations
+
+import bisect
+import itertools
+import threading
+import time
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+
+from capsize.checker.budget import Budget
+from capsize.checker.linearizability import Linearizability
+from capsize.checker.spec.text import call_text, json_text
+from capsize.doctor.check_result import CheckResult, bad, good, note
+from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.workload_cluster import WorkloadCluster
+from capsize.errors import DefiniteError, UsageError
+from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import Invocation, Operation, freeze, thaw
+from capsize.history.verdict import Anomaly
+from capsize.run.clients.worker import error_text
+from capsize.run.survival.asking import Asker
+from capsize.text.formatting import count
+from capsize.workloads import Workload
+from capsize.workloads.framework.spec_workload import SpecWorkload
+
+CHECK = "model"
+MAX_OPERATIONS = 1000
+EXPLORE_S, SHRINK_S = 10.0, 90.0
+MAX_UNKNOWN = 5
+MAX_SHOWN = 30
+
+Replay = Callable[[Sequence[Operation]], Sequence[Operation]]
+"""Sends operations again; returns them up to the first wrong answer, or nothing if all answers are right."""
+
+
+def model(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+    """Send the workload's operations from one client, and compare each answer with the model's."""
+    if not isinstance(cluster, WorkloadCluster):
+        return
+    workload = cluster.new_workload()
+    cluster.query_until_served()
+    operations = _explore(cluster, workload)
+    yield from _unanswered_kinds(workload, operations)
+    try:
+        wrong = _up_to_wrong_answer(workload, operations)
+        result = _report(cluster, workload, wrong) if wrong else None
+    except UsageError as error:
+        result = bad(CHECK, f"the class has an error: {error}")
+    answered = [op for op in operations if op.outcome == "ok"]
+    sent = f"{count(len(answered), 'operation')} ({', '.join(sorted({op.f for op in answered}))})"
+    if result is not None:
+        yield result
+    elif workload.model is None:
+        yield good(CHECK, f"the server answered {sent}; the workload has no model to compare them with")
+    else:
+        yield good(CHECK, f"the class and the server agree on {sent}")
+
+
+@contextmanager
+def _client(cluster: WorkloadCluster, operations: list[Operation]) -> Generator[Callable[[Invocation], Operation]]:
+    """Return a function that sends a request to a node that takes it, and appends it to `operations`."""
+    asker = Asker(cluster, {}, cluster.timeout_s, threading.Event())
+
+    def perform(request: Invocation) -> Operation:
+        at = len(operations)
+        op = Operation(at, request.f, request.key, request.value, 2 * at, 2 * at + 1, "ok")
+        try:
+            op = replace(op, result=freeze(asker.send_anywhere(request)))
+        except DefiniteError as error:
+            op = replace(op, outcome="fail", error=str(error))
+        except Exception as error:  # any other exception: the outcome is unknown
+            op = replace(op, outcome="info", return_ns=None, error=error_text(error))
+        operations.append(op)
+        return op
+
+    try:
+        yield perform
+    finally:
+        asker.close()
+
+
+def _explore(cluster: WorkloadCluster, workload: Workload) -> list[Operation]:
+    operations: list[Operation] = []
+    deadline = time.monotonic() + EXPLORE_S
+    with _client(cluster, operations) as perform:
+        for request in itertools.islice(workload.requests(0), MAX_OPERATIONS):
+            op = perform(request)
+            workload.on_answer(0, request, op.outcome, thaw(op.result))
+            if time.monotonic() > deadline or sum(each.outcome == "info" for each in operations) >= MAX_UNKNOWN:
+                break
+        for query in {query.f: query for query in workload.state_queries([operations[-1].key])}.values():
+            perform(query)  # the load may send no local query
+    return operations
+
+
+def _unanswered_kinds(workload: Workload, operations: Sequence[Operation]) -> Iterator[CheckResult]:
+    answered = {op.f for op in operations if op.outcome == "ok"}
+    for op in {op.f: op for op in operations if op.f not in answered}.values():
+        problem = f"{op.f} never succeeded: {_line(op)}"
+        if workload.answers_refusals:
+            yield bad(CHECK, f"{problem}. If the application refuses it, the client must return that as its result")
+        else:
+            yield note(CHECK, problem)
+
+
+def _anomaly(workload: Workload, operations: Sequence[Operation]) -> Anomaly | None:
+    """Other checkers than that of the model may need the final reads of a run, so they are not asked."""
+    history = History.of(replace(op, value=freeze(op.value)) for op in operations)
+    checkers = [checker for checker in workload.judges() if isinstance(checker, Linearizability)]
+    return next((each for checker in checkers for each in checker.check(history, Budget()).anomalies), None)
+
+
+def _up_to_wrong_answer(workload: Workload, operations: Sequence[Operation]) -> Sequence[Operation]:
+    if not operations or _anomaly(workload, operations) is None:
+        return []
+    lengths = range(1, len(operations) + 1)
+    last = bisect.bisect_left(lengths, True, key=lambda length: _anomaly(workload, operations[:length]) is not None)
+    return operations[: last + 1]
+
+
+def _replay(cluster: WorkloadCluster, workload: Workload, earlier: Sequence[Operation]) -> Sequence[Operation]:
+    """Send operations to empty objects, with the ids that the server chooses this time."""
+    keys = {op.key: cluster.object_key(cluster.key()) if cluster.has_objects else op.key for op in earlier}
+    if not cluster.has_objects:
+        cluster.wipe_all()
+        cluster.query_until_served()
+    operations: list[Operation] = []
+    results: list[tuple[str, object, object]] = []
+    with _client(cluster, operations) as perform:
+        for op in earlier:
+            request: Invocation | None = Invocation(op.f, keys[op.key], op.value)
+            if isinstance(workload, SpecWorkload):
+                request = workload.renamed(Invocation(op.f, op.key, op.value), keys[op.key], results)
+            if request is not None:
+                results.append((op.f, thaw(op.result), thaw(perform(request).result)))
+    return _up_to_wrong_answer(workload, operations)
+
+
+def shrink(wrong: Sequence[Operation], replay: Replay, has_time: Callable[[], bool]) -> Sequence[Operation]:
+    """Return a sequence with a wrong answer from which no further operation can be dropped, if the time suffices."""
+    for kind in dict.fromkeys(op.f for op in wrong[:-1]):
+        candidate = [*(op for op in wrong[:-1] if op.f != kind), wrong[-1]]
+        if len(candidate) < len(wrong) and has_time():
+            wrong = replay(candidate) or wrong
+    size = max(1, len(wrong) // 2)
+    while has_time():
+        length, start = len(wrong), 0
+        while start < len(wrong) - 1 and has_time():
+            if shorter := replay([*wrong[:start], *wrong[start + size : -1], wrong[-1]]):
+                wrong = shorter
+            else:
+                start += size
+        if size == 1 and len(wrong) == length:
+            break
+        size = max(1, size // 2)
+    # A command and the one that undoes it can only go together.
+    for pair in itertools.combinations(range(len(wrong) - 1), 2):
+        if has_time() and (shorter := replay([op for at, op in enumerate(wrong) if at not in pair])):
+            return shrink(shorter, replay, has_time)
+    return wrong
+
+
+def _report(cluster: WorkloadCluster, workload: Workload, wrong: Sequence[Operation]) -> CheckResult:
+    deadline = time.monotonic() + SHRINK_S
+
+    def replay(operations: Sequence[Operation]) -> Sequence[Operation]:
+        return _replay(cluster, workload, operations)
+
+    of_object = [op for op in wrong if op.key == wrong[-1].key]
+    shortest, remark = of_object, "It did not happen again when the doctor repeated this sequence"
+    if again := replay(of_object) or replay(wrong):
+        shortest = shrink(again, replay, lambda: time.monotonic() < deadline)
+        remark = (
+            "The shortest sequence" if time.monotonic() < deadline else f"The shortest sequence found in {SHRINK_S:g} s"
+        )
+    has_keys = len({op.key for op in shortest}) > 1
+    lines = [f"key {op.key}: {_line(op)}" if has_keys else _line(op) for op in shortest]
+    if len(lines) > MAX_SHOWN:
+        lines[:-MAX_SHOWN] = [f"… {count(len(lines) - MAX_SHOWN, 'earlier operation')}"]
+    shown = [*(f"  {line}" for line in lines[:-1]), f"✗ {lines[-1]}", f"    {_expectation(workload, shortest)}"]
+    if isinstance(workload, SpecWorkload) and cluster.has_objects and (has_keys or len(shortest) == 1 < len(wrong)):
+        shown.append("Each key must be an object of its own. If the server has one state, declare one_state=True.")
+    message = "the class and the server disagree with one client and no faults; either may be wrong"
+    return replace(bad(CHECK, message), lines=(f"{remark}:", *shown))
+
+
+def _line(op: Operation) -> str:
+    answer = json_text(op.result) if op.outcome == "ok" else f"{op.outcome} ({op.error})"
+    return f"{call_text(Invocation(op.f, op.key, op.value))} → {answer}"
+
+
+def _expectation(workload: Workload, wrong: Sequence[Operation]) -> str:
+    anomaly = _anomaly(workload, wrong)
+    assert anomaly is not None
+    details = JsonObject(anomaly.details)
+    refusals = (each for state in details.children("last") for each in state.children("refused"))
+    return next((each.text("why") for each in refusals if each.get("row") == details.get("at")), anomaly.because[0])

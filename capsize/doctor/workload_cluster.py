@@ -1,0 +1,235 @@
+"""A cluster that is examined with the operations of a workload, in place of `read` and `write`.
+
+A write is any command here. To see whether a node has one, the doctor notes how it changed the answers to the queries.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import time
+import zlib
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from capsize.checker.spec.answers import without_ignored
+from capsize.checker.survival.differences import Differ
+from capsize.checker.survival.ignored_fields import IgnoredFields
+from capsize.checker.survival.rules import QueryRule
+from capsize.checker.survival.surveys import Round, Settings, Step, Survey
+from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.backends.backend import Backend
+from capsize.cluster.node import Node
+from capsize.cluster.probe_requests import ProbeRequests
+from capsize.cluster.system import System
+from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.errors import AdapterError, Declined, DefiniteError
+from capsize.history.operation import Invocation, Value, freeze, thaw
+from capsize.run.survival.experiment import FIRST_WATCH_S
+from capsize.workloads import Workload
+
+SAMPLE = 1000
+"""So many requests of a workload show its keys and its kinds of commands."""
+FIRST_KEY = 1_000_000
+MAX_QUERIES = 8
+COMMANDS = (1, 3, 10, 30)
+"""How many further commands are sent, each time that no query shows a change."""
+LAG_S = 5.0
+"""How long a node that answers from its own state may take to show a command."""
+
+Answers = Mapping[Invocation, Any]
+
+
+class Effect(NamedTuple):
+    """After some commands, `query` gave `answer`. At `paths` that is new, and not what an empty cluster says."""
+
+    query: Invocation
+    answer: Any
+    paths: frozenset[str] | None
+    """None if the query is about a new id. Then the whole answer counts, except for the `ticking` paths."""
+    ticking: frozenset[str] = frozenset()
+
+    def shows_in(self, answer: Any) -> bool:
+        """Return whether another answer still has one of the new values."""
+        differing = {difference.path for difference in Differ().compare(self.answer, answer) if not difference.is_order}
+        if self.paths is None:
+            return differing <= self.ticking
+        return any(not any(path.startswith(other) for other in differing) for path in self.paths)
+
+
+class WorkloadCluster(ExaminedCluster):
+    """`make_workload` returns a new workload for one client. Each key of the doctor stands for an object of its own."""
+
+    def __init__(
+        self,
+        make_system: Callable[[], System],
+        backend: Backend,
+        count: int,
+        *,
+        timeout_s: float,
+        make_workload: Callable[[], Workload],
+    ) -> None:
+        self._workload, self._make_workload = make_workload(), make_workload
+        super().__init__(lambda: self._workload.fit(make_system()), backend, count, timeout_s=timeout_s)
+        self.workload = ""  # the fitted system has the right clients already
+        self.effects: dict[str, list[Effect]] = {}
+        """What `store` did, by key."""
+        self._sample = list(itertools.islice(self.new_workload().requests(0), SAMPLE))
+        keys = {op.key for op in self._sample}
+        self.has_objects = len(keys) > 1 and all(isinstance(key, int | str) for key in keys)
+        """Whether a new key names a new, empty object."""
+        self._requests = self._workload.requests(0)
+        self._empty: Answers = {}
+
+    def new_workload(self) -> Workload:
+        """Return a workload that has not sent anything yet."""
+        workload = self._make_workload()
+        workload.lacks, workload.isolation = self._workload.lacks, self._workload.isolation
+        return workload
+
+    def bring_up(self) -> None:
+        self.probe_requests = ProbeRequests(self.system, self.new_workload())
+        super().bring_up()
+        if not self.has_objects and not self._empty:
+            self._empty = self._answers(self.client_nodes[0], self.key())
+
+    @property
+    def is_map(self) -> bool:
+        return False
+
+    def query_until_served(self) -> None:
+        """Wait until a query is answered. Unlike a command, it leaves the cluster empty."""
+        for query in self._queries(self.key())[:1]:
+            self._answer(self.client_nodes[0], query)
+
+    def lacks(self, operation: str) -> bool:
+        return False
+
+    def object_key(self, key: str) -> Value:
+        """Return the workload's key that stands for a key of the doctor. It has the type of the workload's keys."""
+        example = self._sample[0].key
+        if not self.has_objects:
+            return example
+        return key if isinstance(example, str) else FIRST_KEY + zlib.crc32(key.encode()) % 10**9
+
+    def writing(self, key: str, value: Value) -> Invocation:
+        return self._next_command(key, self._surest_command)
+
+    def reading(self, key: str) -> Invocation:
+        return next(iter(self._queries(key)), None) or self._create(key).query
+
+    def store(self, key: str, value: Value, *, among: tuple[Node, ...] | None = None) -> None:
+        """Send commands until a query shows them. Raises Declined if none does."""
+        if not self._queries(key):
+            self.effects[key] = [self._create(key, among)]
+            return
+        node = self.write(self.key(), value, among=among)
+        before = self._answers(node, key)
+        for number in COMMANDS:
+            for _ in range(number - 1):
+                self._is_accepted(node, self._next_command(key, None))
+            node = self.write(key, value, among=among)
+            self.effects[key] = list(self._find_effects(node, key, before))
+            if self.effects[key]:
+                return
+        raise Declined("no query of the workload shows what its commands did")
+
+    def holds(self, key: str, value: Value) -> dict[str, bool]:
+        effects = self.effects[key]
+        lag_s = LAG_S if any(self._rule(effect.query).local for effect in effects) else 0.0
+
+        def has_effects(node: Node) -> bool:
+            return any(effect.shows_in(self._answer(node, effect.query)) for effect in effects)
+
+        return {node.name: wait_until(functools.partial(has_effects, node), lag_s, 0.2) for node in self.client_nodes}
+
+    def has_itself(self, node: Node, key: str, value: Value) -> bool:
+        return any(each.shows_in(thaw(freeze(self.ask(node, each.query).result))) for each in self.effects[key])
+
+    def _create(self, key: str, among: tuple[Node, ...] | None = None) -> Effect:
+        """For a workload whose queries all need an id: send commands until one gives an id, and query that."""
+        node, workload, first_key = self.write(key, None, among=among), self.new_workload(), self._sample[0].key
+        for _ in range(sum(COMMANDS)):
+            command = self._next_command(key, None)
+            workload.on_answer(0, replace(command, key=first_key), "ok", thaw(self.ask(node, command).result))
+            for example in workload.state_queries([first_key]):
+                query = replace(example, key=command.key)
+                first = self._answer(node, query)
+                time.sleep(FIRST_WATCH_S)
+                answer = self._answer(node, query)
+                return Effect(query, answer, None, frozenset(each.path for each in Differ().compare(first, answer)))
+        raise Declined("no command of the workload gave the ids that its queries need")
+
+    def _find_effects(self, node: Node, key: str, before: Answers) -> Iterator[Effect]:
+        """Yield what differs from `before`, except for the fields that a run would ignore, too."""
+        if any(self._rule(query).local for query in before):
+            time.sleep(FIRST_WATCH_S)
+        first = self._answers(node, key)
+        time.sleep(FIRST_WATCH_S)
+        after = self._answers(node, key)
+        old, new = (Round(0, {query: {node.name: answer} for query, answer in each.items()}) for each in (first, after))
+        ignored = IgnoredFields(Settings(0.0, 0.0), [Survey(Step.LOAD, 0, rounds=[old, new])])
+        for query, answer in after.items():
+            changes = ignored.differences(query, before[query], answer)
+            paths = {each.path for each in changes if not ignored.excuses(query, each, old, new, Step.LOAD)}
+            empty = self._empty.get(query, before[query])
+            if paths := {path for path in paths if not Effect(query, answer, frozenset({path})).shows_in(empty)}:
+                yield Effect(query, answer, frozenset(paths))
+
+    @functools.cached_property
+    def _surest_command(self) -> str:
+        """The kind of command that is accepted again and again, and changes the answers most often.
+
+        A command that changes nothing may never reach the log, so it would say nothing about leaders and links.
+        """
+        key, scores = self.key(), Counter[str]()
+        node = self.send_anywhere(lambda: self._next_command(key, None))
+        for kind in dict.fromkeys(op.f for op in self._sample if op.f not in self._workload.reads):
+            key = self.key()
+            answers = self._answers(node, key)
+            for _ in range(3):
+                if self._is_accepted(node, self._next_command(key, kind)):
+                    before, answers = answers, self._answers(node, key)
+                    scores[kind] += 1 + sum(len(list(Differ().compare(before[op], answers[op]))) for op in before)
+        if not scores:
+            raise AdapterError(f"{node.name} accepted a command of the workload, but then no further one")
+        return scores.most_common(1)[0][0]
+
+    def _is_accepted(self, node: Node, command: Invocation) -> bool:
+        try:
+            self.ask(node, command)
+        except Exception:  # a client may raise anything, for instance for a claim on an empty queue
+            return False
+        return True
+
+    def _next_command(self, key: str, kind: str | None) -> Invocation:
+        for op in itertools.chain(itertools.islice(self._requests, SAMPLE), self._sample):
+            if op.f not in self._workload.reads and kind in (None, op.f):
+                return replace(op, key=self.object_key(key)) if self.has_objects else op
+        raise Declined("the workload has no command that works without an earlier answer")
+
+    def _rule(self, query: Invocation) -> QueryRule:
+        return self._workload.query_rules.get(query.f, QueryRule())
+
+    def _queries(self, key: str) -> list[Invocation]:
+        """Return some queries that need no earlier answer; local ones only if there are no others."""
+        name = self.object_key(key)
+        queries = self._workload.state_queries([name]) or list(filter(None, [self._workload.probe_query(name)]))
+        queries = [query for query in queries if not self._rule(query).local] or queries
+        return sorted(queries, key=lambda query: bool(query.value))[:MAX_QUERIES]
+
+    def _answers(self, node: Node, key: str) -> Answers:
+        return {query: self._answer(node, query) for query in self._queries(key)}
+
+    def _answer(self, node: Node, query: Invocation) -> Any:
+        """Return the JSON answer. Some workloads expect a refusal for an object that does not exist: that is None."""
+        if self._workload.answers_refusals:
+            return without_ignored(thaw(freeze(self.query(node, query))), self._rule(query).ignore)
+        try:
+            return thaw(freeze(self.query(node, query, within_s=self.system.election_s)))
+        except AdapterError as error:
+            if isinstance(error.__cause__, DefiniteError):
+                return None
+            raise
