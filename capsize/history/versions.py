@@ -17,7 +17,7 @@ from capsize.history.previous import CHANGES, previous_of
 
 FIRST = 1
 """The version of a file that states none, and of every file that uses nothing below."""
-NEWEST = {"finding.json": 2, "history.jsonl": 3, "run.json": 2, "trial.json": 3}
+NEWEST = {"finding.json": 2, "history.jsonl": 4, "run.json": 2, "trial.json": 3}
 """By the name of a file, the latest version that this capsize reads, unless that is the first."""
 
 SIMULATED_RUN = 2
@@ -31,6 +31,7 @@ NEMESIS_LINES = {
     "unserved": 3,
     "groups": 3,
     "key-group": 3,
+    "state-step": 4,
 }
 """By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
 capsize may be killed before the rollback is recorded."""
@@ -42,6 +43,8 @@ MOVING_VOTES = 2
 """Of a history whose system declares `moves_votes`. Readers of version 1 take a moved vote for a bug."""
 OWN_LIMITS = 3
 """Of a history with `rejoin_s`, or nodes without clients. Earlier readers expect service sooner, and from all."""
+REFUSABLE_PROBES = 4
+"""Of a history with a probe that the server may refuse. Earlier readers take its failure as proof of a stall."""
 TRIAL_OPTIONS = {
     "waits_for_checks": 2,
     "exact_faults": 2,
@@ -60,6 +63,8 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
     >>> delete = {"process": 0, "f": "delete"}
     >>> version_of_event(delete, "cas-register"), version_of_event(delete, "kv")
     (2, 1)
+    >>> version_of_event({"process": NEMESIS, "f": "write-probe", "value": {"doubt": "may-be-refused"}})
+    4
     """
     if event.get("process") != NEMESIS:
         result = event.get("result")
@@ -69,6 +74,8 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
     value = JsonObject.of(event.get("value"))
     if value.text("phase") == "skip":
         return FIRST
+    if value.text("doubt") == "may-be-refused":
+        return REFUSABLE_PROBES
     if event.get("f") == "liveness" and value.keys() & {"rejoin_s", "without_clients"}:
         return OWN_LIMITS
     if value.get("moves_votes") is True:
