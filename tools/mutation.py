@@ -34,11 +34,27 @@ from libcst.metadata import MetadataWrapper, PositionProvider
 from mutmut.mutation.mutators import mutation_operators
 
 CHECKER_TESTS = ("tests/checker/cluster", "tests/checker/liveness", "tests/checker/test_verdicts_page.py")
+GROUP_RULES = ("cluster/groups.py", "nemesis/group_choice.py", "capsize/run/group_load.py")
+"""Those of a running cluster; the recorded groups are in capsize/history/cluster."""
+GROUP_TESTS = (
+    "tests/cluster/test_groups.py",
+    "tests/run/test_group_load.py",
+    "tests/run/test_group_probes.py",
+    "tests/nemesis/test_group_choice.py",
+)
+REPLAY_RULES = [
+    f"capsize/campaign/finding/{name}.py" for name in ("confirmation", "rate", "replay_memory", "suspicion")
+]
+SURVIVAL_RULES = [f"checker/survival/{name}.py" for name in ("comparison", "ignored_fields", "verdict")]
 TESTS = {
     "checker/liveness": CHECKER_TESTS[1:],
     "checker/cluster": (*CHECKER_TESTS, "tests/analysis/test_observations.py"),
     "capsize/history/cluster": ("tests/history/cluster", *CHECKER_TESTS),
     "capsize/analysis/conclusion.py": ("tests/analysis/test_conclusion.py", "tests/analysis/test_analyze.py"),
+    **dict.fromkeys(GROUP_RULES, GROUP_TESTS),
+    **dict.fromkeys(REPLAY_RULES, ("tests/campaign/finding",)),
+    **dict.fromkeys(SURVIVAL_RULES, ("tests/run/survival", "tests/checker/survival")),
+    "capsize/run/change_kinds.py": ("tests/run/test_duties.py",),
 }
 """What is mutated -> the tests that must notice it."""
 MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")

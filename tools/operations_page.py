@@ -21,7 +21,8 @@ INTRODUCTION = """\
 A [client](client-protocol.md) gets these requests. To offer a workload, answer its operations and name it:
 `client.workloads = ["kafka"]` in a TOML file, or `workloads` in a class. With `read` and `cas`, capsize builds `set`,
 `queue` and `lock` itself. Unless `lacks` has `write`, every client also gets a `write` to text keys such as
-`"capsize-ready"`, which shows that the cluster serves. `large` pads its values to long texts.
+`"capsize-ready"`, which shows that the cluster serves. Your own workload can
+[choose another change](../explanation/verdicts.md#what-probes-send). `large` pads its values to long texts.
 
 | workload | `f` | a `key` | a `value` | the client |
 |---|---|---|---|---|

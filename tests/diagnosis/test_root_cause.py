@@ -165,3 +165,10 @@ def test_what_the_disks_and_the_replicas_show_comes_before_what_clients_saw() ->
     assert problem.shown_by == (undurable,)
     assert problem.follow == (*clients, differ)
     assert find_root_cause(verdict(*clients, differ)).sentence == "n2 holds other data."
+
+
+def test_a_wrong_answer_comes_before_an_earlier_stall() -> None:
+    for name in ("did-not-recover", "replica-left-behind"):
+        stall = Anomaly(name, ("n2 did not serve",), details={"at_s": 1.0})
+        ordered = in_order(verdict(stall, answer("lost-write", "n1", 9)))
+        assert [anomaly.name for anomaly in ordered.anomalies] == ["lost-write", name]

@@ -25,8 +25,8 @@ def failed(op, error="broken", node="n1", times=1):
 FORWARDED = ok(WRITE, NODES * 2) + ok(READ, NODES * 2)
 
 
-def duties_of(requests, *, has_known_model=True):
-    duties = Duties(("read",), 10**9, has_known_model=has_known_model)
+def duties_of(requests, *, has_known_model=True, **promises):
+    duties = Duties(("read",), 10**9, has_known_model=has_known_model, **promises)
     for now_ns, (op, node, error) in enumerate(requests, 1):
         duties.add(op, node, "fail" if error else "ok", now_ns, error, not_leader=error.startswith("follower"))
     return duties
@@ -125,3 +125,54 @@ BROKEN = DefiniteError("broken in term 99")
 )
 def test_a_no_is_honest_unless_the_workload_got_it_for_good(load, error, is_honest):
     assert duties_of(load).is_honest_no(Duty(load[-1][0].f), error) is is_honest
+
+
+BUY, REFUND = Invocation("buy", 0), Invocation("refund", 0)
+OFTEN_REFUSED = ok(BUY) * 10 + (failed(BUY) + ok(BUY)) * 3
+
+
+@pytest.mark.parametrize(
+    ("load", "is_proof"),
+    [
+        (ok(BUY) * 10, True),
+        (ok(BUY) * 9, False),
+        (ok(REFUND) + ok(BUY) * 10, False),
+        (OFTEN_REFUSED, False),
+        (ok(BUY) * 10 + (failed(BUY, times=2) + ok(BUY)) * 3, True),
+        (ok(BUY) * 10 + (failed(BUY) + ok(REFUND)) * 5, True),
+    ],
+    ids=["dependable", "rare", "never first", "refused", "failed in outages", "stalled"],
+)
+def test_a_new_key_must_take_a_kind_that_was_never_refused(load, is_proof):
+    assert duties_of(load, has_known_model=False).needs_new_key(Duty("buy")) is is_proof
+
+
+@pytest.mark.parametrize(
+    ("load", "repeated", "error", "is_proof"),
+    [
+        (ok(BUY) * 10, "buy", TimeoutError(), True),
+        (ok(BUY) * 10 + failed(BUY, times=5), "buy", BROKEN, False),
+        (ok(BUY) * 10, "refund", TimeoutError(), False),
+        ((ok(BUY) + ok(REFUND)) * 10, "buy", TimeoutError(), False),
+        (OFTEN_REFUSED, "buy", TimeoutError(), False),
+    ],
+    ids=["silent", "sold out", "not repeatable", "like a lock", "refused"],
+)
+def test_an_old_key_must_answer_a_kind_that_never_waits(load, repeated, error, is_proof):
+    duties, duty = duties_of(load, has_known_model=False), Duty("buy", key=0)
+    duties.note_repeated(repeated)
+    assert (duties.is_certain(duty, error), duties.is_honest_no(duty, error)) == (is_proof, not is_proof)
+
+
+@pytest.mark.parametrize(("load", "is_proof"), [(ok(BUY), True), (OFTEN_REFUSED, False)])
+def test_a_promise_to_answer_refusals_counts_unless_the_client_breaks_it(load, is_proof):
+    duties, duty = duties_of(load, has_known_model=False, answers_refusals=True), Duty("buy", key=0)
+    assert (duty in duties.owed(100, by_hand=False), duties.is_certain(duty)) == (is_proof, is_proof)
+
+
+def test_a_node_is_silent_only_if_it_answers_none_of_several_kinds():
+    duties, silent = duties_of([]), []
+    for op, outcome in ((BUY, "info"), (REFUND, "fail"), (REFUND, "info")):
+        duties.add(op, "n1", outcome, 1, "", not_leader=False)
+        silent.append(duties.answers_no_change("n1"))
+    assert silent == [False, False, True]

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import logging
+from types import SimpleNamespace
 
 import pytest
 from fake_cluster import FakeClient, FakeNode, FakeSystem, World, cluster_of
 
 from capsize.checker.liveness.duty import Duty
 from capsize.cluster.agent.polling import wait_until
+from capsize.errors import DefiniteError
 from capsize.history.clock import MonotonicClock
 from capsize.history.recorder import Recorder
+from capsize.run.attempts import Attempts
 from capsize.run.write_probes import Probes, choose_limits
 
 
@@ -83,3 +86,44 @@ def test_a_failed_probe_says_whether_the_client_broke(probes, recorder, monkeypa
     assert probes.probe(Duty(), "n1") is not None
     recorded = recorder.nemesis_lines[-1]["value"]
     assert (recorded["outcome"], recorded.get("broke", False)) == ("info", broke)
+
+
+@pytest.mark.parametrize(
+    ("starts_programs", "step", "error", "doubt"),
+    [
+        (True, "open", TimeoutError(), "unsent"),
+        (True, "open", DefiniteError("connection refused"), None),
+        (True, "invoke", TimeoutError(), None),
+        (False, "open", TimeoutError(), None),
+    ],
+)
+def test_a_program_that_does_not_answer_open_has_sent_nothing(
+    probes, recorder, monkeypatch, starts_programs, step, error, doubt
+):
+    def fail(*_):
+        raise error
+
+    probes.clients = SimpleNamespace(starts_programs=starts_programs)
+    monkeypatch.setattr(FakeClient, step, fail)
+    probes.probe(Duty(), "n1")
+    assert recorder.nemesis_lines[-1]["value"].get("doubt") == doubt
+
+
+def test_the_first_probes_have_the_timeout_of_the_running_programs(probes, monkeypatch):
+    timeouts = []
+
+    def refuse(client, op):
+        timeouts.append(client.timeout_s)
+        raise DefiniteError("no")
+
+    probes.clients = SimpleNamespace(starts_programs=True)
+    monkeypatch.setattr(FakeClient, "invoke", refuse)
+    attempts = Attempts(probes, Duty(), "n1", 90, final=False)
+    assert wait_until(lambda: attempts.advance(0) or attempts.has_failed(0), 60.0)
+    assert timeouts[:3] == [1, 1, 90]
+
+
+def test_no_single_node_owes_service_if_the_client_chooses_the_node(probes):
+    assert probes.nodes_owe
+    probes.cluster.system.client_routes = True
+    assert not probes.nodes_owe
