@@ -226,7 +226,10 @@ class System(ABC):
     direct_ports: tuple[str, ...] = ()
     """Ports at which nodes reach each other without the local backend's proxy (UDP). Link faults leave them open."""
     image: str = ""
-    """The Docker image of the nodes, made from capsize's own; "" for that one. `prepare` may set it."""
+    """The Docker image of the nodes, made from capsize's own; "" for that one. `prepare` may set it.
+
+    In a TOML file it may be any image.
+    """
     container: Mapping[str, Any] = {}
     """Additional `HostConfig` arguments (docker-py) for its containers; `prepare` may set them."""
     provenance = cast("Program | None", None)  # not annotated: those attributes are keys of a TOML file
