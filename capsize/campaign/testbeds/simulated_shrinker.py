@@ -149,7 +149,8 @@ class SimulatedShrinker:
         def fails(ids: list[str]) -> bool:
             return self._fails(self.best.with_options(load={**self.best.others.get("load", {}), "only": ids}))
 
-        sent = self.failing.run.clients.sent
+        only = self.best.others.get("load", {}).get("only")  # set if an earlier search has shrunk this trial
+        sent = {id: key for id, key in self.failing.run.clients.sent.items() if only is None or id in only}
         ids = [id for id, key in sent.items() if key in self.failing.keys]
         fewest(ids if ids and fails(ids) else list(sent), fails)
 
