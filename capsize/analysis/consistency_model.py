@@ -152,6 +152,11 @@ def fitting(history: History, *, own_format: bool, progress: Progress | None = N
 
         if holds_transactions(history):
             return [by_level("")]
+    if not history.asked.isdisjoint(("send", "poll", "txn")):
+        from capsize.checker.workloads.kafka import written_in_parts
+
+        if written_in_parts(history):
+            return [by_checker("kafka")]
     name = infer_model(history)
     if name is None:
         if frozenset(history.words) == JEPSEN_BANK:

@@ -17,7 +17,7 @@ from enum import StrEnum
 from typing import Any, Literal
 
 from capsize.history.json_object import JsonObject
-from capsize.history.operation import OUTCOMES, Operation, Outcome, freeze
+from capsize.history.operation import OUTCOMES, Operation, Outcome, freeze, is_object, thaw
 
 Validity = bool | Literal["unknown"]
 
@@ -225,7 +225,7 @@ class Verdict:
                     "name": anomaly.name,
                     "key": anomaly.key,
                     "because": list(anomaly.because),
-                    "operations": [asdict(operation) for operation in anomaly.operations],
+                    "operations": list(map(_operation_to_json, anomaly.operations)),
                     "events": [dict(event) for event in anomaly.events],
                     "details": dict(anomaly.details),
                     **({} if anomaly.known_bug is None else {"known_bug": asdict(anomaly.known_bug)}),
@@ -287,6 +287,17 @@ def _anomaly(stored: JsonObject) -> Anomaly:
 def _bug_reference(stored: JsonObject) -> BugReference | None:
     name = stored.text("name")
     return BugReference(name, stored.text("title"), stored.text("link")) if name else None
+
+
+def _operation_to_json(op: Operation) -> dict[str, Any]:
+    return {**asdict(op), "value": _with_dicts(op.value), "result": _with_dicts(op.result)}
+
+
+def _with_dicts(value: Any) -> Any:
+    """Return `value` with dicts for its objects, which JSON would otherwise get as arrays of pairs."""
+    if is_object(value):
+        return thaw(value)
+    return tuple(map(_with_dicts, value)) if isinstance(value, tuple) else value
 
 
 def operation_of(stored: JsonObject) -> Operation:

@@ -7,9 +7,9 @@ from typing import Any
 from capsize.checker.bank import amount_text, balances, is_own
 from capsize.diagnosis.bank.operations import transfers_of
 from capsize.diagnosis.root_cause.parts import short_key
-from capsize.history.operation import Operation, Value
+from capsize.history.operation import Operation, Value, is_object, thaw
 from capsize.history.previous import CHANGES, previous_of
-from capsize.text.formatting import answer_text, middle_out, visible
+from capsize.text.formatting import answer_text, middle_out, value_text, visible
 
 WRITES = frozenset({"write", "put", "append", "enqueue"})
 """Their argument is a value, even if it is nil."""
@@ -26,8 +26,14 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
     ('write nil', 'cas nil to false → swapped')
     >>> describe("delete", None, (("found", False),), "ok")
     'delete → found nil'
+    >>> describe("finish", {"job": 7}, {"done": True}, "ok")
+    'finish(job=7) → {"done": true}'
     """
     word = visible(f, 40)
+    if _is_call(word, value, result):
+        arguments = ", ".join(f"{visible(name, 40)}={_brief(item, 40)}" for name, item in dict(value).items())
+        answer = {"ok": f" → {middle_out(value_text(thaw(result), 1 << 30), 80)}", "info": " → ?"}.get(outcome, "")
+        return f"{word}({arguments}){answer}"
     if word == "txn" and (parts := transaction_parts(result if outcome == "ok" else value)):
         return ", ".join(_part_text(*part) for part in parts) + ("" if outcome != "info" else " ?")
     if word == "cas" and isinstance(value, list | tuple) and len(value) == 2:
@@ -47,9 +53,15 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
     return f"{text} → ?" if outcome == "info" else text
 
 
+def _is_call(f: str, value: Any, result: Any) -> bool:
+    """Return whether `value` has named arguments, and is no value to store. In a history, {} equals []."""
+    has_names = isinstance(value, dict) or is_object(value) or (value == () and f != "txn")
+    return has_names and not (f in WRITES and (result is None or previous_of(result)))
+
+
 def _brief(value: Any, longest: int) -> str:
     """Return a value as JSON; the middle of a long one is left out, because a list grows at its end."""
-    return middle_out(answer_text(value, 1 << 30), longest)
+    return middle_out(answer_text(thaw(value), 1 << 30), longest)
 
 
 def transaction_parts(value: Value) -> list[tuple[Value, Value, Value]]:

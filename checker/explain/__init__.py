@@ -3,8 +3,8 @@
     explain(anomaly, history, model) -> Anomaly        a small witness, an established name, sentences
     explained(verdict, history, model) -> Verdict      the same for every anomaly of a verdict
 
-An anomaly gets a new name and argument only if its witness was reduced and the independent oracle (`wgl`) found that
-witness impossible; otherwise it stays as the engine returned it. `anomalies/` has the rules, which read one table of
+An anomaly gets a new name only if its witness was reduced and the independent oracle (`wgl`) found that witness
+impossible. Any other reads like a failed `assertion`. `anomalies/` has the rules, which read one table of
 the key's values; docs/reference/anomalies.md says what each name claims. No name claims more than was seen.
 """
 

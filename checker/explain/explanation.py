@@ -120,7 +120,7 @@ def explain(
         sentences.append("Fewer operations may be enough: the search for them ran out of its budget.")
     details = {
         **anomaly.details,
-        "proven_by": "wgl",
+        "proven_by": "wgl" if proof.is_confirmed else anomaly.details.get("engine"),
         "operations_in_proof": len(proof.items),
         "model": model.name,
         **_wrong_answer(proof.wrong if outdated is None else outdated[0], case, roles, witness),

@@ -7,15 +7,17 @@ reduced: as registers if its model translates into them (`shrinking`), else by r
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
 from typing import Any
 
-from capsize.checker.explain.anomalies.case import MAX_STEPS, Case, Match, ends_before
+from capsize.checker.explain.anomalies.case import MAX_STEPS, Case, Match, as_they_are, ends_before
 from capsize.checker.explain.anomalies.phrases import counted, listed
 from capsize.checker.explain.effects import PLAIN_WRITES, READS, observed, reads_and_writes_only, written
-from capsize.checker.explain.minimize.ddmin import SearchBudget
+from capsize.checker.explain.minimize.ddmin import STEPS_TO_CONFIRM, Item, SearchBudget
+from capsize.checker.models import MODELS
 from capsize.checker.models.model import Model, plain, same
 from capsize.history.operation import Operation, Value
 from capsize.history.previous import previous_in
@@ -38,10 +40,16 @@ MAX_SOURCES, MAX_SHOWN = 6, 12
 
 def smallest_proof(case: Case, model: Model[Any], budget: SearchBudget) -> Match | None:
     """Return a recognised pattern if it is small; else the smaller one of that pattern and of the reduced history."""
+    from capsize.checker.spec.model import SpecModel
+
+    if isinstance(model, SpecModel):  # its operations may have the names of built-in ones, with other meanings
+        return _as_assertion(case, as_they_are(case.happened), model, case.until or 0, budget)
     pattern = _recognised(case, model, budget)
     if pattern is not None and len(pattern.items) <= MAX_SHOWN:
         return pattern
     proof = _in_registers(case, model, budget) or _narrowed(case, model, budget)
+    if pattern is None and proof is None and not _is_built_in(model):
+        return _as_assertion(case, as_they_are(case.happened), model, case.until or 0, budget)
     return min(
         (match for match in (pattern, proof) if match is not None), key=lambda match: len(match.items), default=None
     )
@@ -84,9 +92,11 @@ def _narrowed(case: Case, model: Model[Any], budget: SearchBudget) -> Match | No
     proof = narrowed(case.happened, model, case.until, budget)
     if proof is None:
         return None
+    end = max(item.checked.ret or 0 for item in proof)
+    if not _is_built_in(model) and (match := _as_assertion(case, proof, model, end, budget)) and match.is_confirmed:
+        return match
     sentences: list[str] = []
     if type(model) in CONTAINERS:
-        end = max(item.checked.ret or 0 for item in proof)
         puts = [op for op in case.happened if op.f in ("append", "enqueue") and op.call <= end]
         shown = {item.shown.identity for item in proof}
         values = {plain(op.value): op.value for op in puts if op.identity in shown}
@@ -98,7 +108,30 @@ def _narrowed(case: Case, model: Model[Any], budget: SearchBudget) -> Match | No
                 f"{counted(more, 'more enqueue')} of the same left out: in every order, those elements came and went "
                 "without affecting the operations shown."
             )
-    return case.match(NOT_LINEARIZABLE, _no_order(len(proof)), (proof, model), *sentences)
+    summary, wrong = _first_impossible(case, proof, model)
+    return case.match(NOT_LINEARIZABLE, summary, (proof, model), *sentences, wrong=wrong)
+
+
+def _is_built_in(model: Model[Any]) -> bool:
+    return type(model) in MODELS.values()
+
+
+def _as_assertion(
+    case: Case, items: Sequence[Item], model: Model[Any], until: int, budget: SearchBudget
+) -> Match | None:
+    from capsize.checker.explain.assertion import as_assertion, find_failure
+
+    failure = find_failure(items, model, until, budget)
+    return None if failure is None else as_assertion(NOT_LINEARIZABLE, failure, case, model, budget)
+
+
+def _first_impossible(case: Case, proof: Sequence[Item], model: Model[Any]) -> tuple[str, Operation | None]:
+    """Return the first sentence for a proof without a pattern, and the answer that it calls wrong."""
+    from capsize.checker.explain.assertion import find_failure
+
+    end = max(item.checked.ret or 0 for item in proof)
+    failure = find_failure(proof, model, end, SearchBudget(STEPS_TO_CONFIRM))
+    return (_no_order(len(proof)), None) if failure is None else (failure.summary(case, model), failure.wrong.shown)
 
 
 def _writers_of(case: Case, model: Model[Any], budget: SearchBudget) -> list[Operation]:
@@ -145,6 +178,8 @@ def _without_pattern(case: Case, model: Model[Any], writers: list[Operation], *,
     wrong = reads[0] if len(reads) == 1 else None
     if wrong is not None:
         summary = f"{case.opening(wrong)}, but no order of the other operations here allows that."
+    elif name == NOT_LINEARIZABLE:
+        summary, wrong = _first_impossible(case, as_they_are([*writers, *(item.shown for item in case.proof)]), model)
     because = [summary, *case.account(case.proof), "No other operation can have written the values that they found."]
     because += [f"Before that, {case.describe(op)}." for op in writers]
     return Match(name, because, case.proof, model, tuple(writers), wrong)

@@ -155,7 +155,9 @@ def _first_misfit(outcome: Illegal, operations: tuple[Operation, ...]) -> tuple[
     from capsize.checker.explain.anomalies.phrases import client  # only an invalid history needs it
 
     (op,) = operations
-    return (f"That is the answer to the {op.f} of {client(op)}, at {seconds(op.return_ns or 0)}.",)
+    refusals = [each for last in outcome.reason.get("last", ()) for each in last["refused"]]
+    why = next((f"; {each['why']}" for each in refusals if each["row"] == outcome.rows[0]), "")
+    return (f"That is the answer to the {op.f} of {client(op)}, at {seconds(op.return_ns or 0)}{why}.",)
 
 
 def _suspicion(suspect: Suspect, history: History, model: Model[Any]) -> str:

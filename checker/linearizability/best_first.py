@@ -24,9 +24,8 @@ from typing import Any, NamedTuple
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome, Suspect
-from capsize.checker.linearizability.transitions import SpecTransitions, Transitions
-from capsize.checker.models.model import TooManyStates
-from capsize.checker.spec.machine import Machine
+from capsize.checker.linearizability.transitions import Transitions, transitions_of
+from capsize.checker.models.model import Model, TooManyStates
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.state import OrderMatters
 from capsize.gc_pause import uncollected
@@ -67,19 +66,17 @@ class _Configuration(NamedTuple):
     order: Any
 
 
-def decide_spec(history: History, model: SpecModel, budget: Budget) -> Outcome:
-    """Decide the history of one object of a `Spec`. Raises SpecError."""
-    while True:  # each round takes one attribute out
-        try:
-            return decide_best_first(
-                history, SpecTransitions(model, Machine(model.definition, model.unordered)), budget
-            )
-        except OrderMatters as seen:
-            model.unordered -= {seen.args[0]}
-
-
-def decide_best_first(history: History, transitions: Transitions, budget: Budget) -> Outcome:
+def decide_best_first(history: History, model: Model[Any], budget: Budget) -> Outcome:
     """Decide the history of one object. A legal outcome has its order, and an undecided one its suspect answer."""
+    unordered = model.unordered if isinstance(model, SpecModel) else set[str]()
+    while True:
+        try:
+            return _decide(history, transitions_of(model, frozenset(unordered)), budget)
+        except OrderMatters as seen:
+            unordered.remove(seen.args[0])
+
+
+def _decide(history: History, transitions: Transitions, budget: Budget) -> Outcome:
     with uncollected():
         search = _Search(history, transitions, budget)
         try:
@@ -258,7 +255,7 @@ class _Search:
             ):
                 wrong = index
                 break
-        return Suspect(self.rows[wrong], *self.transitions.refusal(state, self.operations[wrong]))
+        return Suspect(self.rows[wrong], *self.transitions.refusal([state], self.operations[wrong]))
 
     def _window(self) -> tuple[int, int]:
         first = self.furthest.first

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Hashable, Sequence
+from collections.abc import Collection, Hashable, Sequence
 from typing import Any
 
 from capsize.checker.models.model import Inconsistent, Model, typed
@@ -11,7 +11,7 @@ from capsize.checker.spec.machine import Machine, Request, State
 from capsize.checker.spec.model import SpecModel
 from capsize.history.operation import Operation
 
-LEAVES_PER_STEP = 40
+LEAVES_PER_STEP = 36
 """A step of the budget stands for copying this many values of a state."""
 BYTES_PER_LEAF, BYTES_PER_STATE, BYTES_PER_TRANSITION = 30, 700, 150
 
@@ -22,7 +22,7 @@ class Transitions(ABC):
     def __init__(self, start: Hashable) -> None:
         self.steps = self.bytes = 0
         self._states: list[Any] = [start]
-        self._numbers = {start: 0}
+        self._numbers = {typed(start): 0}
         self._kinds: dict[Hashable, int] = {}
         self._examples: list[Operation] = []
         self._known: list[dict[int, Sequence[int]]] = []
@@ -47,7 +47,7 @@ class Transitions(ABC):
         return known
 
     def _number(self, state: Hashable) -> int:
-        number = self._numbers.setdefault(state, len(self._states))
+        number = self._numbers.setdefault(typed(state), len(self._states))
         if number == len(self._states):
             self._states.append(state)
             self.bytes += BYTES_PER_STATE + (BYTES_PER_LEAF * state.size if isinstance(state, State) else 0)
@@ -69,8 +69,8 @@ class Transitions(ABC):
         """Return whether an order stays legal without `op`."""
 
     @abstractmethod
-    def refusal(self, state: int, op: Operation) -> tuple[str, str]:
-        """Return a state in which `op` is impossible, and the reason, both as text."""
+    def refusal(self, states: Collection[int], op: Operation) -> tuple[str, str]:
+        """Return states in which `op` is impossible, and the reason, both as text."""
 
 
 class ModelTransitions(Transitions):
@@ -94,7 +94,8 @@ class ModelTransitions(Transitions):
     def is_query(self, op: Operation) -> bool:
         return self._model.observes(op)
 
-    def refusal(self, state: int, op: Operation) -> tuple[str, str]:
+    def refusal(self, states: Collection[int], op: Operation) -> tuple[str, str]:
+        (state,) = states
         refused = self._model.step(self._states[state], op)
         assert isinstance(refused, Inconsistent)
         return self._model.describe_state(self._states[state]), refused.reason
@@ -122,6 +123,13 @@ class SpecTransitions(Transitions):
     def is_query(self, op: Operation) -> bool:
         return self._model.is_query(op)
 
-    def refusal(self, state: int, op: Operation) -> tuple[str, str]:
-        states = frozenset({self._states[state]})
-        return self._model.describe_state(states), f"expected {self._model.expected(self._machine, states, op)}"
+    def refusal(self, states: Collection[int], op: Operation) -> tuple[str, str]:
+        model, possible = self._model, frozenset(self._states[state] for state in states)
+        return model.describe_state(possible), f"expected {model.expected(self._machine, possible, op)}"
+
+
+def transitions_of(model: Model[Any], unordered: Collection[str] = ()) -> Transitions:
+    """Return the transitions of a model; `unordered` is for the `Machine` of a `Spec`."""
+    if isinstance(model, SpecModel):
+        return SpecTransitions(model, Machine(model.definition, unordered))
+    return ModelTransitions(model)

@@ -7,6 +7,7 @@ lead to several states, use `NondeterministicModel`.
 
 from __future__ import annotations
 
+import json
 from abc import ABC, abstractmethod
 from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass
@@ -14,7 +15,7 @@ from typing import Any, Generic, TypeVar
 
 from capsize.errors import UsageError
 from capsize.history.columns import History
-from capsize.history.operation import Operation, Value
+from capsize.history.operation import Operation, Value, is_object, thaw
 from capsize.history.previous import previous_in
 
 S = TypeVar("S")
@@ -155,6 +156,8 @@ def plain(value: Value) -> str:
         return "nil"
     if isinstance(value, bool):
         return "true" if value else "false"
+    if is_object(value):
+        return json.dumps(thaw(value), ensure_ascii=False)
     if isinstance(value, tuple):
         return "[" + " ".join(plain(item) for item in value) + "]"
     text = str(value)

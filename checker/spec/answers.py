@@ -51,8 +51,8 @@ def as_answer(value: Any) -> Any:
     if type(value) in _LEAVES:
         return value
     if isinstance(value, dict):
-        # `dict.items` tells a watched dict nothing: the order of an answer's fields never matters.
-        entries = {_as_name(name): as_answer(item) for name, item in dict[Any, Any].items(value)}
+        items = getattr(value, "unordered_items", value.items)()  # see `state.Watched`
+        entries = {_as_name(name): as_answer(item) for name, item in items}
         return Including(entries) if isinstance(value, Including) else entries
     if isinstance(value, AnyOrder | Set):
         return AnyOrder(map(as_answer, value))

@@ -65,7 +65,7 @@ class Branch:
 
 
 class Machine:
-    """Runs one class. It ignores the order of dicts in `unordered` attributes, and may then raise OrderMatters.
+    """Runs one class. It ignores the order of the dicts named in `unordered`, and may then raise OrderMatters.
 
     Its methods raise SpecError if the class raises an exception. `cost` counts their work in copied leaves.
     """

@@ -25,7 +25,7 @@ class SpecModel(Model[frozenset[State]]):
 
     def __init__(self) -> None:
         self.machine = Machine(self.definition)
-        self.unordered = frozenset(name for name, _ in self.machine.start().snapshot)
+        self.unordered = {name for name, _ in self.machine.start().snapshot}
         """The attributes whose dicts the class has never iterated over, as far as the search has seen."""
         rehearsal = rehearse(self.definition)
         self._id_kinds = {name: rehearsal.id_kinds(method) for name, method in self.definition.methods.items()}

@@ -9,10 +9,10 @@ order out of its comparisons for as long as the class never looks at it: see `Wa
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Container, Iterable
+from collections.abc import Collection, Container, Iterable
 from enum import Enum
 from types import BuiltinFunctionType, FunctionType
-from typing import Any
+from typing import Any, NoReturn
 
 from capsize.checker.spec.definition import Spec
 from capsize.checker.spec.ids import Bindings, KnownId, UnknownId
@@ -21,7 +21,7 @@ _LEAVES = frozenset({type(None), int, float, str, bytes, KnownId})
 """Without bool, because True equals 1."""
 _SHARED, _AGAIN = "shared", "again"
 """Nodes for the first and for each later reference to one mutable object."""
-NODE_COST = 12
+NODE_COST = 20
 """A container takes about as long to copy as this many leaves."""
 
 Snapshot = tuple[tuple[str, Any], ...]
@@ -31,35 +31,57 @@ class OrderMatters(BaseException):
     """The class looked at the order of a dict in the attribute `args[0]`. Its own `except Exception` lets this pass."""
 
 
-def _watch(method: Callable[..., Any]) -> Any:
-    def watched(self: Watched, *arguments: Any) -> Any:
-        if len(self) > 1 or method in (dict.keys, dict.values, dict.items):  # a view also shows later changes
-            raise OrderMatters(self.attribute)
-        return method(self, *arguments)
+class _Deferred(tuple[Any, ...]):
+    """A node in a `Watched` dict that is restored only if the class reads it. It has no unknown id and no alias."""
 
-    return watched
+    __slots__ = ()
+
+
+_UNCHANGED = _LEAVES | {_Deferred}
 
 
 class Watched(dict[Any, Any]):
-    """A dict whose order may be that of another, otherwise equal state. It raises OrderMatters if asked for it."""
+    """The dict of an `attribute`, which the class has used only by its keys.
+
+    Its order may be that of another, otherwise equal state, so it raises OrderMatters if the class iterates over it.
+    A step pays only for the values that it reads.
+    """
 
     __slots__ = ("attribute",)
     attribute: str
 
+    def load(self, key: Any) -> None:
+        """Restore the value of a key, if that was deferred."""
+        if type(node := super().get(key)) is _Deferred:
+            self[key] = _restore(tuple(node), self.attribute, {})
 
-for _name in (
-    "__iter__",
-    "__reversed__",
-    "__repr__",
-    "__or__",
-    "__ror__",
-    "copy",
-    "items",
-    "keys",
-    "popitem",
-    "values",
-):
-    setattr(Watched, _name, _watch(getattr(dict, _name)))
+    def unordered_items(self) -> Iterable[tuple[Any, Any]]:
+        """Return the entries for a use to which their order does not matter."""
+        for key in super().keys():
+            self.load(key)
+        return super().items()
+
+    def _refuse(self, *arguments: Any) -> NoReturn:
+        raise OrderMatters(self.attribute)
+
+    __iter__ = __reversed__ = __repr__ = __eq__ = __ne__ = __or__ = __ror__ = _refuse
+    copy = items = keys = popitem = values = _refuse
+
+    def __getitem__(self, key: Any) -> Any:
+        self.load(key)
+        return super().__getitem__(key)
+
+    def get(self, key: Any, default: Any = None) -> Any:
+        self.load(key)
+        return super().get(key, default)
+
+    def setdefault(self, key: Any, default: Any = None) -> Any:
+        self.load(key)
+        return super().setdefault(key, default)
+
+    def pop(self, key: Any, *default: Any) -> Any:  # type: ignore[override]
+        self.load(key)
+        return super().pop(key, *default)
 
 
 class _Entries(frozenset[Any]):
@@ -70,7 +92,7 @@ class _Entries(frozenset[Any]):
 
 
 class Saver:
-    """Takes one snapshot, and replaces the ids in `bindings`. Dicts keep their order, except in `unordered` attributes.
+    """Takes one snapshot, and replaces the ids in `bindings`. Dicts keep their order, except `unordered` attributes.
 
     Afterwards, `unknown` has the unknown ids that remain, and `size` measures the snapshot in leaves.
     """
@@ -79,7 +101,7 @@ class Saver:
         self.unknown: set[UnknownId] = set()
         self.size = 0
         self._bindings, self._unordered = bindings, unordered
-        self._keeps_order = True
+        self._unknown_count = 0
         self._visited: dict[int, Any] = {}
         self._shared: dict[int, int] = {}
 
@@ -94,17 +116,17 @@ class Saver:
     def _attributes(self, instance: Spec) -> Snapshot:
         saved: list[tuple[str, Any]] = []
         for name, value in sorted(vars(instance).items()):
-            self._keeps_order = name not in self._unordered
-            saved.append((name, self._save(value)))
+            saved.append((name, self._save(value, is_table=name in self._unordered)))
         return tuple(saved)
 
-    def _save(self, value: Any) -> Any:
+    def _save(self, value: Any, *, is_table: bool = False) -> Any:
         kind: type = type(value)
-        if kind in _LEAVES:
+        if kind in _UNCHANGED:
             return value
         if kind is UnknownId:
             if value not in self._bindings:
                 self.unknown.add(value)
+                self._unknown_count += 1
             return self._bindings.get(value, value)
         if kind is tuple or kind is frozenset:
             return self._collection(kind, value)
@@ -117,7 +139,7 @@ class Saver:
             return _AGAIN, self._shared.setdefault(address, len(self._shared)), True
         self._visited[address] = value
         if kind is dict or kind is Watched:
-            node = self._dict(value)
+            node = self._dict(value, keeps_order=not is_table)
         elif kind is list or kind is set:
             node = self._collection(kind, value)
         else:
@@ -137,35 +159,38 @@ class Saver:
         content = tuple(items) if kind is list or kind is tuple else frozenset(items)
         return kind, content, items is value or tuple not in map(type, items)
 
-    def _dict(self, value: Any) -> Any:
+    def _dict(self, value: Any, *, keeps_order: bool) -> Any:
         self.size += NODE_COST
-        names, items = self._items(dict.keys(value)), self._items(dict.values(value))
+        if keeps_order and type(value) is Watched:  # it has moved here from its attribute
+            raise OrderMatters(value.attribute)
+        names, items = self._items(dict.keys(value)), dict.values(value)
+        if keeps_order or self._shared:
+            items = self._items(items)
+        else:
+            items = [item if type(item) in _UNCHANGED else self._defer(item) for item in items]
         is_flat = tuple not in map(type, names) and tuple not in map(type, items)
         entries = tuple(zip(names, items, strict=True))
-        if self._keeps_order:
-            if type(value) is Watched:  # it has moved here from another attribute
-                raise OrderMatters(value.attribute)
+        if keeps_order:
             return dict, entries, is_flat
         content = _Entries(entries)
         content.in_order = entries
         return Watched, content, is_flat
+
+    def _defer(self, value: Any) -> Any:
+        before = self._unknown_count
+        node = self._save(value)
+        return _Deferred(node) if type(node) is tuple and self._unknown_count == before else node
 
     def _object(self, value: Any) -> Any:
         """Take any other object apart as `copy` and `pickle` do."""
         if isinstance(value, Spec):
             raise TypeError("the state refers to self, or to another Spec")
         make, arguments, state, items, entries = (*value.__reduce_ex__(4), None, None, None)[:5]
-        if isinstance(value, dict):  # a Counter passes its entries as a dict, which must keep their order
-            arguments = tuple(_Pairs(each.items()) if type(each) is dict else each for each in arguments)
         if not hasattr(value, "__setstate__"):
             parts = state if isinstance(state, tuple) else (state,)  # attributes, and perhaps slots
             state = tuple(each for part in parts if part for entry in part.items() for each in entry)
         flat_entries = tuple(each for entry in entries or () for each in entry)
         return object, (make, self._save(arguments), self._save((state, tuple(items or ()), flat_entries))), False
-
-
-class _Pairs(dict[Any, Any]):
-    """A dict that is never watched."""
 
 
 def restore(cls: type[Spec], snapshot: Snapshot) -> Spec:

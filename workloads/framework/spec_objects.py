@@ -8,6 +8,7 @@ So most objects are soon replaced, and a lasting one gets fewer commands as it a
 from __future__ import annotations
 
 import re
+from collections import deque
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -18,8 +19,9 @@ MAX_OPEN, MAX_OPEN_LASTING = 3, 2
 """Commands that may be under way at once."""
 MAX_RACES = 3
 """How often accumulating commands may overlap in an object that does not last."""
-HALF_SHARE_AFTER = 50
+HALF_SHARE_AFTER = 100
 """After this many commands, a lasting object gets half its share of them; after twice as many a third, and so on."""
+MAX_DOUBTFUL = 8
 MIN_SHARE = 0.003
 TROUBLED, TROUBLED_LASTING = 0.25, 0.02
 """Factors for the share of commands through a node whose last request did not succeed."""
@@ -37,6 +39,8 @@ class ServerObject:
     """The values for `seen` arguments, by source, oldest first."""
     open: dict[int, bool] = field(default_factory=dict[int, bool])
     """The threads with a command under way, and whether that accumulates."""
+    doubtful: deque[Any] = field(default_factory=lambda: deque(maxlen=MAX_DOUBTFUL))
+    """The arguments of commands that overlapped others or got no answer. A query with them shows what happened."""
     answers: int = 0
     commands: int = 0
     accumulated: int = 0

@@ -87,6 +87,8 @@ class SpecWorkload(Workload):
             target.accumulated += op.f in self._rehearsal.accumulating
             target.unknown += outcome == "info" and self.definition.methods[op.f].has_body
             target.races += op.f in self._rehearsal.accumulating and any(target.open.values())
+            if op.f not in self.reads and (outcome == "info" or target.open):
+                target.doubtful.extend([thaw(op.value)] * 2)
             for source, value in self._rehearsal.seen_in(op.f, result):
                 target.remember(source, value)
             if target in self._live and self._is_worn(target):
@@ -180,7 +182,13 @@ class SpecWorkload(Workload):
         if not any(weights):
             return None
         (method,) = rng.choices(ready, weights)
-        return _invocation(method, target.key, method.generate(supply))
+        arguments = method.generate(supply)
+        if method.is_query and arguments and target.doubtful and not target.open:
+            doubtful = list(target.doubtful.popleft().values())
+            for name in arguments:
+                same = [value for value in method.arguments[name].examples(supply) if value in doubtful]
+                arguments[name] = rng.choice(same or [arguments[name]])
+        return _invocation(method, target.key, arguments)
 
     def _is_worn(self, target: ServerObject) -> bool:
         if not target.is_lasting:

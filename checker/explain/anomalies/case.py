@@ -46,6 +46,8 @@ class Match:
     wrong: Operation | None = None
     either_read: bool = False
     """Whether the first sentence names two reads, and the history does not prove which of them is stale."""
+    is_confirmed: bool = True
+    """Whether the oracle found `items` impossible. If not, only the engine's search of the whole key proves it."""
 
 
 @dataclass(frozen=True)

@@ -48,7 +48,7 @@ def narrowed(
         return budget.impossible([item.checked for item in some], model)
 
     # The proof may be a later answer of an operation that was open at `until`.
-    parts = (whole,) if until is None else (_cut_off(whole, until), whole)
+    parts = (whole,) if until is None else (cut_off(whole, until), whole)
     items = next((part for part in parts if impossible(part)), [])
     if not items:
         return None
@@ -57,8 +57,8 @@ def narrowed(
         values = smallest(values, lambda some: some if impossible(_restricted(items, some)) else None)
         items = _restricted(items, values)
     ends = sorted(item.checked.ret for item in items if item.checked.ret is not None)
-    end = bisect_left(ends, True, key=lambda ret: impossible(_cut_off(items, ret)))
-    items = _cut_off(items, ends[min(end, len(ends) - 1)])
+    end = bisect_left(ends, True, key=lambda ret: impossible(cut_off(items, ret)))
+    items = cut_off(items, ends[min(end, len(ends) - 1)])
     if type(model) is Queue:
         before: list[Item] = []
         while len(items) != len(before):
@@ -67,7 +67,7 @@ def narrowed(
     return tuple(items) if budget.confirmed([item.checked for item in items], model) else None
 
 
-def _cut_off(items: Sequence[Item], end: int) -> list[Item]:
+def cut_off(items: Sequence[Item], end: int) -> list[Item]:
     """Return the operations that were called up to position `end`; those without a return by then count as open."""
     return [
         item if item.checked.ret is not None and item.checked.ret <= end else Item(item.shown, cut(item.checked))

@@ -1,0 +1,177 @@
+"""Explain an anomaly of any model like a failed assertion: the first impossible answer, and the expected one.
+
+The expected answer is the one after a legal order of all earlier operations. Of that order, the witness keeps the
+operations without which the model would expect something else, and those that share an id with the wrong answer.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from capsize.checker.budget import Budget
+from capsize.checker.explain.anomalies.case import MAX_STEPS, Case, Match
+from capsize.checker.explain.anomalies.phrases import counted, sentence
+from capsize.checker.explain.minimize.ddmin import Item, SearchBudget, smallest
+from capsize.checker.explain.minimize.generic import cut_off
+from capsize.checker.linearizability.best_first import decide_best_first
+from capsize.checker.linearizability.outcome import Legal
+from capsize.checker.linearizability.transitions import transitions_of
+from capsize.checker.models.model import Model
+from capsize.checker.spec.ids import can_be_id
+from capsize.checker.spec.model import SpecModel
+from capsize.checker.spec.paths import paths_in
+from capsize.checker.spec.text import brief, call_text
+from capsize.history.columns import History
+from capsize.history.operation import Operation, thaw
+
+SEARCH_STEPS = 4
+"""Steps of the best-first search that count as one step of an explanation."""
+MAX_MENTIONS = 8
+"""A value counts as an id if at most this many changes mention it."""
+MAX_STATES = 200
+
+
+@dataclass(frozen=True, slots=True)
+class Failure:
+    """`wrong` is impossible after `order`. `why` is the model's reason, and `state` its state then."""
+
+    order: Sequence[Item]
+    wrong: Item
+    state: str
+    why: str
+
+    def summary(self, case: Case, model: Model[Any]) -> str:
+        """Return the sentence with the actual and the expected answer."""
+        op = self.wrong.shown
+        did = f"called {call_text(op)} and got {brief(op.result)}" if isinstance(model, SpecModel) else ""
+        return sentence(f"{case.opening(op, did)}; {self.why}")
+
+
+class _Replay:
+    """Applies operations one after the other."""
+
+    def __init__(self, model: Model[Any]) -> None:
+        self.transitions = transitions_of(model)
+        self._kinds: dict[int, int] = {}
+
+    def after(self, order: Sequence[Item], states: Collection[int] = (0,)) -> Collection[int]:
+        """Return the possible states after `order`; none if it is illegal, or if they are too many."""
+        for item in order:
+            if id(item) not in self._kinds:
+                self._kinds[id(item)] = self.transitions.kind(item.checked)
+            states = {after for state in states for after in self.transitions.follow(state, self._kinds[id(item)])}
+            if not 0 < len(states) <= MAX_STATES:
+                return ()
+        self.transitions.steps += 1 + len(order) // 8
+        return states
+
+    def failure(self, order: Sequence[Item], wrong: Item) -> Failure | None:
+        """Return the failure if `order` is legal, and `wrong` is impossible after it."""
+        states, kind = self.after(order), self.transitions.kind(wrong.checked)
+        if not states or any(self.transitions.follow(state, kind) for state in states):
+            return None
+        return Failure(order, wrong, *self.transitions.refusal(states, wrong.checked))
+
+
+def find_failure(items: Sequence[Item], model: Model[Any], until: int, budget: SearchBudget) -> Failure | None:
+    """Return the first impossible answer that returns at the position `until` or later; None if the budget runs out.
+
+    An engine may stop earlier than that, at an answer that has seen the effect of the wrong one.
+    """
+    later = sorted(
+        (item for item in items if (item.checked.ret or -1) >= until), key=lambda item: item.checked.ret or 0
+    )
+    order = _legal_order(cut_off(items, until - 1), model, budget)
+    if order is None:
+        return None
+    is_named = isinstance(model, SpecModel)  # its search names the wrong answer, and a second proof would take long
+    for wrong in later:
+        longer = None if is_named else _legal_order(cut_off(items, wrong.checked.ret or 0), model, budget)
+        if longer is None:
+            end = next((index for index, item in enumerate(order) if item.shown is wrong.shown), len(order))
+            return _Replay(model).failure(order[:end], wrong)
+        order = longer
+    return None
+
+
+def _legal_order(items: Sequence[Item], model: Model[Any], budget: SearchBudget) -> list[Item] | None:
+    ordered = sorted(items, key=lambda item: (item.checked.call_ns, item.checked.call))  # as the rows of the history
+    history = History.of(item.checked for item in ordered)
+    outcome = decide_best_first(history, model, Budget(steps=max(1, SEARCH_STEPS * budget.left // 2)))
+    budget.spend(outcome.steps // SEARCH_STEPS)
+    return [ordered[row] for row in outcome.order or ()] if isinstance(outcome, Legal) else None
+
+
+def as_assertion(name: str, failure: Failure, case: Case, model: Model[Any], budget: SearchBudget) -> Match:
+    """Return the failure with the operations that matter; of very many, the last ones."""
+    needed = _needed(failure, model, budget)
+    shown = [*needed[1 - MAX_STEPS :], failure.wrong]
+    because = [failure.summary(case, model), sentence(f"The model's state before that answer: {failure.state}")]
+    if needless := len(failure.order) - len(needed):
+        because.append(f"Left out: {counted(needless, 'operation')} without which the model expects the same.")
+    if earlier := len(needed) + 1 - len(shown):
+        because.append(f"Not shown: {counted(earlier, 'earlier operation')} that led to this state.")
+    is_confirmed = (
+        not earlier and not isinstance(model, SpecModel) and budget.confirmed([item.checked for item in shown], model)
+    )
+    return Match(name, because, tuple(shown), model, wrong=failure.wrong.shown, is_confirmed=is_confirmed)
+
+
+def _needed(failure: Failure, model: Model[Any], budget: SearchBudget) -> list[Item]:
+    """Return a part of the order that is legal by itself, and after which the model gives the same reason."""
+    replay, wrong = _Replay(model), failure.wrong.checked
+    queries = [item for item in failure.order if replay.transitions.is_query(item.checked)]
+    changes = [item for item in failure.order if not replay.transitions.is_query(item.checked)]
+    by_value: defaultdict[Any, list[Item]] = defaultdict(list)
+    for item in changes:
+        for value in _values(item.checked):
+            by_value[value].append(item)
+    by_id = {value: items for value, items in by_value.items() if len(items) <= MAX_MENTIONS}
+    ids = [value for value in _values(wrong) if value in by_id]
+    pinned = [item for value in ids for item in by_id[value]] if len(ids) <= 2 else []
+    pinned += [item for item in queries if (item.checked.f, item.checked.value) == (wrong.f, wrong.value)][-1:]
+
+    def reduce(order: list[Item], groups: list[list[Item]]) -> list[Item]:
+        def rest(kept: list[list[Item]]) -> list[Item]:
+            staying = set(map(id, kept))
+            dropped = {id(item) for group in groups if id(group) not in staying for item in group} - {*map(id, pinned)}
+            return [item for item in order if id(item) not in dropped]
+
+        def attempt(kept: list[list[Item]]) -> list[list[Item]] | None:
+            if replay.transitions.steps > SEARCH_STEPS * budget.left // 2:
+                return None
+            same = replay.failure(rest(kept), failure.wrong)
+            return kept if same is not None and same.why == failure.why else None
+
+        return rest(smallest(groups, attempt, size=len(groups)))
+
+    order = reduce(list(failure.order), [[item] for item in queries])
+    order = _without_loops(order, pinned, replay)
+    order = reduce(order, list(by_id.values()))
+    order = reduce(order, [[item] for item in reversed(order)])
+    budget.spend(replay.transitions.steps // SEARCH_STEPS)
+    return order
+
+
+def _without_loops(order: list[Item], pinned: list[Item], replay: _Replay) -> list[Item]:
+    """Return `order` without the stretches that end in the state in which they began, such as a refused request."""
+    kept: list[Item] = []
+    states = [frozenset({0})]
+    start = 0
+    for item in order:
+        kept.append(item)
+        states.append(frozenset(replay.after([item], states[-1])))
+        if item in pinned:
+            start = len(kept)
+        length = states.index(states[-1], start)
+        del kept[length:], states[length + 1 :]
+    return kept
+
+
+def _values(op: Operation) -> list[Any]:
+    """Return the numbers and texts in the request and its answer, without the names of fields."""
+    found = (value for _, value in paths_in(thaw((op.value, op.result))))
+    return list(dict.fromkeys(filter(can_be_id, found)))
