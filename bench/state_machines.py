@@ -143,6 +143,7 @@ class SimulatedRun:
         self.rng, self.seconds = random.Random(seed), seconds
         self.workload = workload_of(cls)(seed, CLIENTS)
         self.workload.clients_per_node = CLIENTS // NODES
+        self.workload.wait_s = 0  # there are no threads here, so the clients start one after the other instead
         self.objects = defaultdict(type("Server", (cls,), {"new_id": lambda *_: f"{self.rng.getrandbits(40):x}"}))
         self.earlier = defaultdict(list)
         self.down = [self.rng.choice([range(NODES), [self.rng.randrange(NODES)]]) for _ in range(int(seconds))]
@@ -183,6 +184,7 @@ class SimulatedRun:
 
     def client(self, thread):
         rng, process, requests = self.rng, thread, self.workload.requests(thread)
+        yield 0.02 * thread
         while self.now < self.seconds:
             op = next(requests)
             self.record(process, "invoke", op)

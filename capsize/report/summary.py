@@ -13,15 +13,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis.catalog import meaning_of
 from capsize.diagnosis.caveat import describe_caveat
 from capsize.diagnosis.group import describe_group
 from capsize.diagnosis.known_bugs import Match, matches
-from capsize.diagnosis.logged import Logged, unusual_lines
+from capsize.diagnosis.logged import Logged, unusual_lines, with_leaders_lines
 from capsize.diagnosis.root_cause import first_sentence
 from capsize.diagnosis.root_cause.answers import SEEN
 from capsize.diagnosis.root_cause.consequences import DISKS, STOPPED
 from capsize.history.cluster.by_group import focused
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.imported import is_imported
@@ -235,4 +237,8 @@ def _logged(summary: Summary, run: StoredRun, folder: Path) -> tuple[Logged, ...
         return tuple(each for each in unusual_lines(logs, every_node, *period) if each.level == Level.CRASH)
     named = () if example is None else facts_of(example).nodes  # nodes that crashed later are not healthy either
     nodes = _stopped(summary).texts("nodes") or {*wrong, *named} or every_node
-    return tuple(each for each in unusual_lines(logs, nodes, *period) if each.text not in summary.headline)
+    lines = unusual_lines(logs, nodes, *period)
+    leaders = [each.node for each in Timeline.of(summary.history).leaders if each.node and each.time_ns <= period[1]]
+    if example is not None and example.name in STALLS and leaders and leaders[-1] not in nodes:
+        lines = with_leaders_lines(lines, logs, leaders[-1], *period)
+    return tuple(each for each in lines if each.text not in summary.headline)

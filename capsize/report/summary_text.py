@@ -41,7 +41,8 @@ def body_lines(summary: Summary, height: int) -> list[str]:
     spare = room - needed - (1 if len(summary.all_rows) > needed else 0)
     reasons = _fitting(INDENT, summary.reasons, spare)
     quotes = summary.logged[:MAX_LOGGED] if height <= HEIGHT else summary.logged
-    logged = _fitting("  logged  ", list(map(str, quotes)), spare - len(reasons))
+    for_group = sum(line.kind == "group" for line in summary.observed)
+    logged = _fitting("  logged  ", list(map(str, quotes)), spare - len(reasons) - for_group)
     observed: list[str] = []
     for line in summary.observed:
         if (left := spare - len(reasons) - len(logged) - len(observed)) > 0:

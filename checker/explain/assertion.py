@@ -32,6 +32,7 @@ SEARCH_STEPS = 4
 MAX_MENTIONS = 8
 """A value counts as an id if at most this many changes mention it."""
 MAX_STATES = 200
+MAX_DESCRIBED = 12
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +111,8 @@ def as_assertion(name: str, failure: Failure, case: Case, model: Model[Any], bud
     needed = _needed(failure, model, budget)
     shown = [*needed[1 - MAX_STEPS :], failure.wrong]
     because = [failure.summary(case, model), sentence(f"The model's state before that answer: {failure.state}")]
+    if not isinstance(model, SpecModel):  # the sentences take names such as "delete" for the built-in operations
+        because += case.steps(*(item.shown for item in shown[-MAX_DESCRIBED:]))
     if needless := len(failure.order) - len(needed):
         because.append(f"Left out: {counted(needless, 'operation')} without which the model expects the same.")
     if earlier := len(needed) + 1 - len(shown):

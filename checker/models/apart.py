@@ -40,6 +40,7 @@ class Apart(Model[Box]):
     def __init__(self, model: Model[Any]) -> None:
         self.model = model
         self.name, self.words, self.anonymous = model.name, model.words, model.anonymous
+        self.step_cost = model.step_cost
 
     def init(self) -> Box:
         """Return the first state of the wrapped model."""

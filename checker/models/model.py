@@ -48,6 +48,8 @@ class Model(ABC, Generic[S]):
     words: frozenset[str] = frozenset()
     aliases: frozenset[str] = frozenset()
     anonymous: bool = False
+    step_cost: int = 1
+    """How many steps of a budget one call of `step` takes."""
 
     @abstractmethod
     def init(self) -> S:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, ClassVar
 
-from capsize.checker.models.model import Inconsistent, Model, Whole
+from capsize.checker.models.model import Inconsistent, Model, TooManyStates, Whole
 from capsize.checker.spec.answers import ANY, as_answer
 from capsize.checker.spec.definition import Definition, Spec, error_in
 from capsize.checker.spec.machine import Machine, Request, State
@@ -16,12 +16,14 @@ from capsize.checker.spec.text import brief, call_text, expectation
 from capsize.history.operation import Operation, thaw
 
 MAX_ALTERNATIVES = 3
+MAX_STATES = 10_000
 
 
 class SpecModel(Model[frozenset[State]]):
     """Its state is the set of states that the class may be in. `model_of` makes the subclass for one class."""
 
     definition: ClassVar[Definition]
+    step_cost = 20
 
     def __init__(self) -> None:
         self.machine = Machine(self.definition)
@@ -38,6 +40,8 @@ class SpecModel(Model[frozenset[State]]):
             return state
         request, actual = self.request(op), self.actual(op)
         after = frozenset(following for one in state for following in self.machine.successors(one, request, actual))
+        if len(after) > MAX_STATES:
+            raise TooManyStates
         return after or Inconsistent(f"expected {self.expected(self.machine, state, op)}")
 
     def checks(self, op: Operation) -> bool:
@@ -48,8 +52,8 @@ class SpecModel(Model[frozenset[State]]):
         return method.has_body and (not method.is_local or op.meta.get("settled") is True)
 
     def observes(self, op: Operation) -> bool:
-        """Return False for a query that may show a lost id, because that narrows the states."""
-        return not self.checks(op) or (self.is_query(op) and not rehearse(self.definition).has_ids)
+        """Return True for queries. Engines that rely on this forget which lost ids a query showed: they allow more."""
+        return not self.checks(op) or self.is_query(op)
 
     def is_query(self, op: Operation) -> bool:
         """Return whether `op` leaves the object as it is."""

@@ -59,11 +59,6 @@ class Rehearsal:
         self._places = {source: self._places_of(source) for source in self._sources}
         self._refusals = {source: self._refusals_of(source) for source in self._sources}
 
-    @property
-    def has_ids(self) -> bool:
-        """Whether any answer had an id."""
-        return bool(self._id_paths)
-
     def id_kinds(self, method: Method) -> dict[str, list[str]]:
         """Return the kinds of ids that each argument may be. A source without a body may give any kind."""
         kinds: defaultdict[str, set[str]] = defaultdict(set)

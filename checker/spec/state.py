@@ -57,7 +57,7 @@ class Watched(dict[Any, Any]):
 
     def unordered_items(self) -> Iterable[tuple[Any, Any]]:
         """Return the entries for a use to which their order does not matter."""
-        for key in super().keys():
+        for key, _ in super().items():
             self.load(key)
         return super().items()
 

@@ -12,6 +12,8 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Any
 
+from capsize.history.operation import Invocation
+
 COMMAND_SHARE = 0.6
 MAX_UNKNOWN = 4
 """After this many unknown outcomes an object is replaced. For a lasting one, each further one halves the commands."""
@@ -41,6 +43,8 @@ class ServerObject:
     """The threads with a command under way, and whether that accumulates."""
     doubtful: deque[Any] = field(default_factory=lambda: deque(maxlen=MAX_DOUBTFUL))
     """The arguments of commands that overlapped others or got no answer. A query with them shows what happened."""
+    to_repeat: list[Invocation] = field(default_factory=list[Invocation])
+    """Commands with an unknown outcome. Once an equal one has succeeded, they mostly have nothing left to change."""
     answers: int = 0
     commands: int = 0
     accumulated: int = 0
@@ -57,6 +61,18 @@ class ServerObject:
         if isinstance(value, str) and values and type(values[0]) is int and re.fullmatch(r"-?[1-9][0-9]{0,30}", value):
             value = int(value)
         values.append(value)
+
+    def note_command(self, op: Invocation, *, is_unknown: bool, accumulates: bool) -> None:
+        """Count a command that took effect, or may have."""
+        self.commands += 1
+        self.unknown += is_unknown
+        self.accumulated += accumulates
+        self.races += accumulates and any(self.open.values())
+        if is_unknown or self.open:
+            self.doubtful.extend([op.value] * 2)
+        self.to_repeat = [each for each in self.to_repeat if each != op]
+        if is_unknown and self.is_lasting and not accumulates:
+            self.to_repeat.append(op)
 
     def command_share(self, *, is_troubled: bool) -> float:
         """Return the probability that the next request is a command."""

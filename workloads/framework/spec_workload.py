@@ -23,6 +23,8 @@ from capsize.workloads.framework.workload import LIVE_KEYS, Workload
 
 OLD_SHARE = 0.1
 """The share of requests that query an object which has been replaced."""
+REPEAT_SHARE = 0.7
+"""The share of commands that repeat one with an unknown outcome, while there is one."""
 LASTING_COMMANDS, LASTING_UNKNOWN = 200, 6
 """Among independent objects, even the lasting one is replaced after this many commands or unknown outcomes."""
 MAX_STATE_QUERIES, MAX_FINAL_READS = 64, 4
@@ -36,6 +38,8 @@ class SpecWorkload(Workload):
 
     definition: ClassVar[Definition]
     answers_refusals = True
+    wait_s = 1.5
+    """How long a client that has nothing to ask waits for another client's command."""
 
     def __init__(self, seed: int, threads: int) -> None:
         super().__init__(seed, threads)
@@ -53,7 +57,7 @@ class SpecWorkload(Workload):
             )
             for method in self._queries
         }
-        self._lock = threading.Lock()
+        self._lock = threading.Condition()
         self._numbers = itertools.count(1)
         live = 1 if self.definition.one_state else LIVE_KEYS
         self._live = [ServerObject(key, is_lasting=key == 0) for key in range(live)]
@@ -80,15 +84,12 @@ class SpecWorkload(Workload):
             if (target := self._objects.get(op.key)) is None:
                 return
             target.open.pop(thread, None)
+            self._lock.notify_all()
             if outcome == "fail":
                 return
             target.answers += 1
-            target.commands += op.f not in self.reads
-            target.accumulated += op.f in self._rehearsal.accumulating
-            target.unknown += outcome == "info" and self.definition.methods[op.f].has_body
-            target.races += op.f in self._rehearsal.accumulating and any(target.open.values())
-            if op.f not in self.reads and (outcome == "info" or target.open):
-                target.doubtful.extend([thaw(op.value)] * 2)
+            if op.f not in self.reads and self.definition.methods[op.f].has_body:
+                target.note_command(op, is_unknown=outcome == "info", accumulates=op.f in self._rehearsal.accumulating)
             for source, value in self._rehearsal.seen_in(op.f, result):
                 target.remember(source, value)
             if target in self._live and self._is_worn(target):
@@ -100,6 +101,10 @@ class SpecWorkload(Workload):
         super().skip_operations(names)
         if unknown := self.skipped_operations - self.definition.methods.keys():
             raise no_such("operation", min(unknown), self.definition.methods, flag="--skip-operations")
+
+    def takes_rollbacks(self) -> bool:
+        """Return False for a model with one state: the search across a restore needs short histories."""
+        return super().takes_rollbacks() and not (self.definition.one_state and self.definition.has_model)
 
     def final_reads(self, keys: Iterable[Value]) -> list[Invocation]:
         return [
@@ -165,11 +170,28 @@ class SpecWorkload(Workload):
         share = 0.0 if self.only_reads(thread) else COMMAND_SHARE
         if share and self.definition.has_model and self.threads > 1:
             share = target.command_share(is_troubled=self._node_of(thread) in self._troubled)
-        op = self._generate(self._commands, target, rng, target.accumulating_weight()) if rng.random() < share else None
-        op = op or self._generate(self._load_queries, target, rng) or self._generate(self._commands, target, rng)
+        op = None
+        if rng.random() < share:
+            if target.to_repeat and rng.random() < REPEAT_SHARE:
+                op = rng.choice(target.to_repeat)
+            else:
+                op = self._generate(self._commands, target, rng, target.accumulating_weight())
+        op = op or self._generate(self._load_queries, target, rng) or self._without_query(target, rng)
         if op is not None and op.f not in self.reads:
             target.open[thread] = op.f in self._rehearsal.accumulating
         return op
+
+    def _without_query(self, target: ServerObject, rng: Random) -> Invocation | None:
+        """Return a request while no query about `target` is possible, as when all need an id, and there is none yet.
+
+        If all clients sent commands now, the checker would have to try these in every order.
+        """
+        if target.open and self.definition.has_model:
+            for other in (*self._live, *self._old[-1:]):
+                if op := self._generate(self._load_queries, other, rng):
+                    return op
+            self._lock.wait_for(lambda: not target.open, self.wait_s)
+        return self._generate(self._load_queries, target, rng) or self._generate(self._commands, target, rng)
 
     def _generate(
         self, methods: Sequence[Method], target: ServerObject, rng: Random, accumulating_weight: float = 1.0
