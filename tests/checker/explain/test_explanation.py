@@ -217,7 +217,8 @@ def test_other_models_are_argued_plainly_from_a_witness_the_oracle_shrank() -> N
     assert explanation.name == "not-linearizable"
     assert explanation.details["proven_by"] == "wgl"
     assert any(mentions(line, "p3", "n1", "dequeued", "2", "#3", "0.007 s", "0.008 s") for line in explanation.because)
-    assert len(explanation.operations) == 4  # cut at the end; nothing else may be left out
+    assert [op.value for op in explanation.operations] == [1, 2, None]
+    assert explanation.details["wrong"]["row"] == 3
 
 
 def test_faults_that_landed_are_named_and_others_are_not() -> None:
