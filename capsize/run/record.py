@@ -53,6 +53,7 @@ class RunRecord:
             "owner": str(ProcessIdentity.this()),
             "campaign": campaign or None,
             "model": plan.workload.model and plan.workload.model.name,
+            "reads": list(plan.workload.reads),
             "isolation": plan.workload.isolation,
             "durable": plan.system.durable,
             "election_log": plan.system.election_log,

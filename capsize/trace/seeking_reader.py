@@ -47,6 +47,8 @@ class Traces:
     def time_ns(self, event: Mapping[str, Any]) -> int | None:
         """Return the time in the run of an event as its node recorded it; None if that is unknown."""
         mono, shift = JsonObject(event).whole("mono"), self.shifts.get(str(event.get("node"))) if self.shifts else 0
+        if mono == 0 and self.origin and not self.files:  # from a line of an election log that has no exact time
+            return None
         return None if mono is None or shift is None or self.origin is None else mono + shift - self.origin
 
     def on_run_clock(self, recorded: Iterable[Mapping[str, Any]]) -> list[TraceEvent]:

@@ -22,6 +22,7 @@ class WithUnapplied(Model[Any]):
 
     def __init__(self, model: Model[Any]) -> None:
         self.model, self.anonymous = model, model.anonymous
+        self.step_cost = model.step_cost
 
     def init(self) -> Any:
         """Return the first state of the model."""

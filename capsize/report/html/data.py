@@ -16,6 +16,8 @@ import numpy.typing as npt
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.imported import is_imported
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import thaw
 from capsize.history.value_table import NONE
 from capsize.report.html.anomaly.bank_accounts import bank_value_text
 from capsize.report.html.anomaly.drawings import Drawings
@@ -23,7 +25,7 @@ from capsize.report.html.anomaly.witness import ShownAnomaly
 from capsize.report.html.imported import file_columns, file_data, own_fields
 from capsize.report.html.timeline.bands import bands
 from capsize.report.html.timeline.experiments import experiments_of
-from capsize.report.html.timeline.faults import READS, FaultRow
+from capsize.report.html.timeline.faults import FaultRow, reads_of
 from capsize.report.html.timeline.lanes import lay_out
 from capsize.report.html.timeline.releases import release_spans
 from capsize.text.formatting import LONGEST, answer_text, name_text, value_text, visible
@@ -113,7 +115,7 @@ def page_data(
         "first_us": _first_us(history, faults),
         "last_us": history.last_ns / 1000 if is_imported(history) else history.last_ns // 1000,
         "nodes": [{field.name: getattr(node, field.name) for field in fields(node)} for node in nodes],
-        "reads": sorted(READS),
+        "reads": sorted(reads_of(JsonObject.of(run))),
         "releases": release_spans(run or {}, history),
         "bands": bands(faults, history.last_ns // 1000),
         "experiments": [[each.start_us, each.end_us, each.outcome] for each in experiments_of(Timeline.of(history))],
@@ -225,7 +227,7 @@ def _number(value: Any) -> int:
 
 def _value(value: Any) -> int | str:
     """Return a value for the table: integers that a browser holds exactly, and text for everything else."""
-    return value if type(value) is int and abs(value) < LARGEST_EXACT else answer_text(value)
+    return value if type(value) is int and abs(value) < LARGEST_EXACT else answer_text(thaw(value))
 
 
 def _orders(drawn: Drawings) -> dict[str, Any] | None:

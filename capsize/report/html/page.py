@@ -44,7 +44,7 @@ from capsize.report.html.logs import shown_logs
 from capsize.report.html.sources import TEMPLATES, joined_sources
 from capsize.report.html.summary.first_screen import heading_of
 from capsize.report.html.summary.scene import scenes_of
-from capsize.report.html.timeline.faults import fault_rows
+from capsize.report.html.timeline.faults import fault_rows, reads_of
 from capsize.report.html.timeline.view import shown_timeline
 from capsize.report.issue import issue_of_page
 from capsize.report.logs import focus_of
@@ -132,7 +132,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         nodes = node_timelines(traces, notes)
     if history.group is not None:
         notes.append(f"Roles, terms and leaders in the drawings are those of the Raft group {visible(history.group)}.")
-    faults = fault_rows(history)
+    faults = fault_rows(history, reads_of(run.facts))
     order = sorted(run.root_cause.order, key=lambda anomaly: anomaly is not example)
     anomalies = shown_anomalies(order, history, traces)
     if anomalies:
@@ -193,7 +193,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         groups=_further(run.root_cause, order[:MAX_EXPLAINED], example),
         max_explained=MAX_EXPLAINED,
         faults=faults,
-        timeline=shown_timeline(history, faults),
+        timeline=shown_timeline(history, faults, reads_of(run.facts)),
         key_orders=orders and orders["orders"],
         schedule=_steps(schedule),
         figures=verdict.figures,

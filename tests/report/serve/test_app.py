@@ -299,6 +299,14 @@ def test_no_path_leads_out_of_the_store(server: Server, path: str) -> None:
     assert "content-security-policy" in headers or status == 400
 
 
+def test_the_reports_links_to_files_lead_to_their_pages(server, store):
+    folder = store / RUN.removeprefix("/run/") / "stacks"
+    folder.mkdir()
+    (folder / "n1.txt").write_text("goroutine 1")
+    assert "goroutine 1" in server.get(server.get(f"{RUN}/stacks/n1.txt")[1]["location"])[2]
+    assert server.get(f"{RUN}/stacks/n2.txt")[0] == 404
+
+
 def test_a_link_put_there_after_the_look_is_not_followed(tmp_path: Path) -> None:
     (tmp_path / "store" / "a").mkdir(parents=True)
     (tmp_path / "secret.txt").write_text(SECRET)

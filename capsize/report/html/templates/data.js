@@ -104,7 +104,7 @@ function describe(i, withKey) {
     return ops.outcome[i] === 2 ? text + ' ?' : text;
   }
   if (argument !== '') text += ' ' + argument;
-  const previous = (WRITES.includes(f) || f === 'delete') && /^\[\["(previous|found)", (.*)\]\]$/.exec(result);
+  const previous = (WRITES.includes(f) || f === 'delete') && (/^\{"(previous|found)": (.*)\}$/.exec(result) || /^\[\["(previous|found)", (.*)\]\]$/.exec(result));
   if (previous) return `${text} → found ${previous[1] === 'previous' ? previous[2] : previous[2] === 'true' ? 'a value' : 'nil'}`;
   if (ops.outcome[i] === 0 && answerOf(i) !== '') return `${text} → ${result}`;
   return ops.outcome[i] === 2 ? text + ' ?' : text;

@@ -19,12 +19,13 @@ from capsize.history.cluster.by_group import by_group
 from capsize.history.cluster.fault_table import FaultFacts
 from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.columns import OK, History
+from capsize.history.json_object import JsonObject
 from capsize.text.formatting import visible
 
 RECORDED = "recorded"
 """Another tool's history names the fault; no probe checked that it landed."""
 READS = frozenset({"read", "get", "watch", "replay"})
-"""Operations that change nothing. All others count as writes."""
+"""Operations that change nothing, besides those that a run names. All others count as writes."""
 
 
 class Share(NamedTuple):
@@ -60,10 +61,15 @@ class FaultRow:
     group_writes: Share | None = None
 
 
-def fault_rows(history: History) -> list[FaultRow]:
+def reads_of(run: JsonObject) -> frozenset[str]:
+    """Return the operations of a run that change nothing."""
+    return READS.union(run.texts("reads"))
+
+
+def fault_rows(history: History, reads: frozenset[str] = READS) -> list[FaultRow]:
     """Return the faults that the nemesis recorded, in order of their start."""
     rows = sorted(map(_row, Timeline.of(history).faults.values()), key=lambda row: row.start_us)
-    measure_effects(rows, history)
+    measure_effects(rows, history, reads)
     _add_elections([row for row in rows if row.group is None], history)
     _, *parts = by_group(history)
     are_keys_placed = any(map(len, parts))
@@ -71,7 +77,7 @@ def fault_rows(history: History) -> list[FaultRow]:
         aimed = [row for row in rows if row.group == part.group and row.landed]
         _add_elections(aimed, part)
         in_group = [replace(row) for row in aimed if are_keys_placed]
-        measure_effects(in_group, part)
+        measure_effects(in_group, part, reads)
         for row, measured in zip(aimed, in_group, strict=False):
             row.group_writes = measured.writes
     return rows
@@ -118,11 +124,11 @@ def _state(fault: RecordedFault) -> str:
     return "not proven" if "inject" in fault.last else "intended"
 
 
-def measure_effects(faults: list[FaultRow], history: History) -> None:
+def measure_effects(faults: list[FaultRow], history: History, reads: frozenset[str]) -> None:
     """Fill in how clients were affected by each fault that landed."""
     columns = history.columns
     calls, ends, ok = columns.call_ns // 1000, columns.return_ns // 1000, columns.outcome == OK
-    is_read = np.isin(columns.f, [code for code, word in enumerate(history.words) if word in READS])
+    is_read = history.has_f(reads)
     answered = np.flatnonzero(ok & ~is_read)
     answered = answered[np.argsort(ends[answered], kind="stable")]
     for fault in faults:

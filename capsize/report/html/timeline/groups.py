@@ -9,7 +9,7 @@ from itertools import groupby
 from capsize.history.cluster.by_group import by_group
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
-from capsize.report.html.timeline.faults import READS, FaultRow, Share
+from capsize.report.html.timeline.faults import FaultRow, Share
 from capsize.text.formatting import visible
 from capsize.trace.outages import natural
 
@@ -27,7 +27,7 @@ class GroupRow:
     """Those that were aimed at this group and landed."""
 
 
-def group_rows(history: History, faults: Sequence[FaultRow]) -> list[GroupRow]:
+def group_rows(history: History, faults: Sequence[FaultRow], reads: frozenset[str]) -> list[GroupRow]:
     """Return a row for each named group, in the order of their names."""
     _, *parts = by_group(history)
     are_keys_placed = any(map(len, parts))
@@ -35,7 +35,7 @@ def group_rows(history: History, faults: Sequence[FaultRow]) -> list[GroupRow]:
     for part in parts:
         name, timeline = str(part.group), Timeline.of(part)
         voters = frozenset[str]().union(*timeline.groups.voter_sets(name, 0, history.last_ns))
-        outcomes = part.columns.outcome[~part.has_f(READS)]
+        outcomes = part.columns.outcome[~part.has_f(reads)]
         leaders = list(groupby((leader.node, leader.term) for leader in timeline.leaders if leader.node))
         row = GroupRow(
             visible(name),

@@ -57,20 +57,25 @@ class ShownTimeline:
     groups: list[GroupRow]
 
 
-def shown_timeline(history: History, faults: list[FaultRow]) -> ShownTimeline:
+def shown_timeline(history: History, faults: list[FaultRow], reads: frozenset[str]) -> ShownTimeline:
     """Return the section. Without times, or if their unit is a guess, it has neither plots nor durations."""
     measured = history.timed and not history.assumed_unit
     pairs = zip(bands(faults, history.last_ns // 1000), grouped(faults), strict=True)
-    rows = [_row(band, group, history) for band, group in pairs]
+    rows = [_row(band, group, history, reads) for band, group in pairs]
     known = [name for name in EFFECTS if measured and any(getattr(row.whole, name) is not None for row in rows)]
     effects = {name: EFFECTS[name] for name in known}
     has_plots = measured and len(history) >= FEWEST_PLOTTED
     return ShownTimeline(
-        effects, history.timed, has_plots, rows, experiments_of(Timeline.of(history)), group_rows(history, faults)
+        effects,
+        history.timed,
+        has_plots,
+        rows,
+        experiments_of(Timeline.of(history)),
+        group_rows(history, faults, reads),
     )
 
 
-def _row(band: dict[str, Any], group: list[FaultRow], history: History) -> BandRow:
+def _row(band: dict[str, Any], group: list[FaultRow], history: History, reads: frozenset[str]) -> BandRow:
     whole, name = group[0], band["name"]
     if len(group) > 1:
         healed = all(fault.healed_us is not None for fault in group)
@@ -78,7 +83,7 @@ def _row(band: dict[str, Any], group: list[FaultRow], history: History) -> BandR
         state = next((fault.state for fault in group if fault.state != "healed"), "healed")
         whole = replace(whole, targets=band["targets"], state=state, healed_us=band["end"] if healed else None)
         whole.group = whole.group_writes = None
-        measure_effects([whole], history)
+        measure_effects([whole], history, reads)
         name = name if whole.landed else f"{len(group)} faults"
     start, until = ("–" if us is None else time_text(history, us * 1000) for us in (whole.start_us, whole.healed_us))
     settings, does = (_settings(whole), _does(whole)) if len(group) == 1 else ("", "")

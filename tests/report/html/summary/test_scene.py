@@ -213,3 +213,18 @@ def test_each_group_has_its_own_writes_elections_and_faults(tmp_path):
     (kill,) = table(page, "faults")
     assert (kill["group"], kill["writes ok"], kill["… in its group"]) == ("idle", "1 of 1", "none sent")
     assert kill["new leader after"].startswith("2")
+
+
+def test_the_queries_that_a_run_names_count_as_reads(tmp_path):
+    query = {"process": 1, "f": "stats", "key": 0, "node": "n1"}
+    lines = [query | {"time_ns": ns(6), "type": "invoke"}, query | {"time_ns": ns(7), "type": "fail"}]
+    store(tmp_path, [*lines, *fault("kill", "n3", 3, 3.1, 8)])
+    (tmp_path / "run.json").write_text(json.dumps({"nodes": NODES, "reads": ["stats"]}))
+    (kill,) = table(render(tmp_path), "faults")
+    assert (kill["writes ok"], kill["reads ok"]) == ("1 of 1", "0 of 1")
+
+
+def test_an_event_from_a_log_without_times_gets_no_row(tmp_path):
+    store(tmp_path, [], ({"node": "n1", "mono": 0, "ev": "recover", "st": {"term": 2}},))
+    (tmp_path / "run.json").write_text(json.dumps({"nodes": NODES, "origin_ns": ns(1816)}))
+    assert "restarts" not in figures_of(render(tmp_path))[0]
