@@ -7,10 +7,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from capsize.analysis.analyze import check_stored_run, import_checkers, write_verdict
-from capsize.checker.liveness.stall import STALLS
 from capsize.errors import in_words
 from capsize.history import store
-from capsize.history.verdict import Verdict
+from capsize.history.verdict import Axis, Verdict
 from capsize.workloads import Workload
 
 logger = logging.getLogger(__name__)
@@ -31,11 +30,13 @@ def proves_stall(folder: Path, workload: Workload) -> bool:
 
     try:
         evidence = Evidence(folder, store.read_json(folder / store.RUN), workload)
-        verdicts = [verdict for name in ("progress", "replicas") for verdict in CHECKERS[name].check(evidence)]
+        verdicts = [
+            verdict for name in ("health", "progress", "replicas") for verdict in CHECKERS[name].check(evidence)
+        ]
     except Exception:  # the check of the whole run reports it
         logger.exception("the early check for stalls failed")
         return False
-    return any(anomaly.name in STALLS for verdict in verdicts for anomaly in verdict.anomalies)
+    return any(verdict.axes[Axis.LIVENESS].valid is False for verdict in verdicts if Axis.LIVENESS in verdict.axes)
 
 
 def check_run(

@@ -7,6 +7,7 @@ import io
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -399,3 +400,70 @@ def test_a_process_stands_still_once_all_its_threads_do(tmp_path: Path) -> None:
     finally:
         process.kill()
     assert process.wait_stopped(WAIT_S)
+
+
+LINUX = pytest.mark.skipif(sys.platform != "linux", reason="orphans are adopted only on Linux")
+
+
+def printed(tmp_path):
+    """Return the numbers in the first line of the system's output."""
+    log = tmp_path / "log" / "node.log"
+    wait_until(lambda: "\n" in log.read_text())
+    return [int(word) for word in log.read_text().splitlines()[0].split()]
+
+
+@LINUX
+def test_signals_reach_a_daemon_without_an_environment_but_not_one_of_the_adapter(child, tmp_path):
+    start(child, "sh", "-c", "(env -i setsid sh -c 'echo $$; exec sleep 60' &); sleep 60")
+    (daemon,) = printed(tmp_path)
+    helper = int(child.agent.run(["sh", "-c", "setsid sleep 60 >/dev/null 2>&1 & echo $!"], timeout_s=WAIT_S)[1])
+    wait_until(lambda: (psutil.Process(helper).name(), stat_of(helper).state) == ("sleep", "S"))
+    child.agent.process.signal(signal.SIGSTOP)
+    wait_until(lambda: stat_of(daemon).state == "T")
+    assert child.agent.kill(wait_s=WAIT_S)
+    start(child, "sleep", "60")
+    assert stat_of(daemon) is None  # not even a zombie, which a check of its pid file would find
+    assert stat_of(helper).state == "S"
+
+
+@LINUX
+def test_the_daemon_of_a_command_becomes_the_main_process_with_its_own_exit_code(child, tmp_path):
+    start(child, "sh", "-c", "sleep 60 & echo $!")
+    (daemon,) = printed(tmp_path)
+    wait_until(lambda: child.agent.process.probe()[:2] == (True, daemon))
+    assert start(child, "sleep", "60") == daemon
+    os.kill(daemon, signal.SIGUSR1)
+    wait_until(lambda: child.agent.process.probe().code == -signal.SIGUSR1)
+
+
+LEAVES_A_HELPER = """
+import signal, socket, subprocess, sys, time
+signal.signal(signal.SIGUSR1, lambda *_: sys.exit(0))
+server = socket.create_server(("127.0.0.1", 0))
+subprocess.Popen(["sleep", "60"])
+print(server.getsockname()[1], flush=True)
+time.sleep(60)
+"""
+
+
+@LINUX
+def test_a_server_that_closes_its_port_and_leaves_a_helper_has_ended(child, tmp_path):
+    pid = start(child, sys.executable, "-c", LEAVES_A_HELPER)
+    child.agent.process.note_ready("127.0.0.1", printed(tmp_path))
+    os.kill(pid, signal.SIGUSR1)
+    assert gone(pid)
+    assert child.agent.process.probe()[:2] == (False, pid)
+
+
+@LINUX
+@pytest.mark.parametrize("has_own_port", [True, False])
+@pytest.mark.parametrize("number", [signal.SIGSTOP, signal.SIGKILL])
+def test_a_node_still_answers_if_another_process_has_all_its_ports(child, tmp_path, number, has_own_port):
+    start(child, sys.executable, "-c", LEAVES_A_HELPER)
+    own_ports = printed(tmp_path)
+    with socket.create_server(("127.0.0.1", 0)) as outside:
+        port = outside.getsockname()[1]
+        child.agent.process.note_ready("127.0.0.1", [port, *own_ports] if has_own_port else [port])
+        child.agent.process.signal(number)
+        wait_until(lambda: child.agent.process.probe().state in ("T", None))
+        assert child.agent.process.probe().open_ports == (() if has_own_port else (port,))
