@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import itertools
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import cache
 from typing import Any
 
@@ -53,8 +53,13 @@ class Rehearsal:
         self._answers: list[tuple[str, Any]] = []
 
         self._start = self._machine.start()
+        shared = _class_attributes(definition.cls)
         for _ in range(WALKS):
             self._walk()
+        if changed := [name for name, text in _class_attributes(definition.cls).items() if text != shared.get(name)]:
+            raise SpecError(
+                f"{definition.cls.__name__} changes the class attribute {changed[0]}; create it in __init__"
+            )
         self._check_sources()
         self._places = {source: self._places_of(source) for source in self._sources}
         self._refusals = {source: self._refusals_of(source) for source in self._sources}
@@ -101,7 +106,8 @@ class Rehearsal:
     def _run_twice(self, state: State, request: Request) -> Branch:
         first, second = (list(self._machine.branches(state, request)) for _ in range(2))
         if [json_text(each.answer) for each in first] != [json_text(each.answer) for each in second]:
-            raise error_in(request.method.function, f"{request} gave two answers in the same state; {_ADVICE}")
+            advice = "create all state in __init__, and use new_id, choose or ANY instead of clocks and random numbers"
+            raise error_in(request.method.function, f"{request} gave two answers in the same state; {advice}")
         return self._rng.choice(first)
 
     def _learn(self, state: State, request: Request, branch: Branch, seen: dict[str, list[Any]]) -> State:
@@ -165,7 +171,10 @@ class Rehearsal:
             raise SpecError(f"{self._definition.cls.__name__} needs a command that uses no earlier answer")
 
 
-_ADVICE = "create all state in __init__, and use new_id, choose or ANY instead of clocks and random numbers"
+def _class_attributes(cls: type) -> dict[str, str]:
+    """Return the containers that all instances share, as text."""
+    values = {name: getattr(cls, name) for name in dir(cls) if not name.startswith("__")}
+    return {name: repr(value) for name, value in values.items() if isinstance(value, Collection)}
 
 
 @cache

@@ -47,6 +47,8 @@ def brief(value: Any) -> str:
 
 def expectation(expected: Any, actual: Any, matcher: Matcher, path: str = "") -> str:
     """Return the words after "expected": all of a short answer, or the first part of a long one that differs."""
+    if actual == [] and isinstance(expected, dict):  # a history does not distinguish them
+        actual = {}
     where = f" in {path.removeprefix('.')}" if path else ""
     is_long = max(len(json_text(expected)), len(json_text(actual))) > LONGEST
     if is_long and isinstance(expected, dict) and isinstance(actual, dict):

@@ -1,0 +1,240 @@
+"""What a class may say, and how its errors and a server's failures read."""
+
+import itertools
+import json
+from dataclasses import replace
+
+import pytest
+
+from capsize.checker.budget import Budget
+from capsize.checker.explain import explained
+from capsize.checker.linearizability import check_linearizable
+from capsize.checker.models import Inconsistent, Model
+from capsize.checker.spec.definition import SpecError
+from capsize.checker.spec.model import model_of
+from capsize.cli import invoke
+from capsize.history import History
+from capsize.history.operation import Operation, freeze
+from capsize.history.verdict import Axis
+from capsize.spec import ANY, Spec, any_order, command, including, query, seen
+
+LOST = object()
+
+
+class Shop(Spec):
+    def __init__(self):
+        self.orders, self.money = [], 0
+
+    @command
+    def order(self):
+        self.orders.append(self.new_id("order"))
+        return {"id": self.orders[-1]}
+
+    @command(order=seen("order"))
+    def cancel(self, order):
+        if order not in self.orders:
+            return "unknown"
+        self.orders.remove(order)
+        return "cancelled"
+
+    @command(amount=range(1, 9))
+    def pay(self, amount):
+        self.money += amount
+
+    @query
+    def total(self):
+        return {"money": self.money}
+
+    @query
+    def listing(self):
+        return set(self.orders)
+
+    @query(local=True)
+    def copy(self):
+        return self.money
+
+    @query
+    def about(self): ...
+
+
+def sequence(*steps):
+    """Return operations that follow each other; a step is (f, result) or (f, result, arguments)."""
+    operations = []
+    for number, (f, result, *arguments) in enumerate(steps):
+        op = Operation(number, f, 0, freeze(dict(*arguments)), 10 * number, None, "info")
+        answered = op if result is LOST else replace(op, outcome="ok", return_ns=op.call_ns + 5, result=freeze(result))
+        operations.append(answered)
+    return operations
+
+
+def check(operations, cls=Shop, **options):
+    history, model = History.of(operations), model_of(cls)()
+    return explained(check_linearizable(history, model, **options), history, model)
+
+
+def answering(expected, **options):
+    return type("Fixed", (Spec,), {"change": command(lambda _: None), "about": query(**options)(lambda _: expected)})
+
+
+@pytest.mark.parametrize(
+    ("expected", "right", "wrong"),
+    [
+        (1, 1.0, True),
+        ({"a": ANY}, {"a": [1]}, {"b": 1}),
+        ({"a": 1}, {"a": 1}, {"a": 1, "b": 2}),
+        ({1: {}}, {"1": {}}, {"1": None}),
+        (including({"a": 1}), {"a": 1, "b": 2}, {"a": 2, "b": 2}),
+        ([1, 2], [1, 2], [2, 1]),
+        ({1, 2}, [2, 1], [1, 2, 2]),
+        (any_order([1, 1, 2]), [1, 2, 1], [1, 2, 2]),
+        (any_order([ANY, "a"]), ["a", "b"], ["b", "c"]),
+    ],
+)
+def test_answers_are_compared_as_json(expected, right, wrong):
+    assert check(sequence(("about", right)), answering(expected)).valid is True
+    assert check(sequence(("about", wrong)), answering(expected)).valid is False
+
+
+def test_ignored_fields_are_dropped_from_both_answers():
+    cls = answering({"jobs": [{"n": 1, "age": 0}]}, ignore=["jobs.age", "term"])
+    assert check(sequence(("about", {"jobs": [{"n": 1, "age": 7}], "term": 2})), cls).valid is True
+    assert check(sequence(("about", {"jobs": [{"n": 1}], "age": 7})), cls).valid is False
+
+
+def test_local_and_bodiless_queries_may_answer_anything():
+    assert check(sequence(("copy", 7), ("about", 7))).valid is True
+
+
+def test_an_id_must_be_new_even_if_the_class_has_forgotten_the_old_one():
+    steps = ("order", {"id": 1}), ("cancel", "cancelled", {"order": 1})
+    assert check(sequence(*steps, ("order", {"id": 2}))).valid is True
+    (anomaly,) = check(sequence(*steps, ("order", {"id": 1}))).anomalies
+    assert 'expected {"id": <a new order id>}' in anomaly.because[0]
+    assert len(anomaly.operations) == 3
+
+
+def test_a_lost_id_keeps_the_value_that_a_query_showed():
+    assert check(sequence(("order", LOST), ("listing", [7]), ("cancel", "cancelled", {"order": 7}))).valid is True
+    assert check(sequence(("order", LOST), ("listing", [7]), ("listing", [8]))).valid is False
+    assert check(sequence(("order", LOST), ("order", LOST), ("listing", [7, 7]))).valid is False
+
+
+def test_objects_are_independent_unless_the_class_has_one_state():
+    paid, read = sequence(("pay", None, {"amount": 1}), ("total", {"money": 0}))
+    assert check([paid, replace(read, key=1)]).valid is True
+    assert check([paid, replace(read, key=1)], type("One", (Shop,), {}, one_state=True)).valid is False
+
+
+def test_a_process_keeps_its_order_if_the_clock_stands_still():
+    paid, read = sequence(("pay", None, {"amount": 1}), ("total", {"money": 0}))
+    read = replace(read, call_ns=paid.return_ns)
+    assert check([paid, read]).valid is True
+    assert check([paid, replace(read, process=paid.process)]).valid is False
+
+
+def test_an_unknown_command_may_take_effect_much_later_but_only_once():
+    steps = ("pay", LOST, {"amount": 8}), *[("pay", None, {"amount": 1})] * 100, ("total", {"money": 100})
+    assert check(sequence(*steps, ("total", {"money": 108}))).valid is True
+    assert check(sequence(*steps, ("total", {"money": 116}))).valid is False
+
+
+def test_an_undecided_check_shows_its_suspect_answer():
+    lost = [("pay", LOST, {"amount": 2**power}) for power in range(30)]
+    verdict = check(sequence(*lost, ("total", {"money": -1})), budget=Budget(steps=3000))
+    assert verdict.valid == "unknown"
+    assert verdict.figures["unknown"][0]["suspect"]["row"] == 30
+    assert 'total() -> {"money": -1}' in verdict.axes[Axis.SAFETY].because[0]
+    assert 'expected {"money": 0}' in verdict.axes[Axis.SAFETY].because[0]
+
+
+def test_too_many_lost_ids_in_one_answer_are_undecided():
+    assert check(sequence(*[("order", LOST)] * 12, ("listing", list(range(12))))).valid == "unknown"
+
+
+def test_the_wrong_command_is_marked_and_not_the_query_that_saw_its_effect():
+    paid, read = sequence(("pay", "refused", {"amount": 1}), ("total", {"money": 1}))
+    (anomaly,) = check([replace(paid, return_ns=99), read]).anomalies
+    assert anomaly.details["wrong"]["f"] == "pay"
+
+
+def test_a_failure_keeps_only_the_operations_that_matter():
+    noise = [step for number in range(40) for step in (("order", {"id": number}), ("pay", None, {"amount": 3}))]
+    (anomaly,) = check(sequence(*noise, ("cancel", "unknown", {"order": 17}), *noise)).anomalies
+    assert [op.result for op in anomaly.operations] == [freeze({"id": 17}), "unknown"]
+    assert 'cancel(order=17) and got "unknown"' in anomaly.because[0]
+
+
+@pytest.mark.parametrize(
+    ("actual", "words"),
+    [
+        ({"a": [*range(20), *range(21, 50)]}, "expected the item 20 in a"),
+        ({"a": [*range(51)]}, "expected no further item 50 in a"),
+        ({"a": [*range(49), 7]}, "expected 49 in a[49], not 7"),
+        ({"a": [*range(50)], "b": 1}, 'expected no field "b"'),
+        ({}, 'expected the field "a"'),
+    ],
+)
+def test_a_long_answer_shows_the_part_that_differs(actual, words):
+    assert words in check(sequence(("about", actual)), answering({"a": range(50)})).anomalies[0].because[0]
+
+
+@pytest.mark.parametrize("length", [5, 300])
+def test_the_failure_of_a_hand_written_model_reads_the_same(length):
+    class Till(Model):
+        def init(self):
+            return 0
+
+        def step(self, state, op):
+            if op.f == "total" and op.outcome == "ok" and op.result != freeze({"money": state}):
+                return Inconsistent(f"expected {state}")
+            return state + (op.f == "pay")
+
+    history = History.of(sequence(("pay", None), *[("about", None)] * length, ("total", {"money": 0})))
+    (anomaly,) = explained(check_linearizable(history, Till()), history, Till()).anomalies
+    assert [op.f for op in anomaly.operations] == ["pay", "total"]
+    assert anomaly.details["wrong"]["f"] == "total"
+    assert '{"money": 0}' in anomaly.because[0]
+    assert "expected 1" in anomaly.because[0]
+
+
+@pytest.mark.parametrize(
+    ("members", "words"),
+    [
+        ({"x": command(lambda self, n: n)}, "n has no values"),
+        ({"x": command(m=[1])(lambda self, n: n)}, "m is neither"),
+        ({"x": command(n=5)(lambda self, n: n)}, "expected a list of values"),
+        ({"x": command(n=seen("odrer"))(lambda self, n: n)}, "expected one of order"),
+        ({"x": query(lambda self: sorted(self.orders))}, "ids have no order"),
+        ({"x": query(lambda self: self.new_id("x"))}, "a query cannot create an id"),
+        ({"x": query(lambda self: object())}, "expected JSON"),
+        ({"x": query(lambda self: self.orders[99])}, r"test_model.py:\d+: x\(\) raised IndexError"),
+        ({"x": query(lambda self: next(self.clock)), "clock": itertools.count()}, "two answers"),
+        ({"x": command(lambda self: self.log.append(1)), "log": []}, "changes the class attribute log"),
+        ({"one_state": True}, "one_state=True"),
+    ],
+)
+def test_errors_of_the_class_are_found_without_a_server(members, words):
+    with pytest.raises(SpecError, match=words):
+        model_of(type("Broken", (Shop,), members))()
+
+
+def check_file(tmp_path, *steps):
+    lines = [{"capsize": "history", "version": 1}]
+    for f, result, value in steps:
+        for kind in ("invoke", "ok"):
+            lines.append({"time_ns": len(lines), "process": 0, "type": kind, "f": f, "value": value, "result": result})
+    (tmp_path / "h.jsonl").write_text("".join(f"{json.dumps(line)}\n" for line in lines))
+    return invoke(["check", str(tmp_path / "h.jsonl"), "--model", f"{__file__}:Shop"])
+
+
+def test_the_terminal_marks_the_wrong_answer_and_prints_objects(tmp_path, capsys):
+    assert check_file(tmp_path, ("pay", None, {"amount": 2}), ("total", {"money": 1}, {})) == 1
+    output = capsys.readouterr().out
+    assert 'expected {"money": 2}' in " ".join(output.split())
+    assert 'total() → {"money": 1}' in next(line for line in output.splitlines() if "✗" in line)
+
+
+def test_an_exception_during_the_check_is_never_an_anomaly(tmp_path, capsys):
+    assert check_file(tmp_path, ("pay", None, {"amount": "two"})) not in (0, 1)
+    line = Shop.pay.__code__.co_firstlineno + 2
+    assert f'test_model.py:{line}: pay(amount="two") raised TypeError' in "".join(capsys.readouterr())

@@ -1,0 +1,142 @@
+"""The load of a `Spec`, and whether its histories stay decidable."""
+
+import json
+import runpy
+import sys
+from itertools import islice
+from pathlib import Path
+
+import pytest
+
+from capsize.api.run_config import run_config
+from capsize.checker.linearizability import check_linearizable
+from capsize.errors import AdapterError, UsageError
+from capsize.history.extras import dump_json
+from capsize.history.operation import Invocation, freeze
+from capsize.spec import ANY, Spec, command, query, seen, unique
+from capsize.workloads.framework import loading
+from capsize.workloads.framework.spec_workload import workload_of
+
+ROOT = Path(__file__).parents[2]
+BENCH = runpy.run_path(str(ROOT / "bench/state_machines.py"))
+
+
+class Tickets(Spec, one_state=True):
+    def __init__(self):
+        self.sold = {}
+
+    @command(price=range(-(2**63), 2**63), name=unique("guest-{}"))
+    def buy(self, name, price=0):
+        if price == 1:
+            return "sold out"
+        ticket = self.new_id("ticket")
+        self.sold[ticket] = name
+        return ticket
+
+    @command
+    def clear(self):
+        self.sold.clear()
+
+    @query(ticket=seen("ticket"))
+    def owner(self, ticket):
+        return {"name": self.sold.get(ticket), "age": ANY}
+
+    @query
+    def everything(self):
+        return self.sold
+
+    @command(seq=seen("receipts.items.seq"))
+    def refund(self, seq): ...
+
+    @query
+    def receipts(self): ...
+
+
+def sent(workload, f, name):
+    return [op.value.get(name) for op in islice(workload.load_requests(0), 400) if op.f == f]
+
+
+def test_ids_come_from_any_answer_but_not_from_refusals():
+    workload = workload_of(Tickets)(1, 1)
+    assert sent(workload, "owner", "ticket") == []
+    for f, result in (("buy", "sold out"), ("buy", 7), ("everything", {"7": "a", "8": "b"})):
+        workload.on_answer(0, Invocation(f, 0, {}), "ok", result)
+    assert set(sent(workload, "owner", "ticket")) == {7, 8}
+    assert [op.value for op in workload.state_queries([0]) if op.f == "owner"] == [{"ticket": 7}, {"ticket": 8}]
+    assert workload.query_rules["owner"].ignore == ("age",)
+
+
+def test_a_field_of_a_bodiless_answer_can_be_an_argument():
+    workload = workload_of(Tickets)(1, 1)
+    workload.on_answer(0, Invocation("receipts", 0, {}), "ok", {"items": [{"seq": 3}, {"seq": None}]})
+    assert set(sent(workload, "refund", "seq")) == {3}
+
+
+def test_arguments_are_left_out_take_boundaries_and_depend_on_the_seed():
+    prices = sent(workload_of(Tickets)(1, 1), "buy", "price")
+    assert {None, -(2**63), -1, 0, 1, 2**63 - 1} < set(prices)
+    assert (
+        prices == sent(workload_of(Tickets)(1, 1), "buy", "price") != sent(workload_of(Tickets)(2, 1), "buy", "price")
+    )
+
+
+def test_probes_of_one_state_are_recorded_and_idempotent():
+    workload = workload_of(Tickets)(1, 1)
+    assert workload.probe_change("ready", 1) is None
+    assert workload.recorded_change() == Invocation("clear", 0, {})
+
+
+def test_probes_of_independent_objects_change_a_spare_one():
+    workload = workload_of(BENCH["Jobs"])(1, 1)
+    change = workload.probe_change("ready", 1)
+    assert change.f == "submit"
+    assert change.key == workload.probe_query("ready").key > 10**9
+
+
+def test_a_request_is_translated_for_another_object():
+    workload, op = workload_of(Tickets)(1, 1), Invocation("owner", 0, {"ticket": 7})
+    assert workload.renamed(op, 5, [("buy", 7, 9)]) == Invocation("owner", 5, {"ticket": 9})
+    assert workload.renamed(op, 5, [("buy", 6, 9)]) is None
+
+
+def test_kinds_of_operations_can_be_left_out():
+    own, register = workload_of(Tickets)(1, 1), loading.make("register", 1, 1)
+    own.skip_operations("buy,receipts")
+    assert {op.f for op in islice(own.load_requests(0), 100)} == {"clear", "everything"}
+    with pytest.raises(UsageError, match="did you mean 'clear'"):
+        own.skip_operations("claer")
+    register.skip_operations("cas")
+    assert {op.f for op in islice(register.load_requests(0), 100)} == {"read", "write"}
+    register.skip_operations("cas,read,write")
+    assert list(register.load_requests(0)) == []
+
+
+@pytest.mark.parametrize("number", [1, 2**70])
+def test_objects_are_recorded_as_objects(number):
+    answer = [{"a": {}, "b": [["c", number]]}]
+    assert json.loads(dump_json({"result": freeze(answer)})) == {"result": answer}
+
+
+def test_a_toml_file_names_its_class_from_any_folder(monkeypatch):
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    monkeypatch.chdir(ROOT / "docs")
+    system = "../examples/jobs/capsize-tests/system.toml"
+    assert loading.make(run_config(system=system).workload, 1, 1).name == "jobs"
+    assert run_config(system=system, workload="register").workload == "register"
+
+
+def test_a_file_that_cannot_be_imported_is_named_with_its_line(tmp_path, monkeypatch):
+    monkeypatch.setattr(sys, "path", [*sys.path])
+    (tmp_path / "queue.py").write_text("from queue import Queue\nmissing\n", encoding="utf-8-sig")
+    with pytest.raises(AdapterError, match=r"NameError.*queue\.py:2"):
+        loading.make(f"{tmp_path}/queue.py:Jobs", 1, 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("broken", [False, True])
+@pytest.mark.parametrize("one_state", [True, pytest.param(False, marks=pytest.mark.long)])
+@pytest.mark.parametrize("cls", BENCH["CLASSES"])
+def test_a_default_run_is_decided_with_the_default_budget(cls, one_state, broken):
+    run = BENCH["SimulatedRun"](BENCH["with_one_state"](cls) if one_state else cls, 1, broken=broken)
+    assert any(op.outcome == "info" for op in run.history)
+    assert check_linearizable(run.history, run.workload.model()).valid is not broken
