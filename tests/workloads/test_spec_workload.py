@@ -11,8 +11,9 @@ import pytest
 from capsize.api.run_config import run_config
 from capsize.checker.linearizability import check_linearizable
 from capsize.errors import AdapterError, UsageError
+from capsize.history import History
 from capsize.history.extras import dump_json
-from capsize.history.operation import Invocation, freeze
+from capsize.history.operation import Invocation, Operation, freeze
 from capsize.spec import ANY, Spec, command, query, seen, unique
 from capsize.workloads.framework import loading
 from capsize.workloads.framework.spec_workload import workload_of
@@ -70,6 +71,12 @@ def test_a_field_of_a_bodiless_answer_can_be_an_argument():
     workload = workload_of(Tickets)(1, 1)
     workload.on_answer(0, Invocation("receipts", 0, {}), "ok", {"items": [{"seq": 3}, {"seq": None}]})
     assert set(sent(workload, "refund", "seq")) == {3}
+
+
+def test_an_operation_that_was_never_sent_is_named():
+    unsent = workload_of(Tickets)(1, 1).explain_unsent(History.of([Operation(0, "buy", 0, None, 0, 1, "ok")]))
+    assert "buy" not in unsent
+    assert "receipts.items.seq" in unsent["refund"]
 
 
 def test_arguments_are_left_out_take_boundaries_and_depend_on_the_seed():

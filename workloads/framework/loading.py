@@ -60,6 +60,7 @@ def of_run(run: Mapping[str, Any], *, flag: str, name: str | None = None) -> Wor
     """
     config = RunConfig.from_json(run.get("config", {}))
     made = make(name or config.workload, config.seed, config.nodes * config.concurrency, flag=flag)
+    made.skip_operations(config.skip_operations)
     made.isolation = str(run.get("isolation") or "")
     return made
 

@@ -16,15 +16,17 @@ from capsize.history.operation import Invocation
 
 COMMAND_SHARE = 0.6
 MAX_UNKNOWN = 4
-"""After this many unknown outcomes an object is replaced. For a lasting one, each further one halves the commands."""
+"""After this many unknown outcomes an object is replaced."""
+AFTER_UNKNOWN = 0.75
+"""A lasting object stays, and each further unknown outcome multiplies its share of commands by this."""
 MAX_OPEN, MAX_OPEN_LASTING = 3, 2
 """Commands that may be under way at once."""
 MAX_RACES = 3
 """How often accumulating commands may overlap in an object that does not last."""
-HALF_SHARE_AFTER = 100
+HALF_SHARE_AFTER = 150
 """After this many commands, a lasting object gets half its share of them; after twice as many a third, and so on."""
 MAX_DOUBTFUL = 8
-MIN_SHARE = 0.003
+MIN_SHARE = 0.01
 TROUBLED, TROUBLED_LASTING = 0.25, 0.02
 """Factors for the share of commands through a node whose last request did not succeed."""
 FULL_WEIGHT_UNTIL = 30
@@ -80,7 +82,8 @@ class ServerObject:
             return 0.0
         if not self.is_lasting:
             return COMMAND_SHARE * (TROUBLED if is_troubled else 1)
-        share = COMMAND_SHARE / (1 + self.commands / HALF_SHARE_AFTER) * 0.5 ** max(0, self.unknown - MAX_UNKNOWN)
+        share = COMMAND_SHARE / (1 + self.commands / HALF_SHARE_AFTER)
+        share *= AFTER_UNKNOWN ** max(0, self.unknown - MAX_UNKNOWN)
         return max(MIN_SHARE, share) * (TROUBLED_LASTING if is_troubled else 1)
 
     def accumulating_weight(self) -> float:

@@ -16,6 +16,7 @@ from capsize.checker.spec.model import model_of
 from capsize.checker.spec.rehearsal import rehearse
 from capsize.checker.survival.rules import QueryRule
 from capsize.errors import no_such
+from capsize.history.columns import History
 from capsize.history.operation import Invocation, Outcome, Value, thaw
 from capsize.seed import stream
 from capsize.workloads.framework.spec_objects import COMMAND_SHARE, MAX_UNKNOWN, ServerObject
@@ -134,6 +135,16 @@ class SpecWorkload(Workload):
     def probe_query(self, key: Value) -> Invocation | None:
         key = 0 if self.definition.one_state else self._spare(key)
         return next((op for method in self._load_queries for op in self._examples(method, key, 1)), None)
+
+    def explain_unsent(self, history: History) -> dict[str, str]:
+        """Return why operations of the load are not in `history`, by their names."""
+        reasons: dict[str, str] = {}
+        for method in (*self._commands, *self._load_queries):
+            if method.name not in history.words and method.name not in self.skipped_operations:
+                sources = [source for each in method.arguments.values() for source in each.sources()]
+                hint = f'; check that an answer has a value for seen("{sources[0]}")' if sources else ""
+                reasons[method.name] = f"no such request was sent{hint}"
+        return reasons
 
     def renamed(self, op: Invocation, key: Value, earlier: Sequence[tuple[str, Any, Any]]) -> Invocation | None:
         """Return `op` for another object, whose ids differ; None if it needs an answer that is not in `earlier`.

@@ -3,6 +3,7 @@
 import itertools
 import json
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -238,3 +239,11 @@ def test_an_exception_during_the_check_is_never_an_anomaly(tmp_path, capsys):
     assert check_file(tmp_path, ("pay", None, {"amount": "two"})) not in (0, 1)
     line = Shop.pay.__code__.co_firstlineno + 2
     assert f'test_model.py:{line}: pay(amount="two") raised TypeError' in "".join(capsys.readouterr())
+
+
+def test_the_class_of_the_reference_page_works():
+    page, names = (Path(__file__).parents[3] / "docs/reference/spec.md").read_text(), {}
+    exec(page.split("```python")[1].split("```")[0], names)
+    steps = ("buy", LOST, {"seats": 4}), ("sold", {"17": 4})
+    assert check(sequence(*steps, ("cancel", 4, {"ticket": 17})), names["Tickets"]).valid is True
+    assert check(sequence(*steps, ("cancel", 0, {"ticket": 17})), names["Tickets"]).valid is False
