@@ -39,7 +39,10 @@ def fingerprint_of_cluster(cluster: Cluster, workload: object = None) -> str:
     texts: list[str] = []
     for system in filter(None, (cluster.system, cluster.then)):
         paths.update(_files_of_class(type(system)))
-        texts += system.image_digests() if isinstance(system, RunsImages) else [system.image or ""]
+        if isinstance(system, RunsImages):
+            texts += system.image_digests()
+        elif system.image:  # its tag stays when it is rebuilt
+            texts.append(getattr(cluster.backend, "image_id", ""))
         if isinstance(system, Maelstrom):
             paths |= files_of_command(system.argv, Path())
         if isinstance(system, DescribedSystem):

@@ -125,6 +125,8 @@ def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
     for operation in finding.operations:
         if operation not in outcome.served:
             return f"no {operation} operation succeeded, but the anomaly needs one"
+    if finding.must_survive not in (None, *outcome.survived):
+        return f"the state was not compared at the step `{finding.must_survive}`, which showed the anomaly"
     if not isinstance(finding.scenario, RealScenario):
         return None
     if len(outcome.strikes) < MIN_FAULTS * finding.after_faults:

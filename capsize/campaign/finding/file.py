@@ -59,6 +59,8 @@ class Finding:
     """The name of the run, or of the simulated trial, that first showed the failure."""
     capsize_digest: str | None = None
     """The digest of the capsize under which the simulated trial failed."""
+    must_survive: str | None = None
+    """The step after the load that showed the anomaly. A run that skips this step does not count."""
 
     @property
     def clean_runs_needed(self) -> int | None:
@@ -124,6 +126,7 @@ class Finding:
             "without": {name: [tally.came_back, tally.tries] for name, tally in self.without.items()},
             "causes": self.causes,
             "operations": self.operations,
+            "must_survive": self.must_survive,
             "run_s": self.run_s,
             "origin": self.origin,
             "fingerprint": self.fingerprint,
@@ -167,6 +170,7 @@ class Finding:
                 data.number("run_s"),
                 data.text("origin") or None,
                 data.text("capsize_digest") or None,
+                data.text("must_survive") or None,
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

@@ -15,6 +15,7 @@ from capsize.campaign.trial import TrialResult
 from capsize.checker.assumptions.fit import FIGURE, Attempt
 from capsize.checker.cluster.trouble import troubles_of
 from capsize.checker.liveness.stall import STALLS
+from capsize.checker.survival.verdict import NAME as SURVIVAL
 from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
 from capsize.history import store
 from capsize.history.health_figures import HealthFigures
@@ -87,6 +88,10 @@ class Outcome:
     """The kinds of the successful operations in the proof of the anomaly."""
     cause: str | None = None
     """The one of `fits` that stands out."""
+    failed_step: str | None = None
+    """The step after the load that the state did not survive, such as a restart."""
+    survived: tuple[str, ...] = ()
+    """The steps that it did survive."""
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -166,6 +171,8 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         answers=health.successes if seen_ns is None else _count_answers(folder / store.HISTORY, seen_ns),
         served=tuple(sorted(kind for kind, outcomes in health.outcomes.items() if outcomes["ok"])),
         witness=witness_of(shown),
+        failed_step=next(filter(None, (JsonObject.of(each.details).text("step") for each in shown)), None),
+        survived=tuple(JsonObject.of(figures).child(SURVIVAL).texts("survived")),
         fits=attempt.names if FIGURE in figures else None,
         cause=None if attempt.cause is None else attempt.cause.assumption,
         fingerprint=run.facts.text("fingerprint") or None,

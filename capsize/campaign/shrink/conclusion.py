@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
-from statistics import median, median_low
+from statistics import median, median_low, mode
 
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
@@ -38,6 +38,7 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
         _common_operations(failures),
         _clean_run_s(search),
         search.first.outcome.run or None,
+        must_survive=mode(outcome.failed_step for outcome in failures),
     )
 
 

@@ -174,3 +174,9 @@ def test_a_suspect_run_discards_the_earlier_clean_runs(call):
 def test_a_real_program_that_has_failed_cannot_pass_by_trying_again(call, finding, exit_code):
     call([FAILURE], finding)
     assert [call([CLEAN] * 30, finding).exit_code for _ in range(2)] == [exit_code] * 2
+
+
+def test_a_run_that_skipped_the_step_which_changed_the_state_does_not_count():
+    finding = replace(FINDING, must_survive="snapshot")
+    assert weigh(Outcome(survived=("restart",)), finding).doubt is not None
+    assert weigh(Outcome(survived=("snapshot", "restart")), finding).doubt is None
