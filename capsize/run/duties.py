@@ -240,7 +240,7 @@ class Duties:
 
     def _must_be_answered(self, duty: Duty, error: BaseException) -> bool:
         """Return whether a key gave no answer to a kind that other keys have just answered, and that never waits."""
-        if duty.key is None or duty.f in UNCONDITIONAL or isinstance(error, DefiniteError):
+        if duty.key is None or duty.f in UNCONDITIONAL or not isinstance(error, TimeoutError):
             return False
         return duty.f in self._repeatable and self._never_waits(str(duty.f))
 

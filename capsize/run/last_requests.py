@@ -168,11 +168,12 @@ class LastRequests:
         probes, end_ns = self._probes, self._now_ns() + self._sweep_ns()
         shared, cleared = deque(duty for duty in owed if duty.node is None), set[Duty]()
 
-        def sweep(number: int, node: str, duties: Iterator[Duty]) -> None:
-            with probes.client(node, probes.timeout_s) as client:  # if it breaks, its duties are left
+        def ask_until_error(number: int, node: str, duties: Iterator[Duty]) -> bool:
+            """Return whether a new client should go on. If not, the remaining duties of this node are left."""
+            with probes.client(node, probes.timeout_s) as client:
                 for duty in duties:
-                    if self._now_ns() >= end_ns or self._interrupted.is_set():
-                        return
+                    if (call_ns := self._now_ns()) >= end_ns or self._interrupted.is_set():
+                        break
                     try:
                         if duty not in cleared:
                             probes.ask(client, probes.choice.repetition(duty, 2 * number))
@@ -181,6 +182,19 @@ class LastRequests:
                     except DefiniteError as error:
                         if self._is_excuse(duty, node, Failure(error, None)):
                             cleared.add(duty)
+                    except Exception as error:  # a client may raise anything for a request that it repeats
+                        is_quick = self._now_ns() - call_ns < ns(probes.timeout_s / 2) and not isinstance(
+                            error, OSError
+                        )
+                        if is_quick and self._is_excuse(duty, node, Failure(error, None)):
+                            cleared.add(duty)
+                        return duty in cleared
+            return False
+
+        def sweep(number: int, node: str, duties: Iterator[Duty]) -> None:
+            for _ in owed:
+                if not ask_until_error(number, node, duties):
+                    return
 
         serving = self._serving()
         nodes = sorted({*serving, *(duty.node for duty in owed if duty.node is not None)})

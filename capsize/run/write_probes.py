@@ -24,7 +24,7 @@ from capsize.checker.liveness.requests import KEY_PROBE, MAY_BE_REFUSED, MIN_PRO
 from capsize.checker.models import MODELS, Model
 from capsize.cluster.client import GRACE_S, BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
-from capsize.cluster.protocols.json_lines import is_answer
+from capsize.cluster.protocols.json_lines import NotKnown, is_answer
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import CapsizeError, DefiniteError, NotLeader, StoreError
 from capsize.history.clock import Clock
@@ -256,6 +256,8 @@ class Probes:
         failure = Failure(sent.error, doubt, is_refusal)
         if patient_s is None or took_s < self._usual_timeout_s or isinstance(sent.error, NotLeader):
             self._record_probe(duty, node, value, failure)
+        if isinstance(sent.error, NotKnown) and took_s >= self._usual_timeout_s / 2:  # the program's own timeout
+            return failure._replace(error=TimeoutError(str(sent.error)))
         return failure
 
     def _send(self, request: ProbeRequest, node: str, timeout_s: float) -> Sent | None:

@@ -152,11 +152,12 @@ def test_a_new_key_must_take_a_kind_that_was_never_refused(load, is_proof):
     [
         (ok(BUY) * 10, "buy", TimeoutError(), True),
         (ok(BUY) * 10 + failed(BUY, times=5), "buy", BROKEN, False),
+        (ok(BUY) * 10, "buy", RuntimeError("HTTP 404"), False),
         (ok(BUY) * 10, "refund", TimeoutError(), False),
         ((ok(BUY) + ok(REFUND)) * 10, "buy", TimeoutError(), False),
         (OFTEN_REFUSED, "buy", TimeoutError(), False),
     ],
-    ids=["silent", "sold out", "not repeatable", "like a lock", "refused"],
+    ids=["silent", "sold out", "deleted", "not repeatable", "like a lock", "refused"],
 )
 def test_an_old_key_must_answer_a_kind_that_never_waits(load, repeated, error, is_proof):
     duties, duty = duties_of(load, has_known_model=False), Duty("buy", key=0)

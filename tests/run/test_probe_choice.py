@@ -45,7 +45,7 @@ def execute(tmp_path, monkeypatch):
         monkeypatch.setattr(LastRequests, "send", lambda *given: ended.append(True) or send(*given))
         config = RunConfig(
             seed=7, system="tickets:TicketSystem", workload=f"tickets:{workload}", nodes=3, faults=(), concurrency=3,
-            time_limit_s=0.5, recovery_timeout_s=1.5, rate=500.0,
+            time_limit_s=1, recovery_timeout_s=1.5, rate=500.0,
         )  # fmt: skip
 
         def has_seen_enough(session):
@@ -125,6 +125,7 @@ def test_the_model_sees_the_probes_of_the_only_object(execute, monkeypatch):
         ("SpareConcert", 1, NO, {"key-stalled"}),
         long("Tickets", 1, SILENCE, {"key-stalled"}),
         long("Tickets", 1, NO, set()),
+        long("Tickets", 1, RuntimeError("HTTP 404"), set()),
     ],
 )
 def test_one_kind_may_stall_everywhere_or_on_an_old_object(execute, workload, key, error, expected):
