@@ -180,3 +180,21 @@ def test_a_run_that_skipped_the_step_which_changed_the_state_does_not_count():
     finding = replace(FINDING, must_survive="snapshot")
     assert weigh(Outcome(survived=("restart",)), finding).doubt is not None
     assert weigh(Outcome(survived=("snapshot", "restart")), finding).doubt is None
+
+
+def test_a_finding_without_a_rate_can_still_fail_under_its_own_name():
+    outcomes = [*repeat(CLEAN, 50), Outcome(related=("lost-write", "stale-read"))]
+    assert replayed(outcomes, replace(FINDING, tally=Tally())).anomaly == "stale-read"
+
+
+def test_a_replay_whose_time_ended_in_its_first_run_is_unknown_and_names_the_report():
+    assert replay_as_text(replayed([]), Path()).startswith("UNKNOWN")
+    cut = replace(CLEAN, doubt="11 keys were not read", run="cut-run")
+    text = replay_as_text(replayed([cut], ended_by="the time limit"), Path())
+    assert all(words in text for words in ("UNKNOWN", "the time limit", cut.doubt, "cut-run/report.html"))
+
+
+def test_the_order_of_options_does_not_make_another_program(call):
+    for options in ({"a": "1", "b": "2"}, {"b": "2", "a": "1"}):
+        replay = call([CLEAN], replace(FINDING, scenario=FINDING.scenario.changed(None, options)))
+    assert replay.clean == 2
