@@ -28,7 +28,7 @@ def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> i
 
     Removes the containers, networks, disks, mounts and processes of runs whose capsize process is dead. Lists runs that
     still go on, or may do so in another container or on another machine, and leaves them alone. Also removes the images
-    that capsize copied from your containers, or built in another version. Touches nothing else.
+    that capsize built or copied for you, and those of its other versions. Touches nothing else.
 
     With --nodes-file, also cleans up those hosts.
     """
