@@ -27,6 +27,10 @@ class RunsImages(System):
         """Return the further DNS names of each node, in the order of the nodes; () if there are none."""
         return ()
 
+    def shares_files(self) -> bool:
+        """Return whether the folder `shared` in the nodes' roots must be the same one for all."""
+        return False
+
     def starting(self, start: Start) -> AbstractContextManager[Start]:
         """Provide a function for the first start of each node: it waits for the node's dependencies, then starts it.
 

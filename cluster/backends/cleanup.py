@@ -234,7 +234,7 @@ def _kill(process: psutil.Process) -> str | None:
 # -- the Docker engine -------------------------------------------------------------------------------------------
 @dataclass(frozen=True, slots=True)
 class _Thing:
-    """A container or network with a run's label."""
+    """A container, network or volume with a run's label."""
 
     kind: str
     id: str
@@ -261,18 +261,19 @@ class _Engine:
             self.api: Any = connect(ANSWERS_WITHIN_S).api
             listed = [("container", it) for it in self.api.containers(all=True, filters={"label": RUN_LABEL})]
             listed += [("network", it) for it in self.api.networks(filters={"label": RUN_LABEL})]
+            listed += [("volume", it) for it in self.api.volumes(filters={"label": RUN_LABEL})["Volumes"] or ()]
         except (BackendError, docker.errors.DockerException, requests.exceptions.RequestException) as error:
             self.problem = str(error)
             return
         self.api.timeout = REMOVED_WITHIN_S
         self.problem = ""
         for kind, it in listed:
-            name = it["Name"] if kind == "network" else (it["Names"] or [it["Id"]])[0].lstrip("/")
+            name = it["Name"] if kind != "container" else (it["Names"] or [it["Id"]])[0].lstrip("/")
             label, owner = it["Labels"][RUN_LABEL], ProcessIdentity.parse(it["Labels"].get(OWNER_LABEL))
-            self.things.append(_Thing(kind, it["Id"], name, label, owner, it.get("State") == "running"))
+            self.things.append(_Thing(kind, it.get("Id", name), name, label, owner, it.get("State") == "running"))
 
     def remove(self, labels: Set[str], *, healed: bool) -> list[tuple[_Thing, str]]:
-        """Remove containers and networks; return each with "", or with the reason why it could not be removed.
+        """Remove the things of these runs; return each with "", or with the reason why it could not be removed.
 
         Unless all are `healed`, first thaw the disk from inside each container: Docker may use another kernel.
         """
@@ -284,19 +285,19 @@ class _Engine:
                 thaw_inside(self.api, thing.id)
             return self._remove(thing)
 
-        networks = [thing for thing in doomed if thing.kind == "network"]
+        others = [thing for thing in doomed if thing.kind != "container"]
         with ThreadPoolExecutor(max(1, len(doomed))) as pool:
             removals = [pool.submit(remove, thing) for thing in containers]
-            removals += [pool.submit(self._remove_unused, thing, tuple(removals)) for thing in networks]
+            removals += [pool.submit(self._remove_unused, thing, tuple(removals)) for thing in others]
             problems = [removal.result() for removal in removals]
         return [
             (thing, problem)
-            for thing, problem in zip([*containers, *networks], problems, strict=True)
+            for thing, problem in zip([*containers, *others], problems, strict=True)
             if problem is not None
         ]
 
     def _remove_unused(self, network: _Thing, removals: Sequence[Future[str | None]]) -> str | None:
-        """Remove a network as soon as no container uses it: Docker needs long for both, and a dead one uses none."""
+        """Remove a network or volume as soon as no container uses it: Docker needs long for each removal."""
         while wait(removals, POLL_S).not_done:
             if not (problem := self._remove(network)):
                 return problem
@@ -310,6 +311,8 @@ class _Engine:
         try:
             if thing.kind == "container":
                 self.api.remove_container(thing.id, force=True, v=True)
+            elif thing.kind == "volume":
+                self.api.remove_volume(thing.id)
             else:
                 self.api.remove_network(thing.id)
         except docker.errors.NotFound:

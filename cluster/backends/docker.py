@@ -85,6 +85,7 @@ class DockerBackend(Backend):
         """The id of the node image, if an adapter class has its own."""
         self.node_names: Sequence[str] = ()
         self._aliases: Sequence[Sequence[str]] = ()
+        self._volume: str | None = None
         self._asked = disk
         self.settle_disk({})
         self._client = connect()
@@ -133,11 +134,12 @@ class DockerBackend(Backend):
         if isinstance(system, RunsImages):
             with docker_errors(f"docker: cannot copy the images of {system.name}"):
                 self.image, self._aliases = system.node_image(then), system.host_names()
+            self._volume = self._network if system.shares_files() else None
         elif then is not None and then.image != system.image:
             raise Refused("--then: a node cannot change its Docker image; let `install` upload what changes")
         elif self.image:
             with contextlib.suppress(docker.errors.ImageNotFound):  # `create` reports it
-                self.image_id = self._client.api.inspect_image(self.image)["Id"]
+                self.image_id = str(self._client.images.get(self.image).id)
         self.container = system.container
 
     def create(self, count: int, first: int = 1) -> Sequence[Node]:
@@ -146,6 +148,8 @@ class DockerBackend(Backend):
             with docker_errors(f"docker: cannot create {count} nodes"):
                 image = self.image or node_image(self._client, self.base)
                 self._make_network()
+                if self._volume is not None:
+                    self._client.api.create_volume(self._volume, labels=self._labels())
                 self._create_nodes(self.node_names or names_of(count, first), image)
                 if self._always_relay or not self._has_route():
                     self._start_relay(image)
@@ -274,6 +278,8 @@ class DockerBackend(Backend):
         if "SYS_ADMIN" in capabilities:
             more["security_opt"] = ["apparmor=unconfined"]
         more = {"log_config": NO_LOG, **self.container, **more, "cap_add": capabilities}
+        if self._volume is not None:
+            more["mounts"] = [*more.get("mounts", ()), docker.types.Mount(f"{ROOT}/shared", self._volume)]
         host = api.create_host_config(init=True, extra_hosts=addresses, **more)
         aliases = dict(zip(addresses, self._aliases, strict=False)).get(name)
         endpoint = api.create_endpoint_config(ipv4_address=addresses[name], aliases=aliases)

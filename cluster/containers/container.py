@@ -47,6 +47,13 @@ class Mount:
     source: str | None = None
     """The volume's name or the host's path, by which containers share it."""
     read_only: bool = False
+    is_shared: bool = False
+    """Whether all nodes see the same files in it. It is then on no node's disk."""
+
+    @property
+    def is_data(self) -> bool:
+        """Whether the server can write to it, and disk faults reach it."""
+        return self.begins != "copy" and not (self.read_only or self.is_shared)
 
 
 @dataclass(frozen=True, slots=True)

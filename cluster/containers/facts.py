@@ -13,9 +13,10 @@ Facts = Mapping[str, Any]
 COMPOSE = "com.docker.compose."
 STARTED, HEALTHY, COMPLETED = "service_started", "service_healthy", "service_completed_successfully"
 JOB_NAME = re.compile(
-    r"init(?!ial(?!i[sz]))|set-?up|bootstrap(?!-)|migrat|provision|creat|configur|prepar|format|chown|certs?\b",
+    r"(?<!f)init(?!ial(?!i[sz]))|set-?up|bootstrap(?!-)|migrat|provision|creat|configur|prepar|format|chown|certs?\b",
     re.IGNORECASE,
 )
+WRAPPERS = ("tini", "dumb-init", "docker-init", "--")
 SHELLS = ("sh", "bash", "ash")
 
 
@@ -80,7 +81,7 @@ def command_of(facts: Facts) -> Command:
 
 def program_of(facts: Facts) -> str:
     """Return the program with its subcommand or script, without numbers: all nodes of one role have the same."""
-    words = list(command_of(facts).argv)
+    words = [word for word in command_of(facts).argv if posixpath.basename(word) not in WRAPPERS]
     if len(words) > 2 and posixpath.basename(words[0]) in SHELLS and words[1].startswith("-"):
         words = re.split(r"&&|;|\n|\bexec ", words[2].replace("\\\n", " ").strip())[-1].split()
     leading = re.split(r"(?:^| )(?:-|\S*[:=$])", " ".join(words))[0].split()[:2]
@@ -114,15 +115,15 @@ def is_job(facts: Facts, project: Sequence[Facts]) -> bool:
     is_twin = any(program_of(other) == program_of(facts) for other in same_image)
     if any(stem_of(other) == stem_of(facts) for other in others) or (is_addressed and is_twin):
         return False
-    if JOB_NAME.search(f"{service_of(facts)} {program_of(facts)}"):
+    if JOB_NAME.search(service_of(facts)) or (not is_twin and JOB_NAME.search(program_of(facts))):
         return True
     is_tool = bool(same_image) and not is_twin
     is_script = posixpath.basename("".join(command_of(facts).argv[:1])) in (*SHELLS, "curl")
     listens = re.search(r"listen|0\.0\.0\.0|[ '=]:\d|\bport\b", str(command_of(facts)), re.IGNORECASE)
+    needed = {(each["Config"]["Image"], program_of(each)) for each in others if service_of(each) in dependencies(facts)}
+    follows_cluster = sum((each["Config"]["Image"], program_of(each)) in needed for each in others) > 1
     return (
-        (is_tool or (is_script and not same_image))
-        and bool(dependencies(facts))
-        and not (is_awaited or is_addressed or listens)
+        (is_tool or (is_script and not same_image)) and follows_cluster and not (is_awaited or is_addressed or listens)
     )
 
 

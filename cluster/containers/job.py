@@ -9,8 +9,8 @@ from capsize.cluster.backends.docker_engine import OWNER_LABEL, RUN_LABEL
 from capsize.cluster.backends.docker_node import DockerNode
 from capsize.cluster.containers.archives import empty_folder, moved
 from capsize.cluster.containers.container import Container
+from capsize.cluster.containers.mount_copies import MountCopies
 from capsize.cluster.containers.mounted_files import ContainerFiles
-from capsize.cluster.containers.shared_mounts import SharedMounts
 from capsize.cluster.fetch.builds import first_error
 from capsize.cluster.node import Node
 
@@ -23,7 +23,7 @@ class Job:
     It mounts nothing of the user's: files are copied in before its start, and out after its end.
     """
 
-    def __init__(self, container: Container, cluster: Mapping[Node, Container], mounts: SharedMounts) -> None:
+    def __init__(self, container: Container, cluster: Mapping[Node, Container], mounts: MountCopies) -> None:
         self._container, self._mounts = container, mounts
         named = (node for node, other in cluster.items() if container.network_mode == f"service:{other.service}")
         node = next(named, next(iter(cluster)))
@@ -89,5 +89,5 @@ class Job:
     def hand_over(self) -> None:
         """Give what it wrote to the containers that share its mounts."""
         for mount in self._container.mounts:
-            if self._mounts.is_shared(self._container, mount):
+            if self._mounts.has_readers(self._container, mount):
                 self._mounts.hand_over(mount, ContainerFiles(self._api, self._id).archive(mount.target))

@@ -21,6 +21,8 @@ def prepared_path(node: Node, mount: Mount) -> str:
 
 def live_path(node: Node, mount: Mount) -> str:
     """Return the node's path of what the server sees at a mount."""
+    if mount.is_shared:
+        return f"{node.root}/shared/{digest(mount.source)}"
     return prepared_path(node, mount) if mount.begins == "copy" else f"{node.data_dir}{mount.target}"
 
 
@@ -53,6 +55,7 @@ def launch_settings(node: Node, cluster: Mapping[Node, Container]) -> dict[str, 
     return {
         "root": files_of(container.image),
         "work": f"{node.root}/run",
+        "shared": f"{node.root}/shared",
         "data": node.data_dir,
         "argv": container.argv,
         "entrypoint": (),

@@ -16,7 +16,7 @@ from capsize.cluster.containers.container import Container
 from capsize.cluster.containers.facts import COMPLETED, HEALTHY, STARTED
 from capsize.cluster.containers.job import Job
 from capsize.cluster.containers.launch import launch_settings, launcher
-from capsize.cluster.containers.shared_mounts import SharedMounts
+from capsize.cluster.containers.mount_copies import MountCopies
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.node import Node
 from capsize.cluster.runs_images import Start
@@ -35,7 +35,7 @@ class StartOrder:
     """One start of a cluster. `timeout_s` lengthens the time for each health check and job."""
 
     def __init__(
-        self, cluster: Mapping[Node, Container], jobs: Sequence[Container], mounts: SharedMounts, timeout_s: float
+        self, cluster: Mapping[Node, Container], jobs: Sequence[Container], mounts: MountCopies, timeout_s: float
     ) -> None:
         self._cluster, self._jobs, self._mounts, self._timeout_s = cluster, jobs, mounts, timeout_s
         self._all = [*cluster.values(), *jobs]

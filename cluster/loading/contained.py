@@ -107,16 +107,16 @@ class ContainedSystem(DescribedSystem, RunsImages):
             for container in reversed(self.containers):
                 if why := why_no_clock(container):
                     refused |= dict.fromkeys(("clock", "monotonic"), why)
-                if why := self._why_no_disk(container):
-                    refused |= dict.fromkeys(("disks", "power", "fuse"), why)
+                if no_disk := self._why_no_disk(container):
+                    refused |= dict.fromkeys(("disks", "power", "fuse"), no_disk)
         return refused
 
     def _why_no_disk(self, container: Container) -> str | None:
         if container.image is None:
             return None
-        if any(mount.begins != "copy" and not mount.read_only for mount in container.mounts):
+        if any(mount.is_data for mount in container.mounts):
             return None
-        return f"{container.name} has no volume, so its data is not on a disk that capsize controls: declare one"
+        return f"{container.name} has no volume of its own, so capsize does not control its disk: declare one"
 
     def image_digests(self) -> Sequence[str]:
         layers = {image["Id"]: image["RootFS"] for image in self._images.values()}

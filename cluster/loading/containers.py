@@ -28,8 +28,9 @@ from capsize.cluster.containers.facts import (
 )
 from capsize.cluster.containers.images import Image, image_of_service
 from capsize.cluster.containers.launch import launch_settings, launcher
+from capsize.cluster.containers.mount_copies import MountCopies
 from capsize.cluster.containers.mounted_files import ContainerFiles, HostFiles
-from capsize.cluster.containers.shared_mounts import SharedMounts
+from capsize.cluster.containers.sharing import with_shared_mounts
 from capsize.cluster.containers.start_order import StartOrder
 from capsize.cluster.loading.contained import ContainedSystem
 from capsize.cluster.loading.image_keys import project_of
@@ -47,7 +48,7 @@ class CopiedSystem(ContainedSystem):
 
     _not_started: tuple[str, ...] = ()
     """The project's services that are neither nodes nor jobs."""
-    _mounts: SharedMounts | None = None
+    _mounts: MountCopies | None = None
 
     def _read_containers(self) -> tuple[list[Container], list[Container]]:
         composed = project_of(self.description, self.folder, self.chosen) if "compose" in self.description else None
@@ -78,7 +79,7 @@ class CopiedSystem(ContainedSystem):
             files = HostFiles(facts["Mounts"], self.folder)
             return replace(read_container(name, with_image(facts, self._inspect(image)), files), image_name=image.tag)
 
-        return [read(*node) for node in nodes.items()], [read(*job) for job in jobs.items()]
+        return with_shared_mounts([read(*node) for node in nodes.items()]), [read(*job) for job in jobs.items()]
 
     def prepare_images(self) -> None:
         super().prepare_images()
@@ -97,12 +98,15 @@ class CopiedSystem(ContainedSystem):
     def host_names(self) -> Sequence[Sequence[str]]:
         return [container.names for container in self.containers]
 
+    def shares_files(self) -> bool:
+        return any(mount.is_shared for container in self.containers for mount in container.mounts)
+
     def install(self, node: Node) -> None:
         if not isinstance(node, DockerNode):
             raise AdapterError(f"{self.name}: {NEEDS_DOCKER}")
         super().install(node)
         cluster = self._cluster
-        SharedMounts(cluster, self._jobs).install(node, cluster[node])
+        MountCopies(cluster, self._jobs).install(node, cluster[node])
         if fixed := {peer.address: its.address for peer, its in cluster.items() if its.address is not None}:
             node.agent.firewall.translate(node.address, fixed)
 
@@ -116,7 +120,7 @@ class CopiedSystem(ContainedSystem):
         return [Command(container.argv, env=container.env) for container in self.containers if container.argv]
 
     def starting(self, start: Start) -> contextlib.AbstractContextManager[Start]:
-        self._mounts = SharedMounts(self._cluster, self._jobs)
+        self._mounts = MountCopies(self._cluster, self._jobs)
         return StartOrder(self._cluster, self._jobs, self._mounts, self.start_timeout_s).starting(start)
 
     def has_jobs(self) -> bool:
@@ -156,8 +160,7 @@ class CopiedSystem(ContainedSystem):
         for mount in container.mounts:
             if mount.begins == "empty" and mount.source is not None:
                 yield f"{mount.target} starts empty in copies, because it may be data; mount configuration read-only"
-            is_prepared = self._is_prepared(mount.source) or mount.begins == "copy"
-            if not is_prepared and any(overlaps(mount.source, its.source) and not its.read_only for its in others):
+            if any(overlaps(mount.source, its.source) and its.is_data for its in others):
                 yield f"each node has its own {mount.target}, and does not see what others write there"
 
     def _plain_differences(self, container: Container) -> Iterator[str]:

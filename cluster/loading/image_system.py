@@ -98,8 +98,9 @@ class ImageSystem(ContainedSystem):
         settings = launch_settings(node, {peer: own if peer is node else container for peer in self.nodes})
         folders = [node.install_dir, node.data_dir, node.log_dir]
         settings["mounts"] |= {folder: {"source": folder} for folder in folders}
-        for name in filter(posixpath.isabs, self._table(node)["configs"]):
-            settings["mounts"][name] = {"source": config_path(node, name)}
+        for name in self._table(node)["configs"]:
+            if name.startswith("/"):
+                settings["mounts"][name] = {"source": config_path(node, name)}
         settings |= {"owned": folders, "entrypoint": container.entrypoint, "init": init}
         return replace(command, argv=launcher(node, "start", settings), env={}, cwd=None)
 

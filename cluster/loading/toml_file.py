@@ -114,7 +114,7 @@ def load(path: Path | str) -> type[System]:
         elif "compose" in table:
             table["containers"] = default_containers(table, path.resolve().parent)
         hooks = _hooks(table)
-        body = {**_attributes(table), **hooks, "own_hooks": frozenset(hooks), "description": table}
+        body: dict[str, Any] = {**_attributes(table), **hooks, "own_hooks": frozenset(hooks), "description": table}
         body |= {"folder": path.resolve().parent, "__doc__": f"Described in {path}."}
         if "workloads" in body:
             body["workloads"] = tuple(relocate(name, path.parent) for name in body["workloads"])

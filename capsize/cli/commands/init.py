@@ -202,7 +202,7 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
         todo.append(f"(2) in {folder / file}: how to ask your server")
         if spec:
             todo.append(f"(3) in {folder / SPEC_FILE}: your server's operations")
-            if not re.search(r"^workload\b", system.read_text(), re.MULTILINE):
+            if SPEC_FILE not in system.read_text():
                 todo.append(f"at the top of {system}: {SPEC_LINE}")
         print(f"\nnow    fill in {f'{chr(10)}       and '.join(todo)}")
     print(f"{'' if own else chr(10)}then   capsize doctor {system}\n       capsize run --system {system}")

@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from capsize.cluster.agent.host import libc, read_text, use_private_mounts, write_text
 from capsize.cluster.agent.image.restarts import STARTED_AFTER_S, RestartPolicy
-from capsize.cluster.agent.image.root import add_prepared, fill_volumes, mount_proc, mount_root, sync_tree
+from capsize.cluster.agent.image.root import PID_FILE, add_prepared, fill_volumes, mount_proc, mount_root, sync_tree
 from capsize.cluster.agent.image.user import User
 
 if TYPE_CHECKING:
@@ -213,7 +213,7 @@ def wait_for(pid: int) -> int:
 
 
 def pid_file(launch: dict[str, Any]) -> str:
-    return f"{launch['work']}/contained.pid"
+    return f"{launch['work']}/{PID_FILE}"
 
 
 def limit(which: int, soft: int, hard: int) -> None:

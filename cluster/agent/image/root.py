@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import ctypes
+import fcntl
 import os
 import subprocess
 from typing import Any
@@ -14,11 +15,20 @@ from capsize.cluster.agent.host import MS_REC, libc, read_text
 LINKS = 40
 """The limit for symbolic links in one path, as in Linux."""
 MS_NOSUID_NODEV_NOEXEC, MS_BIND = 2 | 4 | 8, 1 << 12
+PID_FILE = "contained.pid"
 NEW_FOLDER = (0, 0, 0o40755)
 
 
 def fill_volumes(launch: dict[str, Any], owner: tuple[int, int]) -> None:
     """Create the volumes that the node's disk lacks, and sync them: a power loss must not take what a job prepared."""
+    os.makedirs(launch["shared"], exist_ok=True)
+    with open(os.path.join(launch["shared"], "lock"), "w") as lock:
+        if not os.path.exists(os.path.join(launch["work"], PID_FILE)):  # at a later start, the node may be paused
+            fcntl.flock(lock, fcntl.LOCK_EX)  # only one node fills a shared volume
+        _fill_missing(launch, owner)
+
+
+def _fill_missing(launch: dict[str, Any], owner: tuple[int, int]) -> None:
     unfinished = os.path.join(launch["work"], "filling")
     volumes = {target: mount for target, mount in launch["mounts"].items() if "begins" in mount}
     new = [
@@ -95,6 +105,7 @@ def bind(source: str, target: str) -> None:
 def mount_tmpfs(options: str, target: str) -> None:
     mode = os.stat(target).st_mode & 0o7777 if os.path.isdir(target) else 0o1777
     os.makedirs(target, exist_ok=True)
+    os.chmod(target, mode)  # for the next start
     subprocess.run(["mount", "-t", "tmpfs", "-o", f"noexec,nosuid,nodev,{options}", "tmpfs", target], check=True)
     os.chmod(target, mode)
 

@@ -1,7 +1,7 @@
-"""Passes files between containers that mount the same volume or folder.
+"""Copies files into mounts: the user's configuration, and what jobs and nodes write for each other during the start.
 
-Each node has its own copy of such a mount, because its disk must be able to fail alone. So files travel only during the
-start: from a job to all others, and from a node to the containers that wait for it.
+A job sees no node's disk, and nodes do not share one. So files travel as archives: from a job to all others, and from a
+node to the containers that wait for it.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class _Written:
             yield moved(self.archive, target, source=self.source, wanted=mount.source)
 
 
-class SharedMounts:
+class MountCopies:
     """The mounts of one cluster and its jobs."""
 
     def __init__(self, cluster: Mapping[Node, Container], jobs: Sequence[Container]) -> None:
@@ -57,7 +57,7 @@ class SharedMounts:
                 for archive in self.contents(container, mount, path):
                     _unpack(node, archive)
 
-    def is_shared(self, writer: Container, mount: Mount, readers: Sequence[Container] | None = None) -> bool:
+    def has_readers(self, writer: Container, mount: Mount, readers: Sequence[Container] | None = None) -> bool:
         """Return whether one of `readers`, or any other container, sees what `writer` writes to a mount."""
         others = [other for other in (self._all if readers is None else readers) if other.name != writer.name]
         return not mount.read_only and any(
@@ -80,11 +80,12 @@ class SharedMounts:
                 if done.code:
                     raise AdapterError(f"{node.name}: cannot add files to {mount.source}: {done.err.strip()[-200:]}")
 
-    def take_from_node(self, node: Node, readers: Sequence[Container]) -> None:
-        """Give `readers` the small files that a running server has in the folders that they share with it."""
+    def take_from_node(self, node: Node, waiting: Sequence[Container]) -> None:
+        """Give `waiting` the small files that a running server has in the folders that they share with it."""
         container = self._cluster[node]
         for mount in container.mounts:
-            if self.is_shared(container, mount, readers):
+            readers = [each for each in waiting if not (mount.is_shared and each in self._cluster.values())]
+            if self.has_readers(container, mount, readers):
                 packed = node.run(["sh", "-c", PACK_SMALL_FILES, live_path(node, mount)]).out
                 if packed:
                     self.hand_over(mount, base64.b64decode(packed), readers)
