@@ -159,6 +159,10 @@ def broken(name: str, error: Exception) -> Verdict:
     """Return "unknown" for the checker `name`, which raised `error`, and log the traceback."""
     import logging
 
+    from capsize.checker.models.model import SpecError
+
+    if isinstance(error, SpecError):
+        return Verdict(name, {Axis.SAFETY: Finding("unknown", (f"your class has an error: {error}",))})
     logging.getLogger(__name__).error("the checker %s broke", name, exc_info=error)
     reason = f"the checker {name} broke: {in_words(error)}{line_of(error)}"
     return Verdict(name, {Axis.SAFETY: Finding("unknown", (reason,))})

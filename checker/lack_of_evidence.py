@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from capsize.checker.models.model import Inconsistent, Model
+from capsize.checker.models.model import Inconsistent, Model, SpecError
 from capsize.checker.workloads.kafka import are_parts, shows_a_message
 from capsize.history.columns import OK, History
+from capsize.history.operation import Operation
 
 
 def lack_of_evidence(history: History, model: Model[Any] | None) -> str:
@@ -35,9 +36,16 @@ def lack_of_evidence(history: History, model: Model[Any] | None) -> str:
             answer = history.table[alike[2]]
             if answer not in (None, False, ()) and history.words[alike[0]] != "send" and not _empty_poll(answer):
                 return ""
-        elif isinstance(model.step(untouched, history.operation(row)), Inconsistent):
+        elif _needs_earlier_operation(model, untouched, history.operation(row)):
             return ""
     return "no read saw a written value" if succeeded else "no operation succeeded"
+
+
+def _needs_earlier_operation(model: Model[Any], untouched: Any, op: Operation) -> bool:
+    try:
+        return isinstance(model.step(untouched, op), Inconsistent)
+    except SpecError:  # a user's class may rely on the operation that created an id
+        return True
 
 
 def _empty_poll(answer: Any) -> bool:

@@ -146,7 +146,11 @@ def _needed(failure: Failure, model: Model[Any], budget: SearchBudget) -> list[I
         def attempt(kept: list[list[Item]]) -> list[list[Item]] | None:
             if replay.transitions.steps > SEARCH_STEPS * budget.left // 2:
                 return None
-            same = replay.failure(rest(kept), failure.wrong)
+            try:
+                same = replay.failure(rest(kept), failure.wrong)
+            except Exception:  # the user's model need not cope with an id that no operation has created
+                replay.transitions.steps += len(order)
+                return None
             return kept if same is not None and same.why == failure.why else None
 
         return rest(smallest(groups, attempt, size=len(groups)))

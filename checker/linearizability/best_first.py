@@ -73,7 +73,7 @@ def decide_best_first(history: History, model: Model[Any], budget: Budget) -> Ou
         try:
             return _decide(history, transitions_of(model, frozenset(unordered)), budget)
         except OrderMatters as seen:
-            unordered.remove(seen.args[0])
+            unordered.discard(seen.args[0])
 
 
 def _decide(history: History, transitions: Transitions, budget: Budget) -> Outcome:

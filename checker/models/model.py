@@ -28,6 +28,10 @@ class Inconsistent:
     reason: str
 
 
+class SpecError(UsageError):
+    """An error in the user's `Spec` class. It says nothing about the server."""
+
+
 class TooManyStates(Exception):
     """One step of a model has more results than a search can follow, so the check is undecided."""
 

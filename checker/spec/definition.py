@@ -10,9 +10,10 @@ from functools import cache
 from pathlib import Path
 from typing import Any, ClassVar, Protocol, TypeVar, overload
 
+from capsize.checker.models.model import SpecError as SpecError
 from capsize.checker.spec.answers import without_ignored
 from capsize.checker.spec.arguments import Arguments, Generator, Supply, as_generator
-from capsize.errors import UsageError, in_words, line_of
+from capsize.errors import in_words, line_of
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
@@ -20,10 +21,6 @@ F = TypeVar("F", bound=Callable[..., Any])
 LEFT_OUT_SHARE = 0.4
 """How often a request leaves out an argument that has a default."""
 RESERVED = {"new_id": "a method of Spec", "choose": "a method of Spec", "open": "the request that connects a client"}
-
-
-class SpecError(UsageError):
-    """An error in the user's class. It says nothing about the server."""
 
 
 class Server(Protocol):

@@ -103,12 +103,15 @@ class Machine:
         """Call the method once for each meaning of its ids, and for each sequence of choices."""
         method = request.method
         for arguments, bindings, distinct in self._meanings(state, request):
+            snapshot = state.snapshot
+            if bindings:
+                snapshot = self._save(restore(self.definition.cls, snapshot), bindings, 0, distinct).snapshot
             scripts: list[list[int]] = [[]]
             for script in scripts:
                 self.cost += CALL_COST + state.size
                 server = _Server(self, request, state.unknown, script)
                 try:
-                    instance = restore(self.definition.cls, state.snapshot)
+                    instance = restore(self.definition.cls, snapshot)
                     instance.__server__ = server
                     answer = as_answer(method.function(instance, **thaw(arguments)))
                 except (Exception, SystemExit) as error:  # the user's code
@@ -174,15 +177,14 @@ class Machine:
         self, value: int | str, kinds: Collection[str], state: State, bindings: Bindings, distinct: Distinct
     ) -> list[tuple[Any, Bindings, Distinct]]:
         ids = {kind: self.known_id(kind, value) for kind in kinds}
-        certain: list[Any] = [known for known in ids.values() if state.taken & known.bit]
-        certain += [unknown for unknown, known in bindings.items() if known in ids.values()]
+        certain = [known for known in ids.values() if state.taken & known.bit or known in bindings.values()]
         if certain:
             return [(each, bindings, distinct) for each in certain]
         unbound = sorted(state.unknown - bindings.keys(), key=lambda unknown: unknown.number)
         pairs = [(unknown, ids[unknown.kind]) for unknown in unbound if unknown.kind in ids]
         return [
             (value, bindings, distinct.union(pairs)),
-            *((each, {**bindings, each: known}, distinct) for each, known in pairs if (each, known) not in distinct),
+            *((known, {**bindings, each: known}, distinct) for each, known in pairs if (each, known) not in distinct),
         ]
 
 

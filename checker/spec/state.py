@@ -156,7 +156,9 @@ class Saver:
     def _collection(self, kind: type, value: Collection[Any]) -> Any:
         self.size += NODE_COST
         items = self._items(value)
-        content = tuple(items) if kind is list or kind is tuple else frozenset(items)
+        content: Collection[Any] = tuple(items) if kind is list or kind is tuple else frozenset(items)
+        if items is not value and (self._shared or len(content) < len(items)):
+            content = tuple(items)  # aliases need their order, and two objects in a set may have equal attributes
         return kind, content, items is value or tuple not in map(type, items)
 
     def _dict(self, value: Any, *, keeps_order: bool) -> Any:
@@ -173,6 +175,8 @@ class Saver:
         if keeps_order:
             return dict, entries, is_flat
         content = _Entries(entries)
+        if len(content) < len(entries):  # two objects with equal attributes are keys
+            content = _Entries(enumerate(entries))
         content.in_order = entries
         return Watched, content, is_flat
 

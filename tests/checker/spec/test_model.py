@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from capsize.checker.budget import Budget
+from capsize.checker.checker import checked
 from capsize.checker.explain import explained
-from capsize.checker.linearizability import check_linearizable
+from capsize.checker.linearizability import Linearizability, check_linearizable
 from capsize.checker.models import Inconsistent, Model
 from capsize.checker.spec.definition import SpecError
 from capsize.checker.spec.model import model_of
@@ -219,13 +220,13 @@ def test_errors_of_the_class_are_found_without_a_server(members, words):
         model_of(type("Broken", (Shop,), members))()
 
 
-def check_file(tmp_path, *steps):
+def check_file(tmp_path, *steps, cls="Shop"):
     lines = [{"capsize": "history", "version": 1}]
     for f, result, value in steps:
         for kind in ("invoke", "ok"):
             lines.append({"time_ns": len(lines), "process": 0, "type": kind, "f": f, "value": value, "result": result})
     (tmp_path / "h.jsonl").write_text("".join(f"{json.dumps(line)}\n" for line in lines))
-    return invoke(["check", str(tmp_path / "h.jsonl"), "--model", f"{__file__}:Shop"])
+    return invoke(["check", str(tmp_path / "h.jsonl"), "--model", f"{__file__}:{cls}"])
 
 
 def test_the_terminal_marks_the_wrong_answer_and_prints_objects(tmp_path, capsys):
@@ -247,3 +248,22 @@ def test_the_class_of_the_reference_page_works():
     steps = ("buy", LOST, {"seats": 4}), ("sold", {"17": 4})
     assert check(sequence(*steps, ("cancel", 4, {"ticket": 17})), names["Tickets"]).valid is True
     assert check(sequence(*steps, ("cancel", 0, {"ticket": 17})), names["Tickets"]).valid is False
+
+
+class Trusting(Shop):
+    def cancel(self, order):
+        return self.orders.index(order)
+
+
+@pytest.mark.parametrize("position", [0, 1])
+def test_a_class_may_rely_on_its_ids(position, tmp_path, capsys):
+    steps = ("order", {"id": 7}, {}), ("cancel", 0, {"order": 7}), ("total", {"money": position}, {})
+    assert check_file(tmp_path, *steps, cls="Trusting") == position
+    assert "ValueError" not in capsys.readouterr().out
+
+
+def test_an_exception_makes_a_run_unknown():
+    history = History.of(sequence(("pay", None, {"amount": "two"})))
+    verdict = checked(Linearizability(model_of(Shop)()), history, Budget())
+    assert verdict.valid == "unknown"
+    assert verdict.axes[Axis.SAFETY].because[0].startswith("your class has an error: test_model.py:")

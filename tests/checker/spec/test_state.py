@@ -97,3 +97,9 @@ def test_values_that_are_restored_on_demand_can_be_changed():
     table.setdefault("c", []).append(3)
     assert table.pop("d") == [0]
     assert snapshot("x", x=table) == snapshot("x", x={"a": [0, 1], "b": [0, 2], "c": [0, 3], "e": [0]})
+
+
+def test_objects_with_equal_attributes_stay_apart():
+    thing = type("Thing", (), {})
+    assert len(restore(Spec, snapshot(x={thing(), thing()})).x) == 2
+    assert snapshot("x", x={thing(): 1, thing(): 1}) != snapshot("x", x={thing(): 1})
