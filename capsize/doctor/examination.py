@@ -158,7 +158,7 @@ def _examine(
             cluster = make_cluster(backend)
         stack.enter_context(_logs_kept_if_interrupted(cluster, logs, interruption))
         try:
-            with announced(f"{START}: until the cluster accepts a write", word="waiting"):
+            with announced(f"{START}: until the cluster accepts a request", word="waiting"):
                 cluster.bring_up()
         except CapsizeError as error:
             why = str(error)

@@ -15,7 +15,7 @@ from capsize.checker.linearizability import Linearizability
 from capsize.checker.spec.text import call_text, json_text
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import ExaminedCluster
-from capsize.doctor.workload_cluster import WorkloadCluster
+from capsize.doctor.workload_cluster import LAG_S, WorkloadCluster
 from capsize.errors import DefiniteError, UsageError
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
@@ -30,6 +30,9 @@ from capsize.workloads.framework.spec_workload import SpecWorkload
 CHECK = "model"
 MAX_OPERATIONS = 1000
 EXPLORE_S, SHRINK_S = 10.0, 90.0
+SETTLE_S = 0.3
+"""The pause before a local query. A wrong answer counts only if it comes after a pause of `LAG_S`, too."""
+MAX_OBJECTS = 4
 MAX_UNKNOWN = 5
 MAX_SHOWN = 30
 
@@ -92,8 +95,11 @@ def _explore(cluster: WorkloadCluster, workload: Workload) -> list[Operation]:
             workload.on_answer(0, request, op.outcome, thaw(op.result))
             if time.monotonic() > deadline or sum(each.outcome == "info" for each in operations) >= MAX_UNKNOWN:
                 break
-        for query in {query.f: query for query in workload.state_queries([operations[-1].key])}.values():
-            perform(query)  # the load may send no local query
+        queries = workload.state_queries(list(dict.fromkeys(op.key for op in operations))[-MAX_OBJECTS:])
+        time.sleep(SETTLE_S)
+        for query in queries:  # the model checks a local query only now
+            perform(query)
+            operations[-1] = replace(operations[-1], meta={"settled": workload.query_rules[query.f].local})
     return operations
 
 
@@ -105,11 +111,18 @@ def _unanswered_kinds(workload: Workload, operations: Sequence[Operation]) -> It
             yield bad(CHECK, f"{problem}. If the application refuses it, the client must return that as its result")
         else:
             yield note(CHECK, problem)
+    if isinstance(workload, SpecWorkload):
+        for name, why in workload.explain_unsent(_history(operations)).items():
+            yield note(CHECK, f"not checked: {name}, because {why}")
+
+
+def _history(operations: Sequence[Operation]) -> History:
+    return History.of(replace(op, value=freeze(op.value)) for op in operations)
 
 
 def _anomaly(workload: Workload, operations: Sequence[Operation]) -> Anomaly | None:
     """Other checkers than that of the model may need the final reads of a run, so they are not asked."""
-    history = History.of(replace(op, value=freeze(op.value)) for op in operations)
+    history = _history(operations)
     checkers = [checker for checker in workload.judges() if isinstance(checker, Linearizability)]
     return next((each for checker in checkers for each in checker.check(history, Budget()).anomalies), None)
 
@@ -122,7 +135,9 @@ def _up_to_wrong_answer(workload: Workload, operations: Sequence[Operation]) -> 
     return operations[: last + 1]
 
 
-def _replay(cluster: WorkloadCluster, workload: Workload, earlier: Sequence[Operation]) -> Sequence[Operation]:
+def _replay(
+    cluster: WorkloadCluster, workload: Workload, earlier: Sequence[Operation], settle_s: float
+) -> Sequence[Operation]:
     """Send operations to empty objects, with the ids that the server chooses this time."""
     keys = {op.key: cluster.object_key(cluster.key()) if cluster.has_objects else op.key for op in earlier}
     if not cluster.has_objects:
@@ -135,8 +150,13 @@ def _replay(cluster: WorkloadCluster, workload: Workload, earlier: Sequence[Oper
             request: Invocation | None = Invocation(op.f, keys[op.key], op.value)
             if isinstance(workload, SpecWorkload):
                 request = workload.renamed(Invocation(op.f, op.key, op.value), keys[op.key], results)
-            if request is not None:
-                results.append((op.f, thaw(op.result), thaw(perform(request).result)))
+            if request is None:
+                continue
+            if op.meta.get("settled"):
+                time.sleep(settle_s)
+                settle_s = 0.0  # only queries follow
+            results.append((op.f, thaw(op.result), thaw(perform(request).result)))
+            operations[-1] = replace(operations[-1], meta=op.meta)
     return _up_to_wrong_answer(workload, operations)
 
 
@@ -164,19 +184,21 @@ def shrink(wrong: Sequence[Operation], replay: Replay, has_time: Callable[[], bo
     return wrong
 
 
-def _report(cluster: WorkloadCluster, workload: Workload, wrong: Sequence[Operation]) -> CheckResult:
+def _report(cluster: WorkloadCluster, workload: Workload, wrong: Sequence[Operation]) -> CheckResult | None:
     deadline = time.monotonic() + SHRINK_S
 
-    def replay(operations: Sequence[Operation]) -> Sequence[Operation]:
-        return _replay(cluster, workload, operations)
+    def replay(operations: Sequence[Operation], settle_s: float = SETTLE_S) -> Sequence[Operation]:
+        return _replay(cluster, workload, operations, settle_s)
 
     of_object = [op for op in wrong if op.key == wrong[-1].key]
     shortest, remark = of_object, "It did not happen again when the doctor repeated this sequence"
-    if again := replay(of_object) or replay(wrong):
+    if again := replay(of_object, LAG_S) or replay(wrong, LAG_S):
         shortest = shrink(again, replay, lambda: time.monotonic() < deadline)
         remark = (
             "The shortest sequence" if time.monotonic() < deadline else f"The shortest sequence found in {SHRINK_S:g} s"
         )
+    elif wrong[-1].meta.get("settled"):  # the node was only behind
+        return None
     has_keys = len({op.key for op in shortest}) > 1
     lines = [f"key {op.key}: {_line(op)}" if has_keys else _line(op) for op in shortest]
     if len(lines) > MAX_SHOWN:

@@ -492,7 +492,11 @@ class ClusterSession:
             self._survival.skip("the cluster had stalled")
         else:
             self.recorder.phase("survival", nodes=list(self._active.names))
-            self._survival.run()
+            try:
+                self._survival.run()
+            except (AdapterError, BackendError) as error:  # the verdict on the load stands
+                self.nemesis.report(f"the check of the state broke off: {error}")
+            self.poller.detect_crashes()
             self._report_interruption()
             self._raise_failure()
 

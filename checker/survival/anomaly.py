@@ -7,7 +7,7 @@ from typing import Any
 
 from capsize.checker.spec.text import call_text
 from capsize.checker.survival.comparison import Comparison, Mismatch
-from capsize.checker.survival.differences import EACH, MISSING, ORDER
+from capsize.checker.survival.differences import EACH, MISSING, ORDER, Difference
 from capsize.checker.survival.surveys import STEP_NAMES, Step, Survey, query_to_json
 from capsize.history.verdict import Anomaly, Facts
 from capsize.text.formatting import count, value_text
@@ -61,25 +61,36 @@ def _text(value: Any) -> str:
     return "missing" if value is MISSING else value_text(value, MAX_VALUE)
 
 
+def _element(difference: Difference) -> str | None:
+    """Return the element that only one of two lists has, unless the path names it by its id."""
+    if not (difference.is_presence and difference.path.endswith("[]")):
+        return None
+    return _text(difference.right if difference.left is MISSING else difference.left)
+
+
 def _answer(example: Mismatch, value: Any) -> str:
     path = example.difference.path
-    return (
-        f"{call_text(example.query)} → {path}: {_text(value)}"
-        if path
-        else f"{call_text(example.query)} → {_text(value)}"
-    )
+    if element := _element(example.difference):
+        words = [path.removesuffix("[]"), "lacks" if value is MISSING else "has", element]
+    else:
+        words = [f"{path}:" if path else "", _text(value)]
+    return f"{call_text(example.query)} → {' '.join(words).strip()}"
 
 
 def _headline(survey: Survey, example: Mismatch) -> str:
-    difference, step = example.difference, STEP_NAMES[survey.step]
-    subject = f"{difference.path} in" if difference.path else "the answer to"
-    subject = f"{subject} {call_text(example.query)}"
+    difference, step, element = example.difference, STEP_NAMES[survey.step], _element(example.difference)
+    path, call = difference.path.removesuffix("[]") if element else difference.path, call_text(example.query)
+    subject = f"{path} in {call}" if path else f"the answer to {call}"
     left, right = _text(difference.left), _text(difference.right)
+    suspects, others = joined(example.right_nodes), joined(example.left_nodes)
+    if element and example.is_between_nodes:
+        verb = "lacks" if difference.right is MISSING else "has"
+        return f"After {step}, {subject} {verb} {element} on {suspects}, but not on {others}."
     if example.is_between_nodes:
-        return (
-            f"After {step}, {subject} is {right} on {joined(example.right_nodes)}, "
-            f"but {left} on {joined(example.left_nodes)}."
-        )
+        return f"After {step}, {subject} is {right} on {suspects}, but {left} on {others}."
+    if element:
+        change = f"removed {element} from" if difference.right is MISSING else f"added {element} to"
+        return f"{step.capitalize()} {change} {subject}."
     return f"{step.capitalize()} changed {subject} from {left} to {right}."
 
 

@@ -92,6 +92,9 @@ class Comparison:
         unanswered = [query for query in self.before(survey).answers if query not in survey.last.answers]
         if diverged := [each for each in certain if each.is_between_nodes]:
             return Assessment(Result.DIVERGED, diverged)
+        may_diverge = any(each.is_between_nodes for each in mismatches)
+        if may_diverge and survey.watched_s < (LOCAL_FACTOR + 1) * self.settings.settle_s:
+            return Assessment(Result.UNSETTLED, mismatches)  # that would name the node, and need no control
         if certain:
             return self._assess_change(survey, certain)
         if lasting:

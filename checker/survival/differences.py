@@ -117,7 +117,9 @@ class Differ:
             for old, new in zip(only_left, only_right, strict=True):
                 rights[old] = rights.pop(new)
         for label in lefts | rights:
-            inner = f"{path}[{label[0] if identity else ''}]"
+            text, copy = label
+            position = text if identity else f"copy {copy}" if copy > 1 else ""
+            inner = f"{path}[{position}]"
             yield from self.compare(lefts.get(label, MISSING), rights.get(label, MISSING), inner, each)
 
     def _steady(self, value: Any, field: Path) -> Any:

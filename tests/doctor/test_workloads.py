@@ -62,6 +62,12 @@ class CountsToOne(Tickets, one_state=True):
         return {"sold": min(1, len(self.sold))}
 
 
+class CountsLocally(Tickets):
+    @query(local=True)
+    def count(self):
+        return {"sold": min(1, len(self.sold))}
+
+
 class Refunds(Tickets):
     @command
     def refund(self): ...
@@ -143,6 +149,7 @@ def test_a_wrong_adapter_is_found_without_write(mistake, workload, check):
     ("workload", "last", "actual", "expected"),
     [
         (OnlyLastIsValid, "is_valid", "true", "false"),
+        pytest.param(CountsLocally, "count", '{"sold": 2}', '{"sold": 1}', marks=LONG),
         pytest.param(CountsToOne, "count", '{"sold": 2}', '{"sold": 1}', marks=LONG),
     ],
 )

@@ -13,7 +13,7 @@ from capsize.checker.survival.surveys import Step
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
-from capsize.errors import CapsizeError, Declined, in_words
+from capsize.errors import BackendError, Declined, in_words
 from capsize.nemesis.faults.admin_requests import REPORTED_WITHIN_S, TakeSnapshot, TransferLeadership
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
@@ -136,7 +136,7 @@ class Steps:
         for action in actions:
             for name, result in self._cluster.at_once(action).items():
                 if isinstance(result, Exception):
-                    raise CapsizeError(f"{name} could not be restarted: {in_words(result)}")
+                    raise BackendError(f"{name} could not be restarted: {in_words(result)}")
         return {"nodes": [node.name for node in self._cluster.nodes]}
 
     def _upgrade(self) -> dict[str, Any]:

@@ -15,7 +15,7 @@ def differences(left, right, **options):
     ("left", "right", "expected"),
     [
         ({"a": {"b": 1}}, {"a": {"b": 2}}, [("a.b", 1, 2)]),
-        ([1, 2, 2], [2, 1], [("[]", 2, MISSING)]),
+        ([1, 2, 2], [2, 1], [("[copy 2]", 2, MISSING)]),
         ([{"id": 1, "n": 0}, {"id": 2, "n": 0}], [{"id": 2, "n": 5}, {"id": 1, "n": 0}], [("[id=2].n", 0, 5)]),
         ([[1, 2], [3]], [[3], [2, 1]], []),
         ({"jobs": None, "tags": []}, {"jobs": []}, []),
@@ -36,7 +36,7 @@ def test_ids_and_names_are_not_part_of_a_field():
 def test_a_countdown_does_not_decide_which_elements_belong_together():
     left = [{"owner": "a", "ttl": 9}, {"owner": "a", "ttl": 8}, {"owner": "b", "ttl": 7}]
     right = [{**lease, "ttl": lease["ttl"] - 1} for lease in left]
-    assert {path for path, _, _ in differences(left, right, volatile={("*", "ttl")})} == {"[].ttl"}
+    assert {path for path, _, _ in differences(left, right, volatile={("*", "ttl")})} == {"[].ttl", "[copy 2].ttl"}
 
 
 def test_answers_differ_exactly_if_they_differ_as_multisets():
