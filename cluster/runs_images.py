@@ -38,6 +38,10 @@ class RunsImages(System):
         """
         return nullcontext(start)
 
+    def stays_up(self, node: Node) -> bool:
+        """Return whether the node's server runs, and not only because it is restarted again and again."""
+        return node.process().alive
+
     def has_jobs(self) -> bool:
         """Return whether there are jobs or health checks. Either may be what forms the cluster."""
         return False

@@ -26,6 +26,11 @@ def live_path(node: Node, mount: Mount) -> str:
     return prepared_path(node, mount) if mount.begins == "copy" else f"{node.data_dir}{mount.target}"
 
 
+def exits_file(node: Node) -> str:
+    """Return the file in which the launcher lists the exit codes after which it restarted the server."""
+    return f"{node.root}/run/exits"
+
+
 def host_entries(own: Container, cluster: Mapping[Node, Container]) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield the addresses that a container resolves, each with its names."""
     gateway = f"{next(iter(cluster)).address.rpartition('.')[0]}.1"
@@ -56,6 +61,7 @@ def launch_settings(node: Node, cluster: Mapping[Node, Container]) -> dict[str, 
         "root": files_of(container.image),
         "work": f"{node.root}/run",
         "shared": f"{node.root}/shared",
+        "exits": exits_file(node),
         "data": node.data_dir,
         "argv": container.argv,
         "entrypoint": (),

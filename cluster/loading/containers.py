@@ -11,6 +11,8 @@ from typing import Any
 
 import docker.errors
 
+from capsize.cluster.agent.image.restarts import STARTED_AFTER_S
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.backends.docker_node import DockerNode
 from capsize.cluster.containers.archives import overlaps
@@ -27,7 +29,7 @@ from capsize.cluster.containers.facts import (
     with_image,
 )
 from capsize.cluster.containers.images import Image, image_of_service
-from capsize.cluster.containers.launch import launch_settings, launcher
+from capsize.cluster.containers.launch import exits_file, launch_settings, launcher
 from capsize.cluster.containers.mount_copies import MountCopies
 from capsize.cluster.containers.mounted_files import ContainerFiles, HostFiles
 from capsize.cluster.containers.sharing import with_shared_mounts
@@ -37,6 +39,7 @@ from capsize.cluster.loading.image_keys import project_of
 from capsize.cluster.node import Command, Node
 from capsize.cluster.runs_images import Start
 from capsize.errors import AdapterError
+from capsize.text.formatting import count
 
 log = logging.getLogger(__name__)
 
@@ -122,6 +125,19 @@ class CopiedSystem(ContainedSystem):
     def starting(self, start: Start) -> contextlib.AbstractContextManager[Start]:
         self._mounts = MountCopies(self._cluster, self._jobs)
         return StartOrder(self._cluster, self._jobs, self._mounts, self.start_timeout_s).starting(start)
+
+    def stays_up(self, node: Node) -> bool:
+        recent_exits = ["find", exits_file(node), "-newermt", f"{STARTED_AFTER_S:g} seconds ago"]
+        within_s = max(self.start_timeout_s, 2 * STARTED_AFTER_S)
+        return wait_until(lambda: not node.run(recent_exits).out, within_s, 0.5) and node.process().alive
+
+    def unchecked(self) -> Mapping[str, str]:
+        unchecked = dict(super().unchecked())
+        for node in self.nodes:
+            if codes := node.run(["cat", exits_file(node)]).out.split():
+                why = f"it was restarted after {count(len(codes), 'exit')}, the last with code {codes[-1]}; see its log"
+                unchecked[f"why the server of {node.name} exited"] = why
+        return unchecked
 
     def has_jobs(self) -> bool:
         return bool(self._jobs) or any(container.health for container in self.containers)

@@ -60,10 +60,12 @@ def start(launch: dict[str, Any]) -> None:
         delay_s = policy.delay_s(code, ran_s)
         if delay_s is None:
             break
-        print(f"INFO capsize: the server ended with code {code}, and is restarted")
+        with open(launch["exits"], "a") as exits:
+            print(code, file=exits)
         select.select([], [], [], delay_s)  # libfaketime can break time.sleep
         if signal.SIGTERM in received:
             break
+        print(f"INFO capsize: the server ended with code {code}, and is restarted")
     if code < 0:
         with contextlib.suppress(OSError):  # SIGKILL has no handler
             signal.signal(-code, signal.SIG_DFL)
