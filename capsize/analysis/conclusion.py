@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from capsize.checker.models import Model
+from capsize.checker.models.model import SpecError
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
@@ -93,6 +94,8 @@ def _with_assumptions(verdict: Verdict, results: CheckResults) -> Verdict:
 
         names = {anomaly.name for anomaly in verdict.anomalies}
         attempt = try_assumptions(results.history, results.model, refuted[0], anomalies=names)
+    except SpecError:  # an assumption may drop the operation that created an id, which a class need not cope with
+        return verdict
     except Exception:  # the verdict stands without an explanation
         import logging
 
