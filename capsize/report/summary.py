@@ -206,6 +206,8 @@ def _with_rows(summary: Summary, traces: Traces) -> Summary:
     is_doubtful = is_imported(summary.history) and any(op.outcome == "fail" for op in example.operations)
     if is_doubtful or all(row.kind == "fault" for row in rows):
         return summary
+    if any("shown_as" in event for event in example.events):  # the reasons add to the rows that the checker worded
+        return summary
     if "cycle" in example.details:
         return replace(summary, proof=None)
     if any(isinstance(op.result, tuple) and len(str(op.result)) > MAX_WHOLE_LIST for op in example.operations):
