@@ -57,7 +57,9 @@ def _strength(replay: Replay) -> str:
             reason = "the finding does not record its program"
         return f"{reason}; if capsize missed your fix, pass --changed (in Python, changed=True)"
     cost = str(cost_sentence(finding))
-    return cost if replay.ended_by is None else f"ended by {replay.ended_by}; {cost}"
+    if replay.ended_by is None:
+        return cost
+    return f"ended by {replay.ended_by}; {cost}. Run the command again, or raise --for"
 
 
 def failed_run(replay: Replay, root: Path) -> Path | None:

@@ -103,6 +103,11 @@ def without_faults(base: Candidate) -> Candidate:
     return shortened(replace(base.only(()), every_s=None))
 
 
+def with_workload(base: Candidate, workload: str) -> Candidate:
+    """Return `base` with another workload, and all of its operations."""
+    return base.with_options(workload=workload, skip_operations="")
+
+
 def concentrations(best: Candidate, suspects: Suspects) -> Iterator[Candidate]:
     """Yield `best` with fewer faults or nodes, which may also fail more often. The least suspect faults go first."""
     if len(best.kinds) > 1:

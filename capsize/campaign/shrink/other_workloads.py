@@ -18,11 +18,14 @@ def other_workloads(config: RunConfig, witness: Collection[str]) -> list[str]:
     if ":" in config.workload:  # no built-in workload sends the user's own operations
         return []
     config = replace(config, faults=(), schedule="", skip_operations="")
+    usual = list_default_workloads(config)
+    if config.workload not in usual:  # then the adapter's list is no guide, as for a Maelstrom program
+        return []
 
     def workload(name: str) -> Workload:
         return plan_run(replace(config, workload=name)).workload
 
     occasional = set(witness) - workload(config.workload).needs
-    others = {name: workload(name) for name in list_default_workloads(config) if name != config.workload}
+    others = {name: workload(name) for name in usual if name != config.workload}
     names = [name for name, other in others.items() if other.model is not None and ":" not in name]
     return sorted(names, key=lambda name: occasional.isdisjoint(others[name].needs))

@@ -77,12 +77,14 @@ class Search:
             quickest = min(known, key=lambda each: each.outcome.seconds)
             return None if running else PlannedTry(quickest.candidate, Purpose.CHECK)
         if self._winner is None:
-            has_time = left_s > min(self._measuring_s() / (len(running) + 1), MAX_RESERVE * total_s)
-            if has_time and (candidate := self._next_candidate(running)) is not None:
+            reserve_s = min(self._measuring_s() / (len(running) + 1), MAX_RESERVE * total_s)
+            if left_s > reserve_s and (candidate := self._next_candidate(running)) is not None:
                 return PlannedTry(candidate, Purpose.SEARCH)
             if running:
                 return None
             self._winner = self._with_enough_load(self._leader())
+            if left_s < reserve_s / 2 and self.rate_of(self.best).came_back:  # too late for a new winner
+                self._winner = self.best
         return self._next_measurement(self._winner, running) if left_s > 0 else None
 
     # -- who leads ---------------------------------------------------------------------------------------------------
@@ -141,9 +143,11 @@ class Search:
         searched = self._searched()
         if len(searched) + len(running) >= self._max_search_tries:
             return None
-        started = [each.candidate.digest for each in searched] + [each.candidate.digest for each in running]
+        candidates = [each.candidate for each in searched] + [each.candidate for each in running]
+        started = [candidate.digest for candidate in candidates]
+        turn = len({candidate.digest for candidate in candidates if candidate.kinds})
         strategies = Strategies(
-            self.original, self.first, searched, self._standings(), self._leader(), self._workloads, len(set(started))
+            self.original, self.first, searched, self._standings(), self._leader(), self._workloads, turn
         )
         for candidate, tries in strategies.wishes():
             if started.count(candidate.digest) < tries:

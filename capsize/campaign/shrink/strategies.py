@@ -31,7 +31,7 @@ Wishes = Iterator[tuple[Candidate, int]]
 
 @dataclass(frozen=True)
 class Strategies:
-    """One moment of a search. `turn` is the number of different candidates that have started."""
+    """One moment of a search. `turn` is the number of different candidates with faults that have started."""
 
     original: Candidate
     first: Try
@@ -69,12 +69,11 @@ class Strategies:
                 yield standing.candidate, CONTENDER_TRIES
 
     def _change_workload(self) -> Wishes:
-        """While nothing small fails reliably, try one workload after the other."""
+        """While nothing small fails reliably, try one workload after the other without faults, which is cheap."""
         if self._is_small and self._is_reliable:
             return
         for workload in self.workloads[: self.turn // WORKLOAD_EVERY + self._may_need_no_fault]:
-            other = self._best.with_options(workload=workload, skip_operations="")
-            yield from _once([moves.without_faults(other), other])
+            yield moves.without_faults(moves.with_workload(self.original, workload)), 1
 
     def _find_faults(self) -> Wishes:
         """Look for a few kinds of faults that cause the anomaly, and loop them."""
@@ -107,8 +106,10 @@ class Strategies:
         if not self._is_reliable:
             for candidate in moves.concentrations(self._best, self._suspects):
                 yield candidate, 2
+            workloads = self.workloads[: self.turn // WORKLOAD_EVERY]
+            yield from _once(moves.with_workload(self._best, name) for name in workloads)
             yield from self._mixtures()
-            yield from _once(self._best.with_options(workload=name, skip_operations="") for name in self.workloads)
+            yield from _once(moves.with_workload(self._best, name) for name in self.workloads)
 
     def _mixtures(self) -> Wishes:
         """Return other mixtures of the faults. Small loops come most often; wide ones catch what needs more."""
@@ -117,7 +118,7 @@ class Strategies:
         ranked = [kind for kind in suspects.kinds if kind in best.kinds]
         halved = moves.fewer_kinds(best, ranked[: math.ceil(len(ranked) / 2)])
         endings = [moves.last_steps(each) for each in self._failures if each.candidate.every_s is None]
-        wide_turns, since_wide = divmod(self.turn - 1, WIDE_EVERY)
+        wide_turns, since_wide = divmod(self.turn, WIDE_EVERY)
         wide = [*endings, halved] if wide_turns % 2 else [halved, *reversed(endings)]  # the two sorts alternate
         return _once(chain(loops, wide) if since_wide else chain(wide, loops))
 

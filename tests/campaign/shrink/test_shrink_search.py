@@ -174,6 +174,7 @@ def test_a_workload_that_is_built_on_an_operation_of_the_proof_comes_first():
     assert other_workloads(RunConfig(seed=1), ["write", "cas"])[0] == "set"
     assert other_workloads(RunConfig(seed=1), ["write", "read"])[0] != "set"
     assert other_workloads(RunConfig(seed=1, workload="jobs.py:Jobs"), ["claim"]) == []
+    assert other_workloads(RunConfig(seed=1, system="maelstrom", workload="echo"), ["echo"]) == []
 
 
 @pytest.mark.parametrize("needs_all", [False, True])
