@@ -12,7 +12,8 @@ from typing import TypeVar
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client
-from capsize.cluster.cluster import LONGER_START, Cluster
+from capsize.cluster.cluster import Cluster
+from capsize.cluster.failed_start import LONGER_START
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
 from capsize.errors import AdapterError, Declined, DefiniteError, in_words
