@@ -1,16 +1,32 @@
 """One real agent with a real disk, without a cluster: as much of a node as the faults of disks and processes need."""
 
+import functools
 import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
 from capsize.cluster.agent.agent import Agent
+from capsize.cluster.agent.host import use_private_mounts
 from capsize.cluster.agent.polling import wait_until
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan
 
 N1 = Plan(("n1",))
 WAIT_S = 60.0
+
+
+def with_private_mounts(function):
+    """Run a function in a thread with its own mounts, as a real agent has them. Every use of an ext4 disk needs this.
+
+    Otherwise a new mount namespace of another test keeps the disk mounted, and a second mount corrupts the image.
+    """
+
+    @functools.wraps(function)
+    def call(*arguments, **named):
+        with ThreadPoolExecutor(1, initializer=use_private_mounts if os.geteuid() == 0 else None) as thread:
+            return thread.submit(function, *arguments, **named).result()
+
+    return call
 
 
 class LoneNode:

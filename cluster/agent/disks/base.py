@@ -73,7 +73,7 @@ class Disk:
         raise RequestError(NO_DISK)
 
     def halt(self, renames: int, others: int, within_s: float) -> None:
-        """Freeze exactly after some renames, and then other changes; wait at most `within_s` for that."""
+        """Stand still in the last of some renames and then other changes; wait at most `within_s` for that."""
 
     def abandon(self) -> None:
         """End a halt after a kill. System calls that wait for the disk still take effect."""

@@ -9,7 +9,7 @@ import time
 from types import SimpleNamespace
 
 import pytest
-from lone_node import N1, WAIT_S, LoneNode
+from lone_node import N1, WAIT_S, LoneNode, with_private_mounts
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.errors import Declined
@@ -17,14 +17,14 @@ from capsize.nemesis.faults import FAULTS
 from capsize.run.plan.planner import explain_unfair
 
 pytestmark = [pytest.mark.fuse, pytest.mark.realtime]
-BOTH_DISKS = pytest.mark.parametrize("node", ["fuse", pytest.param("ext4", marks=pytest.mark.root)], indirect=True)
+BOTH_DISKS = pytest.mark.parametrize("disk", ["fuse", pytest.param("ext4", marks=pytest.mark.root)])
 RECORD = b"r" * 248 + bytes(8)
 MAPPED = "file = os.open('log', os.O_RDWR); memory = mmap.mmap(file, 4096)\n"
 
 
 @pytest.fixture
-def node(request, tmp_path):
-    with LoneNode(tmp_path, getattr(request, "param", "fuse")) as node:
+def node(tmp_path):
+    with LoneNode(tmp_path) as node:
         yield node
 
 
@@ -35,12 +35,14 @@ def append_records(node):
 
 # -- damaged files ---------------------------------------------------------------------------------------------------
 @BOTH_DISKS
-def test_torn_tail_extends_a_log_and_keeps_its_last_zeros(node):
-    for seed in range(8):
-        node.agent.wipe()
-        append_records(node)
-        done = node.agent.damage("torn", seed=seed)
-        assert node.read("log")[: -done.bytes] == RECORD * 8
+@with_private_mounts
+def test_torn_tail_extends_a_log_and_keeps_its_last_zeros(tmp_path, disk):
+    with LoneNode(tmp_path, disk) as node:
+        for seed in range(8):
+            node.agent.wipe()
+            append_records(node)
+            done = node.agent.damage("torn", seed=seed)
+            assert node.read("log")[: -done.bytes] == RECORD * 8
 
 
 @pytest.mark.parametrize("kind", ["renamed", "overwritten", "preallocated", "written once", "closed segment"])
@@ -76,37 +78,41 @@ def test_a_heal_keeps_new_data_of_the_same_size_and_first_byte(node, how):
 
 
 @BOTH_DISKS
-def test_the_heal_of_truncate_restores_hard_links_durably(node):
-    append_records(node)
-    (node.data / "checkpoint").mkdir()
-    os.link(node.data / "log", node.data / "checkpoint/log")
-    assert node.agent.repair(node.agent.damage("cut"))
-    node.lose_power()
-    assert (node.data / "log").samefile(node.data / "checkpoint/log")
-    assert node.read("log") == RECORD * 8
+@with_private_mounts
+def test_the_heal_of_truncate_restores_hard_links_durably(tmp_path, disk):
+    with LoneNode(tmp_path, disk) as node:
+        append_records(node)
+        (node.data / "checkpoint").mkdir()
+        os.link(node.data / "log", node.data / "checkpoint/log")
+        assert node.agent.repair(node.agent.damage("cut"))
+        node.lose_power()
+        assert (node.data / "log").samefile(node.data / "checkpoint/log")
+        assert node.read("log") == RECORD * 8
 
 
 # -- what capsize itself writes --------------------------------------------------------------------------------------
 @BOTH_DISKS
-def test_a_power_loss_takes_nothing_that_capsize_wrote(node, tmp_path):
-    source, files = tmp_path / "source", node.agent.files
-    source.write_bytes(RECORD)
-    with tarfile.open(tmp_path / "archive", "w") as archive:
-        archive.add(source, "x")
-    target = node.data / "new/x"
-    writes = [
-        lambda: files.put(str(target), RECORD, 0, 0o644),
-        lambda: files.unpack(str(tmp_path / "archive"), str(target.parent)),
-        lambda: node.agent.run(["install", "-D", str(source), str(target)], timeout_s=WAIT_S),
-        lambda: files.move(str(source), str(target), 0o644),
-    ]
-    for write, remove in zip(writes, [node.agent.wipe, lambda: files.remove(str(target))] * 2, strict=True):
-        write()
-        node.lose_power()
-        assert node.read("new/x") == RECORD
-        remove()
-        node.lose_power()
-        assert node.read("new/x") is None
+@with_private_mounts
+def test_a_power_loss_takes_nothing_that_capsize_wrote(tmp_path, disk):
+    with LoneNode(tmp_path, disk) as node:
+        source, files = tmp_path / "source", node.agent.files
+        source.write_bytes(RECORD)
+        with tarfile.open(tmp_path / "archive", "w") as archive:
+            archive.add(source, "x")
+        target = node.data / "new/x"
+        writes = [
+            lambda: files.put(str(target), RECORD, 0, 0o644),
+            lambda: files.unpack(str(tmp_path / "archive"), str(target.parent)),
+            lambda: node.agent.run(["install", "-D", str(source), str(target)], timeout_s=WAIT_S),
+            lambda: files.move(str(source), str(target), 0o644),
+        ]
+        for write, remove in zip(writes, [node.agent.wipe, lambda: files.remove(str(target))] * 2, strict=True):
+            write()
+            node.lose_power()
+            assert node.read("new/x") == RECORD
+            remove()
+            node.lose_power()
+            assert node.read("new/x") is None
 
 
 def test_capsize_does_not_sync_for_the_server(node):

@@ -15,7 +15,7 @@ import time
 from pathlib import Path
 
 import pytest
-from lone_node import N1, WAIT_S, LoneNode
+from lone_node import N1, WAIT_S, LoneNode, with_private_mounts
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.errors import Declined
@@ -122,6 +122,7 @@ def overlap(node, kinds, rng):
     heal()
 
 
+@with_private_mounts
 def first_harm(folder, disk, argv, rounds):
     """Return the first round of faults that harms the engine, and how; None if there is none."""
     rng = random.Random(argv[-2])
