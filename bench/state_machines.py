@@ -1,10 +1,11 @@
 """Measure how long the check of a `Spec` takes, on default runs against simulated servers.
 
-    python bench/state_machines.py [SEEDS]
+    python bench/state_machines.py [SEEDS [SECONDS]]
 
 The load is the real one: 15 clients send 300 requests a second for 30 s, here in virtual time. Every three seconds, one
 node or the whole cluster stops answering. A request that times out takes effect at once, when the fault ends, much
-later, or never. A broken server forgets its last changes once, late in the run.
+later, or never. A broken server forgets its last changes once, late in the run. Such a run can still be valid, if
+commands with unknown outcomes explain the loss.
 """
 
 from __future__ import annotations
@@ -206,10 +207,11 @@ class SimulatedRun:
 
 def main():
     seeds = range(int(sys.argv[1]) if sys.argv[1:] else 10)
+    seconds = float(sys.argv[2]) if sys.argv[2:] else 30.0
     for cls, one_state, broken in itertools.product(CLASSES, (True, False), (False, True)):
         verdicts, times, steps, commands = Counter(), [], [], Counter()
         for seed in seeds:
-            run = SimulatedRun(with_one_state(cls) if one_state else cls, seed, broken=broken)
+            run = SimulatedRun(with_one_state(cls) if one_state else cls, seed, seconds=seconds, broken=broken)
             began = time.process_time()
             verdict = check_linearizable(run.history, run.workload.model())
             times.append(time.process_time() - began)

@@ -92,7 +92,7 @@ def explain(
     """
     if anomaly.name != NOT_LINEARIZABLE or not anomaly.operations:
         return anomaly
-    part = history.only(anomaly.key) if anomaly.key is not None or len(history.keys()) == 1 else history
+    part = history if anomaly.key is None else history.only(anomaly.key)
     if "era" in anomaly.details:  # what a rollback may have lost proves nothing
         part = surviving(part, rollbacks_in(history), anomaly.details["era"])
     everything = tuple(part)

@@ -10,7 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any, ClassVar, Protocol, TypeVar, overload
 
-from capsize.checker.models.model import SpecError as SpecError
+from capsize.checker.models.model import SpecError
 from capsize.checker.spec.answers import without_ignored
 from capsize.checker.spec.arguments import Arguments, Generator, Supply, as_generator
 from capsize.errors import in_words, line_of

@@ -12,9 +12,10 @@ from collections.abc import Collection, Iterator
 from functools import cache
 from typing import Any
 
+from capsize.checker.models.model import SpecError
 from capsize.checker.spec.answers import ANY, EACH
 from capsize.checker.spec.arguments import Supply
-from capsize.checker.spec.definition import Definition, Method, SpecError, error_in
+from capsize.checker.spec.definition import Definition, Method, error_in
 from capsize.checker.spec.ids import Id, KnownId, UnknownId
 from capsize.checker.spec.machine import Branch, Machine, Request, State
 from capsize.checker.spec.paths import Path, paths_in, values_at

@@ -12,7 +12,7 @@ from capsize.checker.checker import checked
 from capsize.checker.explain import explained
 from capsize.checker.linearizability import Linearizability, check_linearizable
 from capsize.checker.models import Inconsistent, Model
-from capsize.checker.spec.definition import SpecError
+from capsize.checker.models.model import SpecError
 from capsize.checker.spec.model import model_of
 from capsize.cli import invoke
 from capsize.history import History
@@ -159,9 +159,11 @@ def test_the_wrong_command_is_marked_and_not_the_query_that_saw_its_effect():
     assert anomaly.details["wrong"]["f"] == "pay"
 
 
-def test_a_failure_keeps_only_the_operations_that_matter():
+@pytest.mark.parametrize("one_state", [False, True])
+def test_a_failure_keeps_only_the_operations_that_matter(one_state):
+    cls = type("Shop", (Shop,), {}, one_state=one_state)
     noise = [step for number in range(40) for step in (("order", {"id": number}), ("pay", None, {"amount": 3}))]
-    (anomaly,) = check(sequence(*noise, ("cancel", "unknown", {"order": 17}), *noise)).anomalies
+    (anomaly,) = check(sequence(*noise, ("cancel", "unknown", {"order": 17}), *noise), cls).anomalies
     assert [op.result for op in anomaly.operations] == [freeze({"id": 17}), "unknown"]
     assert 'cancel(order=17) and got "unknown"' in anomaly.because[0]
 
