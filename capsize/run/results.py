@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from capsize.analysis.analyze import check_stored_run, import_checkers, write_verdict
+from capsize.checker.liveness.stall import STALLS
 from capsize.errors import in_words
 from capsize.history import store
 from capsize.history.verdict import Axis, Verdict
@@ -36,6 +37,8 @@ def proves_stall(folder: Path, workload: Workload) -> bool:
     except Exception:  # the check of the whole run reports it
         logger.exception("the early check for stalls failed")
         return False
+    if any(anomaly.name in STALLS for verdict in verdicts for anomaly in verdict.anomalies):
+        return True
     return any(verdict.axes[Axis.LIVENESS].valid is False for verdict in verdicts if Axis.LIVENESS in verdict.axes)
 
 

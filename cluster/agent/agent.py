@@ -235,7 +235,7 @@ class Agent:
             return held_by(self.process.members(), all_listeners()) if os.path.isdir("/proc/self") else None
         return None
 
-    @request(within_s=30.0, repeatable=True)
+    @request(within_s=60.0, repeatable=True)
     def find_logs(self, *, everywhere: bool) -> dict[str, str]:
         """Return the ends of the log files that the system wrote since its last start, other than its output.
 
@@ -244,7 +244,8 @@ class Agent:
         """
         if self.disk.frozen:
             return {}
-        paths = [*self._named_paths, *files_below([self.root, "/"] if everywhere else [self.root])]
+        folders = [self.log_times.folder, self.disk.mount_point, self.root]
+        paths = [*self._named_paths, *files_below([*folders, "/"] if everywhere else folders)]
         with contextlib.suppress(PermissionError):
             paths += [path for pid in self.process.members() for path in open_paths(pid)]
         own = (SUFFIX, ".jsonl", FOUND_SUFFIX, self.process.log)

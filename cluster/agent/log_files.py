@@ -8,6 +8,7 @@ import os
 import re
 import stat
 import time
+from collections import deque
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -19,20 +20,30 @@ LOG_PATH = re.compile(
 NOT_SEARCHED = ("/proc", "/sys", "/dev")
 FOUND_SUFFIX = ".found.log"
 """Ends the names of the copies that capsize keeps in the log directory."""
-SEARCH_S = 5.0
+SEARCH_S = 15.0
 MAX_FILES = 5
 END_BYTES = 1 << 16
 
 
 def files_below(folders: Iterable[str]) -> Iterator[str]:
-    """Yield the files in these folders and their subfolders, for at most `SEARCH_S`."""
-    deadline = time.monotonic() + SEARCH_S
+    """Yield the files below each of these folders in turn, for at most `SEARCH_S`.
+
+    Shallow files come first: an image has tens of thousands of deep ones, and logs are seldom among them.
+    """
+    deadline, searched = time.monotonic() + SEARCH_S, {*NOT_SEARCHED}
     for top in folders:
-        for folder, subfolders, names in os.walk(top):
-            if time.monotonic() > deadline:
-                return
-            subfolders[:] = [name for name in subfolders if os.path.join(folder, name) not in NOT_SEARCHED]
-            yield from (os.path.join(folder, name) for name in names)
+        waiting = deque([top])
+        while waiting and time.monotonic() < deadline:
+            folder = waiting.popleft()
+            if folder in searched:
+                continue
+            searched.add(folder)
+            with contextlib.suppress(OSError), os.scandir(folder) as entries:
+                for entry in entries:
+                    if entry.is_dir(follow_symlinks=False):
+                        waiting.append(entry.path)
+                    else:
+                        yield entry.path
 
 
 def paths_named_in(words: Iterable[str], cwd: str) -> list[str]:
