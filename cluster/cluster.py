@@ -300,7 +300,7 @@ class Cluster:
         if not self._was_ready:
             self._raise_if_all_dead()  # then no fault could reach the server that has answered
             # A copy that exits may lack something that its original has, so this is not reported as a crash.
-            if isinstance(self.system, RunsImages) and not all(node.process().alive for node in self.nodes):
+            if isinstance(self.system, RunsImages) and not all(map(self.system.stays_up, self.nodes)):
                 raise AdapterError(f"{self.system.name}: a node ended during the start; {self._processes()}")
         self._was_ready = True
         self.at_once(lambda node: node.note_ready())
