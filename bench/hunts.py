@@ -15,7 +15,6 @@ from __future__ import annotations
 import argparse
 import json
 import re
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -30,8 +29,10 @@ from own_server import NO_BUG, NOT_FOUND, PLANTED, SERVERS, Figures, default_run
 
 from capsize.cluster.backends.docker_engine import RUN_LABEL, connect, engine_answers
 from capsize.cluster.backends.run_manifest import run_manifests
+from capsize.history.store import write_text
 
 SAMPLE_S = 10.0
+PEAKS_S = 600
 END_S = 900.0
 """How long a hunt may take beyond its time limit."""
 LEVELS = ("memory_mb", "open_files", "threads", "processes", "store_mb")
@@ -237,18 +238,38 @@ def levels(asked: argparse.Namespace, store: Path) -> int:
             left = sorted(labels_in_use() - others)
             facts = {"verdicts": state["verdicts"], "failed": state["failed"], "left_behind": left}
             note("ended", exit_code=answer["exit_code"], why=answer["ended"], **facts)
-    return print_levels(read_rows(asked.figures))
+    rows = reduce_to_peaks(read_rows(asked.figures))
+    write_text(asked.figures, "".join(json.dumps(row) + "\n" for row in rows))
+    return print_levels(rows)
+
+
+def reduce_to_peaks(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return the events, and between them one row with the peaks of every ten minutes.
+
+    A sample with fewer runs than the one before starts a new row, so that a lost run stays visible.
+    """
+    reduced: list[dict[str, Any]] = []
+    for row in rows:
+        last = reduced[-1] if reduced else None
+        if (
+            last is None
+            or "event" in last
+            or "event" in row
+            or row["runs"] < last["runs"]
+            or row["seconds"] // PEAKS_S != last["seconds"] // PEAKS_S
+        ):
+            reduced.append(row)
+        else:
+            reduced[-1] = {name: max(value, last[name]) for name, value in row.items()}
+    return reduced
 
 
 def print_levels(rows: list[dict[str, Any]]) -> int:
-    """Print median and maximum for each sixth of the hunt, and its events; return the exit code of `levels`."""
-    samples = [row for row in rows if "event" not in row]
+    """Print the peaks and the events of the hunt; return the exit code of `levels`."""
     print(f"| until minute | runs | {' | '.join(LEVELS)} |\n" + "|---" * (2 + len(LEVELS)) + "|")
-    for sixth in range(6):
-        if part := samples[sixth * len(samples) // 6 : (sixth + 1) * len(samples) // 6]:
-            columns = ([row[level] for row in part] for level in LEVELS)
-            cells = " | ".join(f"{statistics.median(column):.0f} ({max(column)})" for column in columns)
-            print(f"| {part[-1]['seconds'] / 60:.0f} | {part[-1]['runs']} | {cells} |")
+    for row in rows:
+        if "event" not in row:
+            print(f"| {row['seconds'] / 60:.0f} | {row['runs']} | {' | '.join(str(row[level]) for level in LEVELS)} |")
     print("\n".join(json.dumps(row) for row in rows if "event" in row))
     runs = [row["runs"] for row in rows]
     print("no finished run was lost" if runs == sorted(runs) else "FINISHED RUNS WERE LOST")
