@@ -2,6 +2,9 @@
 
 The methods have no bodies, because JetStream does not promise that these requests are linearizable: the metadata, each
 stream and each consumer are Raft groups of their own. capsize checks that the servers agree and keep their state.
+
+The streams have no limits on their messages. With limits, known bugs of current releases let replicas diverge, and
+would hide other bugs (docs/findings/jetstream.md).
 """
 
 from __future__ import annotations
@@ -11,22 +14,21 @@ from capsize.spec import Spec, command, query, seen, unique
 STREAMS = ["a", "b", "c"]
 CONSUMERS = ["first", "second"]
 SUBJECTS = ["x", "y", "z"]
-LIMITS = [-1, 1, 20, 1000]
-"""-1 means no limit."""
+DESCRIPTIONS = ["orders", "events"]
 
 
 class Streams(Spec, one_state=True):
     """Create, fill, consume and delete JetStream's streams."""
 
-    @command(stream=STREAMS, max_msgs=LIMITS, max_msgs_per_subject=LIMITS, weight=0.5)
-    def create_stream(self, stream: str, max_msgs: int = -1, max_msgs_per_subject: int = -1) -> None:
-        """Create a stream that drops its oldest messages at these limits."""
+    @command(stream=STREAMS, description=DESCRIPTIONS, allow_direct=[True, False], weight=0.5)
+    def create_stream(self, stream: str, description: str = "", allow_direct: bool = False) -> None:
+        """Create a stream, unless it exists."""
 
-    @command(stream=STREAMS, max_msgs=LIMITS, max_msgs_per_subject=LIMITS, weight=0.05)
-    def update_stream(self, stream: str, max_msgs: int = -1, max_msgs_per_subject: int = -1) -> None:
-        """Change a stream's limits."""
+    @command(stream=STREAMS, description=DESCRIPTIONS, allow_direct=[True, False], weight=0.05)
+    def update_stream(self, stream: str, description: str = "", allow_direct: bool = False) -> None:
+        """Change a stream's settings."""
 
-    @command(stream=STREAMS, weight=0.03)
+    @command(stream=STREAMS, weight=0.08)
     def delete_stream(self, stream: str) -> None:
         """Delete a stream with its messages and consumers."""
 
@@ -47,7 +49,7 @@ class Streams(Spec, one_state=True):
         consumer=CONSUMERS,
         subject=SUBJECTS,
         deliver_policy=["all", "last", "new"],
-        max_ack_pending=LIMITS,
+        max_ack_pending=[-1, 1, 20],
         weight=0.3,
     )
     def put_consumer(
@@ -69,7 +71,7 @@ class Streams(Spec, one_state=True):
 
     @query(stream=STREAMS, weight=0.3)
     def stream_info(self, stream: str) -> None:
-        """Return a stream's limits and counts."""
+        """Return a stream's settings and counts."""
 
     @query(stream=STREAMS, consumer=CONSUMERS, weight=0.3)
     def consumer_info(self, stream: str, consumer: str) -> None:

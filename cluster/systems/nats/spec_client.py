@@ -160,5 +160,5 @@ def _consumer_state(info: Mapping[str, Any]) -> dict[str, object]:
 
 def _settings(info: Mapping[str, Any]) -> dict[str, object]:
     """Return the settings that the workload varies. An upgrade may add others."""
-    names = ("max_msgs", "max_msgs_per_subject", "filter_subject", "deliver_policy", "max_ack_pending")
+    names = ("description", "allow_direct", "filter_subject", "deliver_policy", "max_ack_pending")
     return {name: info["config"][name] for name in names if name in info["config"]}
