@@ -29,7 +29,8 @@ func main() {
 	config := raft.DefaultConfig()
 	config.LocalID, config.LogLevel = raft.ServerID(*id), "INFO"
 	config.HeartbeatTimeout, config.ElectionTimeout = 500*time.Millisecond, 500*time.Millisecond
-	config.SnapshotInterval, config.SnapshotThreshold, config.TrailingLogs = time.Second, 100, 500
+	// Frequent snapshots let a short test reach the code that restores them.
+	config.SnapshotInterval, config.SnapshotThreshold, config.TrailingLogs = 500*time.Millisecond, 20, 500
 
 	addresses := addressBook{config.LocalID: raft.ServerAddress(*raftAddress)}
 	for _, peer := range strings.Split(*others, ",") {
