@@ -98,12 +98,11 @@ class Service:
                 return f"the adapter's client broke in a probe of {probe.node}: {probe.error}"
         vitals = Vitals(self.timeline, stall.start_ns, stall.end_ns)
         down = sorted(vitals.down.intersection(stall.nodes))
-        running = set(stall.nodes) - vitals.down
-        if down and (stall.name != DID_NOT_RECOVER or 2 * len(running) <= len(self.nodes)):
-            return f"the process of {down[0]} was not running"
-        up = set(self.nodes) - vitals.down
         roster = self.majorities.roster
-        if stall.final and (down or self.timeline.groups) and not roster.is_majority(up, stall.end_ns):
+        has_majority = roster.is_majority(set(self.nodes) - vitals.down, stall.end_ns)
+        if down and (stall.name != DID_NOT_RECOVER or not has_majority):
+            return f"the process of {down[0]} was not running"
+        if stall.final and self.timeline.groups and not has_majority:
             return "a group that it may need had no majority of voters that ran and were undamaged"
         excuse = roster.excused(stall.start_ns).get(stall.nodes[0])
         if excuse is not None and len(stall.nodes) == 1:

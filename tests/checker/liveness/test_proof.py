@@ -131,3 +131,7 @@ def test_a_check_that_could_not_run_is_named(lines, terms, word):
     verdict = judged(lines, writes(FIVE, 0, 10), writes(FIVE, 15, 30), nodes=FIVE, **terms)
     assert verdict.valid is True
     assert word in str(verdict.figures["unchecked"]) if word else "unchecked" not in verdict.figures
+
+
+def test_learners_alone_are_no_majority():
+    assert judged(statuses(FIVE, role="learner"), stall(MASTERS), nodes=FIVE).valid is True
