@@ -35,7 +35,7 @@ from capsize.history.columns import History
 SOON = 12
 """An unknown operation takes effect late if more commands than this have returned since its call."""
 BYTES_PER_CONFIGURATION = 600
-HINT = "a shorter run, fewer faults, or a query that shows more of the state"
+HINT = "a shorter run, fewer faults or clients, or a query that shows more of the state"
 _SOON, _LATE = -1, -2
 """In the queue, instead of the number of an open operation: try the unknown operations."""
 
@@ -48,7 +48,7 @@ class Strategy(NamedTuple):
     share: float
 
 
-STRATEGIES = (Strategy(2, 8, 0.1), Strategy(10, 1000, 0.1), Strategy(60, 60, 1.0))
+STRATEGIES = (Strategy(2, 16, 0.05), Strategy(2, 1000, 0.25), Strategy(60, 60, 1.0))
 """The first suits effects that show at once, the second those that show much later, and the last all others."""
 
 
@@ -56,12 +56,14 @@ class _Configuration(NamedTuple):
     """All operations before `first` in the order of returns took effect, and so did those in the bitsets.
 
     `done` counts from `first`, and `used` has the unknown operations. `order` is a linked list, last row first.
+    `prompt` affects only penalties: it has the unknown operations whose recent call has already justified a use.
     """
 
     first: int
     done: int
     state: int
     used: int
+    prompt: int
     penalty: float
     order: Any
 
@@ -112,13 +114,17 @@ class _Search:
             for first in range(self.earliest[index], index + 1):
                 self.open[first].append(index)
         self.unknown: dict[int, list[int]] = {}
-        """The classes of equal unknown operations. One that must follow another operation is equal to no other."""
+        """The classes of equal unknown operations."""
         for index in range(self.answered, len(kept)):
-            self.unknown.setdefault(~index if index in self.predecessors else self.kinds[index], []).append(index)
-        self.start = self.furthest = _Configuration(0, 0, 0, 0, 0, None)
+            self.unknown.setdefault(self._class_of(index), []).append(index)
+        self.start = self.furthest = _Configuration(0, 0, 0, 0, 0, 0, None)
         self.queue: list[tuple[float, int, int, int, _Configuration]] = []
         self.visited: dict[tuple[int, int, int], list[int]] = {}
         self.tickets = count()
+
+    def _class_of(self, index: int) -> int:
+        """Return the class of an unknown operation. One that must follow another operation is equal to no other."""
+        return ~index if index in self.predecessors else self.kinds[index]
 
     def _predecessors(self, history: History, rows: list[int]) -> dict[int, int]:
         """Return the order of a process's operations that seem to overlap, because the clock stood still."""
@@ -168,7 +174,7 @@ class _Search:
 
     def _try_answered(self, configuration: _Configuration, move: int, strategy: Strategy) -> None:
         """Apply the next open operation that is possible, and queue the others."""
-        first, done, state, used, penalty, order = configuration
+        first, done, state, used, prompt, penalty, order = configuration
         candidates = self.open[first]
         for number, index in enumerate(candidates[move:], move + 1):
             if self._can_start(index, first, done) and (states := self.transitions.follow(state, self.kinds[index])):
@@ -176,26 +182,29 @@ class _Search:
                     self._push(configuration, number)
                 done, order = done | 1 << (index - first), (self.rows[index], order)
                 for after in reversed(states):
-                    self._visit(_Configuration(first, done, after, used, penalty, order), strategy)
+                    self._visit(_Configuration(first, done, after, used, prompt, penalty, order), strategy)
                 return
 
     def _try_unknown(self, configuration: _Configuration, move: int, strategy: Strategy) -> None:
-        """Apply one operation of each class whose last call was recent, or of each other class."""
-        first, done, state, used, penalty, order = configuration
+        """Apply one operation of each class with a recent call, or of each other class."""
+        first, done, state, used, prompt, penalty, order = configuration
         penalty += strategy.late if move == _LATE else strategy.soon
-        self.transitions.steps += len(self.unknown) // 6
-        for members in self.unknown.values():
-            if self.earliest[members[0]] > first:
-                break
-            left = [each for each in members if self.earliest[each] <= first and not used >> (each - self.answered) & 1]
+        since = bisect_left(self.commands_before, self.commands_before[first] - SOON)
+        oldest, end = (bisect_left(self.earliest, each, self.answered) for each in (since, first + 1))
+        classes = dict.fromkeys(map(self._class_of, range(oldest if move == _SOON else self.answered, end)))
+        self.transitions.steps += len(classes) // 4
+        for number in classes:
+            called = [each for each in self.unknown[number] if each < end]
+            left = [each for each in called if not used >> (each - self.answered) & 1]
             if not left or not self._can_start(left[0], first, done):
                 continue
-            age = self.commands_before[first] - self.commands_before[self.earliest[left[-1]]]
-            if (age > SOON) == (move == _LATE):
+            recent = [each for each in called if each >= oldest and not prompt >> (each - self.answered) & 1]
+            if bool(recent) == (move == _SOON):
+                now_prompt = prompt | 1 << (recent[0] - self.answered) if recent else prompt
                 now_used, longer = used | 1 << (left[0] - self.answered), (self.rows[left[0]], order)
                 for after in self.transitions.follow(state, self.kinds[left[0]]):
                     if after != state:
-                        self._visit(_Configuration(first, done, after, now_used, penalty, longer), strategy)
+                        self._visit(_Configuration(first, done, after, now_used, now_prompt, penalty, longer), strategy)
 
     def _visit(self, configuration: _Configuration, strategy: Strategy) -> None:
         configuration = self._with_queries(configuration)
@@ -215,7 +224,7 @@ class _Search:
 
     def _with_queries(self, configuration: _Configuration) -> _Configuration:
         """Apply every query that fits the state, and move on to the first return that is still unexplained."""
-        first, done, state, used, penalty, order = configuration
+        first, done, state, used, prompt, penalty, order = configuration
         tried = 0
         while first < self.answered:
             for index in () if done & 1 else self.open[first]:
@@ -227,7 +236,7 @@ class _Search:
                 break
             first, done = first + 1, done >> 1
         self.transitions.steps += tried // 8
-        return _Configuration(first, done, state, used, penalty, order)
+        return _Configuration(first, done, state, used, prompt, penalty, order)
 
     def _legal(self) -> Legal:
         rows: list[int] = []

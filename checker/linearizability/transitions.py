@@ -11,7 +11,7 @@ from capsize.checker.spec.machine import Machine, Request, State
 from capsize.checker.spec.model import SpecModel
 from capsize.history.operation import Operation
 
-LEAVES_PER_STEP = 36
+LEAVES_PER_STEP = 28
 """A step of the budget stands for copying this many values of a state."""
 BYTES_PER_LEAF, BYTES_PER_STATE, BYTES_PER_TRANSITION = 30, 700, 150
 
