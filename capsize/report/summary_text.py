@@ -83,9 +83,7 @@ def _conclusion(summary: Summary) -> list[str]:
         lines += wrapped("  caveat  ", summary.caveat, 2)
     if summary.cause is not None:
         others = (
-            f" ({count(summary.other_causes, 'other fits', 'others fit')}, see the report)"
-            if summary.other_causes
-            else ""
+            f" (the report has {count(summary.other_causes, 'more possible cause')})" if summary.other_causes else ""
         )
         lines += wrapped("  possible cause  ", summary.cause + others, 2)
     for match in summary.known[:1]:

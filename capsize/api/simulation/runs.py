@@ -293,7 +293,7 @@ def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int 
     """Return the runs of scripts, in turn: all, the first `runs`, or those from a seed on."""
     scripts = playable_scripts(testbed, load_scripts(words))
     if not scripts:
-        raise UsageError("--scripts: they change the members, and the core has no such request")
+        raise UsageError("--scripts: these scripts change the members, which the driver does not support")
     if seed is None:
         return list(islice(in_turn(trials_of(testbed, script) for script in scripts), runs))
     seeds = range(seed, seed + (runs or 1))

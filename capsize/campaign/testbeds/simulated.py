@@ -282,7 +282,7 @@ class SimulatedCore(Testbed):
         if difference is not None and not self.depends_on_ids:
             return replace(self, depends_on_ids=True).check_determinism(trials)
         if difference is not None:
-            problem = "the core is not deterministic, so nothing can be checked (docs/how-to/simulate-a-library.md)"
+            problem = "the driver is not deterministic, so nothing can be checked (docs/how-to/simulate-a-library.md)"
             raise AdapterError(f"--core: {problem}: {difference}")
         return replace(self, kinds=self.kinds or tuple(sorted(kinds)))
 

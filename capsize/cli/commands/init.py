@@ -67,13 +67,13 @@ NO_SERVER = "my-server"
 @click.option(
     "--lang",
     type=click.Choice(tuple({**CLIENTS, **CORES})),
-    show_default="that of this folder",
-    help="Language of the client, or of the core.",
+    show_default="detected from this folder",
+    help="Language of the client, or of the driver.",
 )
 @click.option(
     "--spec", is_flag=True, help="For a server with its own operations: also write a class that describes them."
 )
-@click.option("--core", is_flag=True, help="Write a core for `capsize simulate --core` instead.")
+@click.option("--core", is_flag=True, help="Write a driver for `capsize simulate --core` instead.")
 @click.option("--goroutines", is_flag=True, help="With --core: for a Go library that has goroutines and timers.")
 @click.option(
     "--reader",
