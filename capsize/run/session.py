@@ -328,6 +328,7 @@ class ClusterSession:
 
     def _collect_stacks_under_faults(self) -> None:
         if ended := collect_under_faults(self.cluster, self.record, self._active):
+            self.recorder.phase("recover")  # stalls of the load are checked up to this line
             self._cut_short_by = f"the command for stacks, which ended {', '.join(ended)}"
             self.interruption.set()  # whatever failed from now on would not be the server's bug
 
