@@ -124,7 +124,11 @@ def passed(examination):
 def test_all_checks_work_without_write(workload):
     examination = examined(Booth, workload)
     assert bad(examination) == {}
-    assert passed(examination) >= CHECKS.keys() - {"answers", "groups", "lost-answers"} | {"lost-answer", "timeout"}
+    without_hooks = {"groups", "replica", "dump-log"}
+    assert passed(examination) >= CHECKS.keys() - without_hooks - {"answers", "lost-answers"} | {
+        "lost-answer",
+        "timeout",
+    }
 
 
 @SLOW

@@ -113,7 +113,9 @@ def record(server, folder, lines=(), **config):
         state_queries=lambda keys: [Invocation("list", key) for key in keys],
         on_answer=lambda *_: None,
     )
-    plan = SimpleNamespace(workload=workload, system=server, config=RunConfig(seed=1, recovery_timeout_s=15.0, **config))
+    plan = SimpleNamespace(
+        workload=workload, system=server, config=RunConfig(seed=1, recovery_timeout_s=15.0, **config)
+    )
     recorder = Recorder(folder / "history.jsonl", server)
     experiment = SurvivalExperiment(plan, cluster, recorder, server, interrupted=server, show=str, has_crash=bool)
     experiment.ask_empty_cluster()
