@@ -36,6 +36,7 @@ def make_run(config: RunConfig, name: str, store: Path) -> dict[str, Any]:
     flags = {
         "system": config.system,
         "backend": config.backend,
+        "nodes": config.nodes,
         "faults": config.faults[0],
         "workload": config.workload,
         "concurrency": config.concurrency,

@@ -27,7 +27,8 @@ from capsize.cluster.loading.find import make
 from capsize.config import RunConfig
 
 FIGURES = Path(__file__).resolve().parent / "figures" / "sound_systems.jsonl"
-JOBS = Path(__file__).resolve().parents[1] / "examples" / "jobs" / "capsize-tests"
+EXAMPLES = Path(__file__).resolve().parents[1] / "examples"
+JOBS = EXAMPLES / "jobs" / "capsize-tests"
 SEEDS = range(101, 111)
 SYSTEMS = {
     "reference": RunConfig(seed=0, backend="local"),
@@ -37,6 +38,9 @@ SYSTEMS = {
     "etcd-leases": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-leases"),
     "etcd-auth": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-auth"),
     "nats-streams": RunConfig(seed=0, backend="local", system="nats", workload="nats-streams"),
+    "rheakv": RunConfig(
+        seed=0, backend="local", nodes=3, system=str(EXAMPLES / "rheakv" / "rheakv.toml"), options={"storage": "Memory"}
+    ),
 }
 
 
