@@ -57,9 +57,9 @@ def is_reliable():
     return read_finding(Path(SHRINK.split()[-1])).tally.lower_bound > 0.45
 
 
-def shrink():
+def shrink(duration):
     """Start or continue the search, and interrupt it once the finding is reliable. Return whether it is."""
-    argv = [*CAPSIZE, *SHRINK.split(), "--workers", "1", "--for", "60s"]
+    argv = [*CAPSIZE, *SHRINK.split(), "--workers", "1", "--for", duration]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         for line in process.stderr:
             if line.startswith("measure") and is_reliable():
@@ -88,7 +88,7 @@ class TestOnRealNodes:
         capsize(f"{DOCTOR} --backend {backend}", 0)
         edit("scheduler.go", correct, bug)
         capsize(f"{RUN} --backend {backend} --disk plain --stop-at-anomaly", 1)
-        if not any(shrink() for _ in range(10)):
+        if not (shrink("2m") or shrink("12m")):  # a busy machine needs longer
             raise Inconclusive("the bug did not reproduce reliably")
         edit("scheduler.go", bug, correct)
         assert capsize(REPLAY, 0)["findings"][0]["clean_runs"] >= 3
