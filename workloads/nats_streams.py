@@ -3,13 +3,13 @@
 The methods have no bodies, because JetStream does not promise that these requests are linearizable: the metadata, each
 stream and each consumer are Raft groups of their own. capsize checks that the servers agree and keep their state.
 
-The streams have no limits on their messages. With limits, known bugs of current releases let replicas diverge, and
-would hide other bugs (docs/findings/jetstream.md).
+The streams have no limits, and clients delete only messages that they have seen. Otherwise known bugs of current
+releases let the replicas diverge, which would hide other bugs (docs/findings/jetstream.md).
 """
 
 from __future__ import annotations
 
-from capsize.spec import Spec, command, query, seen, unique
+from capsize.spec import Spec, command, query, unique
 
 STREAMS = ["a", "b", "c"]
 CONSUMERS = ["first", "second"]
@@ -28,17 +28,17 @@ class Streams(Spec, one_state=True):
     def update_stream(self, stream: str, description: str = "", allow_direct: bool = False) -> None:
         """Change a stream's settings."""
 
-    @command(stream=STREAMS, weight=0.08)
+    @command(stream=STREAMS, weight=0.15)
     def delete_stream(self, stream: str) -> None:
         """Delete a stream with its messages and consumers."""
 
     @command(stream=STREAMS, subject=SUBJECTS, text=unique("message {}"), weight=5)
     def publish(self, stream: str, subject: str, text: str) -> None:
-        """Add a message. The answer has its sequence number."""
+        """Add a message."""
 
-    @command(stream=STREAMS, seq=seen("publish.seq"), weight=0.3)
-    def delete_message(self, stream: str, seq: int) -> None:
-        """Delete one message."""
+    @command(stream=STREAMS, subject=SUBJECTS, weight=0.3)
+    def delete_message(self, stream: str, subject: str) -> None:
+        """Look up the newest message of a subject, and delete it."""
 
     @command(stream=STREAMS, subject=SUBJECTS, keep=[0, 1, 10], weight=0.05)
     def purge(self, stream: str, subject: str | None = None, keep: int = 0) -> None:

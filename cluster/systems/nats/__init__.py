@@ -28,7 +28,7 @@ from capsize.cluster.protocols.http_client import HttpStatusError, get_json
 from capsize.cluster.system import NO_CLOCK_IN_GO, GroupStatus, NodeStatus, RareState, System, choice, number
 from capsize.cluster.systems import releases
 from capsize.cluster.systems.nats.bugs import KNOWN_BUGS
-from capsize.cluster.systems.nats.client import LOG_BYTES, MESSAGE_BYTES, STREAM, JetStreamClient
+from capsize.cluster.systems.nats.client import LOG_BYTES, MESSAGE_BYTES, STREAM, JetStreamClient, JetStreamError
 from capsize.cluster.systems.nats.dedup import KEPT, Repeats
 from capsize.cluster.systems.nats.spec_client import StreamsClient
 from capsize.cluster.systems.nats.streams import LastId, QueueClient, SetClient, StreamClient
@@ -131,6 +131,8 @@ class Nats(System):
         """Stream -> its Raft group, for each stream that was created."""
         self._creators: dict[str, JetStreamClient] = {}
         """Stream -> the client that created it."""
+        self._managed: set[str] = set()
+        """The streams that the workload `nats-streams` has created. Some may be deleted by now."""
         self._lock = threading.Lock()
         self._compacting = threading.Lock()
 
@@ -179,7 +181,8 @@ class Nats(System):
 
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
         if workload == "nats-streams":
-            return StreamsClient(self._client(JetStreamClient, node), is_everywhere=self._copies >= len(self.nodes))
+            bucket = self._client(JetStreamClient, node)
+            return StreamsClient(bucket, self._managed, is_everywhere=self._copies >= len(self.nodes))
         kinds: dict[str, type[JetStreamClient]] = {"set": SetClient, "queue": QueueClient}
         return self._client(kinds[workload], node) if workload in kinds else None
 
@@ -268,6 +271,9 @@ class Nats(System):
         request = json.dumps({"placement": {"preferred": to.name}}).encode()
         for stream in list(self._groups):
             with self._client_of(stream, leader) as client:
+                client.ask(f"$JS.API.STREAM.LEADER.STEPDOWN.{stream}", request)
+        for stream in list(self._managed):
+            with self._client_of(STREAM, leader) as client, contextlib.suppress(JetStreamError):  # gone, or led by `to`
                 client.ask(f"$JS.API.STREAM.LEADER.STEPDOWN.{stream}", request)
 
     @property

@@ -27,11 +27,13 @@ class _Refused(Exception):
 class StreamsClient(Client):
     """Manages streams and consumers over the connection of `bucket`, which the adapter's hooks need.
 
+    The client adds the name of each stream that it creates to `created`.
     `is_everywhere` says whether each server has a copy of each stream. If not, their copies cannot be compared.
     """
 
-    def __init__(self, bucket: JetStreamClient, *, is_everywhere: bool) -> None:
+    def __init__(self, bucket: JetStreamClient, created: set[str], *, is_everywhere: bool) -> None:
         self._bucket = bucket
+        self._created = created
         self._is_everywhere = is_everywhere
 
     def open(self) -> None:
@@ -52,6 +54,7 @@ class StreamsClient(Client):
         return Reply(freeze(result), {"asked": self._bucket.node.name})
 
     def create_stream(self, stream: str, **settings: object) -> None:
+        self._created.add(stream)
         self._api(f"STREAM.CREATE.{stream}", **self._config(stream), **settings)
 
     def update_stream(self, stream: str, **settings: object) -> None:
@@ -66,7 +69,8 @@ class StreamsClient(Client):
         except DefiniteError as error:  # a stream that does not exist has no responders
             raise _Refused("no stream takes the message") from error
 
-    def delete_message(self, stream: str, seq: int) -> None:
+    def delete_message(self, stream: str, subject: str) -> None:
+        seq = self.last_message(stream, subject)["seq"]
         self._api(f"STREAM.MSG.DELETE.{stream}", seq=seq, no_erase=True)
 
     def purge(self, stream: str, subject: str | None = None, keep: int = 0) -> int:

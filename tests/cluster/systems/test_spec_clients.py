@@ -96,7 +96,7 @@ def test_enabling_authentication_continues_after_a_lost_answer(monkeypatch):
 def delete_stream(**error):
     message = Message(0, {}, json.dumps({"error": error}).encode())
     connection = SimpleNamespace(tcp=SimpleNamespace(), request=lambda *_: message)
-    client = StreamsClient(SimpleNamespace(node=NODE, connection=connection), is_everywhere=True)
+    client = StreamsClient(SimpleNamespace(node=NODE, connection=connection), set(), is_everywhere=True)
     return thaw(client.invoke(Invocation("delete_stream", 0, {"stream": "a"})).result)
 
 
