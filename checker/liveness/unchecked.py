@@ -28,11 +28,11 @@ def find_unchecked(services: Sequence[Service], last: LastChecks) -> dict[str, s
 
 def _of_groups(whole: Service, services: Sequence[Service]) -> Iterator[tuple[str, str]]:
     keys, groups = whole.history.keys(), whole.timeline.groups
+    if needs := groups.unknown_needs():  # the terminal shows only the check, so that names the group
+        yield f"service that needs the unknown group {joined(needs)}", "no node reports a group of that name"
     if unknown := sum(all(name is None for _, name in groups.places(key)) for key in keys):
         which = "the keys" if unknown == len(keys) else f"{unknown} of {len(keys)} keys"
         yield "service by single nodes, or while any group had no quorum", f"group_of named no group for {which}"
-    if needs := groups.unknown_needs():
-        yield "service while any node was down", f"`needs` names {joined(needs)}, and no node reports such a group"
     if idle := [name for service in services for name in _idle_faults(service)]:
         yield f"writes during {joined(list(dict.fromkeys(idle)))}", "no client wrote to the fault's group meanwhile"
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from by_hand import ByHand, load_lasts_until
 from fake_cluster import FakeClient, FakeSystem, World, cluster_of
 from retry import expect_verdict
 
@@ -22,6 +23,7 @@ from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
+from capsize.nemesis.faults.process import Kill
 from capsize.run import key_groups, teardown
 from capsize.run.clients import final_reads
 from capsize.run.clients.silent_groups import SilentGroups
@@ -196,6 +198,37 @@ def test_in_the_end_each_group_must_serve_but_not_through_every_node(tmp_path, m
     ).verdict
     expect_verdict(verdict.valid, not is_broken, verdict.axes)
     assert [(each.name, each.details["group"]) for each in verdict.anomalies] == [("did-not-recover", "g1")] * is_broken
+
+
+class Ranges(Sharded):
+    """The load leaves a group whenever it moves on to new keys."""
+
+    def __init__(self):
+        super().__init__()
+        self.voters = dict(itertools.islice(self.voters.items(), 20))
+
+    def group_of(self, node, key):
+        return f"g{min(19, key // 4)}" if isinstance(key, int) else "g0"
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.realtime
+def test_the_load_stays_in_the_group_of_a_fault(tmp_path):
+    faults, system = [], Ranges()
+
+    def has_moved_on(session):
+        if not faults and session.cluster.groups.written:
+            faults.append((ByHand(session.nemesis, Kill(target="follower")).until("probe"), len(session.recorder.keys)))
+        return faults and len(session.recorder.keys) > faults[0][1] + 8
+
+    config = RunConfig(seed=1, system="fake_cluster:FakeSystem", nodes=3, faults=(), time_limit_s=1, rate=400.0)
+    with load_lasts_until(has_moved_on):
+        finished = run(config, tmp_path, open_backend=lambda *_: CreatedCluster(cluster_of(World(3), system), "fake"))
+    history = load_history(finished.folder / "history.jsonl")
+    (kill,) = Timeline.of(history).faults.values()
+    written = [system.group_of(None, op.key) for op in history if op.f == "write"]
+    assert {kill.group} < set(written[-60:])
 
 
 def test_only_the_replicas_of_the_main_group_are_compared(cluster, recorder, monkeypatch):

@@ -119,7 +119,7 @@ DUTIES = line("duties", 35, owed=1, left=0)
         (group(), ROLES, None),
         (group(needs=["Meta"]), {}, "Meta"),
         (group(needs=["data"]), {}, None),
-        (probes(FIVE, 31, 34, final=True, doubt="may-be-refused") + DUTIES, {}, "probe_change"),
+        (probes(FIVE, 31, 34, final=True, doubt="may-be-refused") + DUTIES, {}, "stalls of writes"),
         (probes(FIVE, 31, 32, final=True, outcome="ok") + DUTIES, {}, None),
         (group() + aimed("data", 11, 14), {}, "kill in data"),
         (group() + aimed("data", 8, 14), {}, None),
@@ -130,7 +130,7 @@ DUTIES = line("duties", 35, owed=1, left=0)
 def test_a_check_that_could_not_run_is_named(lines, terms, word):
     verdict = judged(lines, writes(FIVE, 0, 10), writes(FIVE, 15, 30), nodes=FIVE, **terms)
     assert verdict.valid is True
-    assert word in str(verdict.figures["unchecked"]) if word else "unchecked" not in verdict.figures
+    assert word in ", ".join(verdict.figures["unchecked"]) if word else "unchecked" not in verdict.figures
 
 
 def test_learners_alone_are_no_majority():
