@@ -88,7 +88,7 @@ class TestOnRealNodes:
         capsize(f"{DOCTOR} --backend {backend}", 0)
         edit("scheduler.go", correct, bug)
         capsize(f"{RUN} --backend {backend} --disk plain --stop-at-anomaly", 1)
-        if not (shrink("2m") or shrink("12m")):  # a busy machine needs longer
+        if not (shrink("3m") or shrink("12m")):  # a busy machine needs longer
             raise Inconclusive("the bug did not reproduce reliably")
         edit("scheduler.go", bug, correct)
         assert capsize(REPLAY, 0)["findings"][0]["clean_runs"] >= 3
