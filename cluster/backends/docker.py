@@ -49,7 +49,7 @@ from capsize.cluster.backends.docker_engine import (
 from capsize.cluster.backends.docker_node import DockerNode
 from capsize.cluster.backends.docker_relay import Relay
 from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
-from capsize.cluster.fetch.platforms import Platform
+from capsize.cluster.fetch.platforms import Platform, this_machine
 from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import Node, names_of
 from capsize.cluster.protocols.routes import add_route, remove_route
@@ -98,7 +98,7 @@ class DockerBackend(Backend):
     @cached_property
     def platform(self) -> Platform:
         with docker_errors("docker: cannot ask for the engine's processor"):
-            return Platform("linux", self._client.version()["Arch"], BASE_GLIBC)
+            return Platform("linux", self._client.version().get("Arch") or this_machine().arch, BASE_GLIBC)
 
     @property
     def relayed(self) -> bool:
