@@ -103,6 +103,12 @@ def without_faults(base: Candidate) -> Candidate:
     return shortened(replace(base.only(()), every_s=None))
 
 
+def under_load_alone(base: Candidate, seen_s: float) -> Candidate:
+    """Return `base` without faults, with a heavier load that lasts as long as the anomaly took to show."""
+    quiet = without_faults(base)
+    return replace(next(other_loads(quiet), quiet), time_limit_s=max(quiet.time_limit_s, float(math.ceil(seen_s))))
+
+
 def with_workload(base: Candidate, workload: str) -> Candidate:
     """Return `base` with another workload, and all of its operations."""
     return base.with_options(workload=workload, skip_operations="")

@@ -76,6 +76,8 @@ class Search:
             known = [each for each in self.log.tries if each.outcome.fingerprint]
             quickest = min(known, key=lambda each: each.outcome.seconds)
             return None if running else PlannedTry(quickest.candidate, Purpose.CHECK)
+        if self._winner is None and self._is_half_measured() and self._measuring_s() > MAX_RESERVE * total_s:
+            self._winner = self.best  # short sessions would otherwise begin one measurement each, and finish none
         if self._winner is None:
             reserve_s = min(self._measuring_s() / (len(running) + 1), MAX_RESERVE * total_s)
             if left_s > reserve_s and (candidate := self._next_candidate(running)) is not None:
@@ -167,6 +169,11 @@ class Search:
         failing_s = sum(outcome.seen_s or limit_s / (MEAN_TIMES + 1) for outcome in leader.failures)
         enough_s = float(math.ceil(MEAN_TIMES * (clean_s + failing_s) / len(leader.failures)))
         return replace(candidate, time_limit_s=max(limit_s, min(enough_s, MAX_LOAD_S)))
+
+    def _is_half_measured(self) -> bool:
+        """Return whether an earlier session ended while it measured a candidate that looks reliable."""
+        fresh = self.log.of(self.best, Purpose.MEASURE)
+        return 0 < tally_of(fresh).tries <= len(fresh) < self._fresh_tries and not _is_disappointing(fresh)
 
     def _measuring_s(self) -> float:
         """Return the time that the leader's fresh tries and controls would take."""

@@ -46,6 +46,7 @@ class Strategies:
         return chain(
             self._open(),
             self._confirm_contenders(),
+            self._race_without_faults(),
             self._change_workload(),
             self._find_faults(),
             self._simplify(),
@@ -67,6 +68,12 @@ class Strategies:
             is_contender = len(standing.failures) == 1 and standing.candidate.digest != self.original.digest
             if is_contender and simplest_of_the_fastest([*proven, standing]) is standing:
                 yield standing.candidate, CONTENDER_TRIES
+
+    def _race_without_faults(self) -> Wishes:
+        """If the first loops of faults show nothing, the bug may be a race that the short try was too short for."""
+        seen_s = self.first.outcome.seen_s
+        if seen_s is not None and self.turn >= WIDE_EVERY and not (self._is_small and self._is_reliable):
+            yield moves.under_load_alone(self.original, seen_s), 1
 
     def _change_workload(self) -> Wishes:
         """While nothing small fails reliably, try one workload after the other without faults, which is cheap."""

@@ -153,6 +153,19 @@ def test_a_bug_that_needs_no_fault_loses_them_early_although_it_first_showed_aft
     assert search.best.kinds == ()
 
 
+def test_a_slow_race_loses_its_faults_although_a_short_try_misses_it():
+    strikes = Bug(1, "g")
+
+    def bug(candidate):
+        if candidate.time_limit_s < 25:
+            return Outcome(seconds=4 + candidate.time_limit_s)
+        return replace(strikes(candidate), related=("stale-read",), seconds=29, seen_s=25)
+
+    search = new_search(bug, original())
+    run_search(search, bug, max_tries=8)
+    assert search.best.kinds == ()
+
+
 def test_a_rare_bug_gets_the_workload_that_shows_it_often():
     rare = Bug(1, "abcdefghijkl", chance=0.01)
 
@@ -214,3 +227,14 @@ def test_more_time_makes_the_fix_of_a_rare_bug_cheaper_to_confirm():
     assert long.tally.came_back >= 8
     assert long.clean_runs_needed < short.clean_runs_needed
     assert f"{long.clean_runs_needed} clean runs, about" in cost_sentence(long)
+
+
+def test_a_short_session_finishes_the_measurement_that_the_last_one_began(tmp_path):
+    bug, path = Bug(1, "g"), tmp_path / "shrink.json"
+    search = new_search(bug, original(), TryLog(path))
+    search.record(planned := search.next_try(1, 60), bug(planned.candidate))
+    assert planned.purpose is Purpose.MEASURE
+    for total_s, purpose in ((60, Purpose.MEASURE), (6000, Purpose.SEARCH)):
+        continued = new_search(bug, original(), TryLog(path))
+        continued.record(check := continued.next_try(total_s, total_s), bug(check.candidate))
+        assert continued.next_try(total_s, total_s).purpose is purpose
