@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from capsize.checker.bank import amount_text, balances, is_own
@@ -15,6 +16,8 @@ WRITES = frozenset({"write", "put", "append", "enqueue"})
 """Their argument is a value, even if it is nil."""
 SILENT = WRITES | {"acquire", "release", "delete"}
 """A result of nil is no answer of theirs."""
+LONG_ID = re.compile(r'"([0-9a-fA-F]{6})[0-9a-fA-F-]{14,}([0-9a-fA-F]{4})"')
+"""A UUID or a hash. It is cut in the same way wherever it stands, so that a reader can follow it."""
 
 
 def describe(f: str, value: Any, result: Any, outcome: str) -> str:
@@ -28,11 +31,16 @@ def describe(f: str, value: Any, result: Any, outcome: str) -> str:
     'delete → found nil'
     >>> describe("finish", {"job": 7}, {"done": True}, "ok")
     'finish(job=7) → {"done": true}'
+    >>> describe("finish", {"job": "4c401e1c-87e1-6d7f-30d3-f841cb7c0037"}, True, "ok")
+    'finish(job="4c401e…0037") → true'
     """
     word = visible(f, 40)
     if _is_call(word, value, result):
-        arguments = ", ".join(f"{visible(name, 40)}={_brief(item, 40)}" for name, item in dict(value).items())
-        answer = {"ok": f" → {middle_out(value_text(thaw(result), 1 << 30), 80)}", "info": " → ?"}.get(outcome, "")
+        arguments = ", ".join(
+            f"{visible(name, 40)}={_with_short_ids(answer_text(thaw(item), 1 << 30), 40)}"
+            for name, item in dict(value).items()
+        )
+        answer = {"ok": f" → {_with_short_ids(value_text(thaw(result), 1 << 30), 80)}", "info": " → ?"}.get(outcome, "")
         return f"{word}({arguments}){answer}"
     if word == "txn" and (parts := transaction_parts(result if outcome == "ok" else value)):
         return ", ".join(_part_text(*part) for part in parts) + ("" if outcome != "info" else " ?")
@@ -57,6 +65,10 @@ def _is_call(f: str, value: Any, result: Any) -> bool:
     """Return whether `value` has named arguments, and is no value to store. In a history, {} equals []."""
     has_names = isinstance(value, dict) or is_object(value) or (value == () and f != "txn")
     return has_names and not (f in WRITES and (result is None or previous_of(result)))
+
+
+def _with_short_ids(text: str, longest: int) -> str:
+    return middle_out(LONG_ID.sub(r'"\1…\2"', text), longest)
 
 
 def _brief(value: Any, longest: int) -> str:

@@ -333,6 +333,8 @@ def _check_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -
 
     began = time.perf_counter()
     workload = _workload_of(run)
+    if same_class(request.checker, workload):  # perhaps an edited copy
+        workload = request.checker
 
     def take(verdict: Verdict) -> None:
         health = HealthFigures.of(verdict.figures)
