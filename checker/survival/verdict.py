@@ -42,6 +42,7 @@ def check_survival(timeline: Timeline) -> Verdict | None:
     unchecked = {_subject(each): each.facts.text("skipped") for each in surveys if "skipped" in each.facts}
     passed: list[Survey] = []
     doubts: list[str] = []
+    was_cut_short = "interrupted" in timeline.phases or "done" not in timeline.phases
     for survey in comparison.surveys:
         if survey.step is Step.CONTROL:
             continue
@@ -49,6 +50,8 @@ def check_survival(timeline: Timeline) -> Verdict | None:
         if assessment.result is Result.SAME:
             passed.append(survey)
             unchecked |= _unanswered_parts(comparison, survey)
+        elif assessment.result is Result.UNANSWERED and was_cut_short:
+            break
         elif assessment.result is Result.NEEDS_REPEAT:
             unchecked[_subject(survey)] = _doubt(survey, assessment)
         elif assessment.result not in (Result.DIVERGED, Result.CHANGED):
@@ -58,11 +61,12 @@ def check_survival(timeline: Timeline) -> Verdict | None:
         else:
             anomaly = anomaly_of(comparison, survey, assessment.mismatches)
             return safety_verdict(NAME, [anomaly], _figures(comparison, passed, unchecked))
-    if not doubts and ("interrupted" in timeline.phases or "done" not in timeline.phases):
-        doubts.append("the run ended while it checked that the state survives")
     figures = _figures(comparison, passed, unchecked)
     if doubts:
         return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(doubts))}, figures=figures)
+    if was_cut_short:  # no answer differed, so this is no sign of a bug
+        gap = Finding("unknown", ("the run ended while it checked that the state survives",))
+        return Verdict(NAME, {Axis.COVERAGE: gap}, figures=figures)
     return safety_verdict(NAME, [], figures)
 
 

@@ -161,7 +161,7 @@ class SurvivalExperiment:
         return self._assess(survey).result in (Result.SAME, Result.NEEDS_REPEAT)
 
     def _take(self, step: Step) -> Survey | None:
-        self._show(_activity(step))
+        self._show("the next step that the state must survive")
         try:
             return self._begin(step, **self._steps.take(step))
         except Declined as reason:
