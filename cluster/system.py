@@ -330,8 +330,8 @@ class System(ABC):
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
         """Return a client with native operations for this workload, not opened yet; None to use `client`.
 
-        By default, capsize builds sets, queues and locks from `read` and `cas` (docs/reference/workloads.md). The client
-        must also answer the workload's probes, which show that the cluster is ready. By default, they are writes.
+        By default, capsize builds sets, queues and locks from `read` and `cas` (docs/reference/workloads.md).
+        The client must also answer the workload's probes, which are writes by default.
         """
         return None
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from random import Random
+
 from capsize.spec import Spec, command, query, seen, unique
 
 KEYS = ["a", "b", "c", "d"]
@@ -11,6 +13,11 @@ TTLS_S = [86_400, 1_000_000_000]
 """Longer than a run, because the class has no clock."""
 GRANTED = seen("grant.lease")
 NO_LEASE = {"error": "requested lease not found"}
+
+
+def chosen_id(rng: Random) -> int:
+    """Return one of the ids that clients choose."""
+    return rng.choice(CHOSEN_IDS)
 
 
 class Leases(Spec, one_state=True):
@@ -51,7 +58,7 @@ class Leases(Spec, one_state=True):
         self.ttls[lease] = ttl
         return {"lease": lease}
 
-    @command(lease=[GRANTED, lambda rng: rng.choice(CHOSEN_IDS)])
+    @command(lease=[GRANTED, chosen_id])
     def revoke(self, lease: object) -> object:
         """Delete a lease with its keys."""
         if lease not in self.ttls:

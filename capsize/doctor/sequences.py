@@ -190,7 +190,7 @@ def _report(cluster: WorkloadCluster, workload: Workload, wrong: Sequence[Operat
     def replay(operations: Sequence[Operation], settle_s: float = SETTLE_S) -> Sequence[Operation]:
         return _replay(cluster, workload, operations, settle_s)
 
-    of_object = [op for op in wrong if op.key == wrong[-1].key]
+    of_object: Sequence[Operation] = [op for op in wrong if op.key == wrong[-1].key]
     shortest, remark = of_object, "It did not happen again when the doctor repeated this sequence"
     if again := replay(of_object, LAG_S) or replay(wrong, LAG_S):
         shortest = shrink(again, replay, lambda: time.monotonic() < deadline)

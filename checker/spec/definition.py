@@ -131,7 +131,7 @@ class Definition:
     @staticmethod
     def of(spec: type[Spec]) -> Definition:
         """Return the definition of a class. Raises SpecError."""
-        return _read_class(spec)
+        return _read_class(spec)  # type: ignore[arg-type]  # mypy takes the class for unhashable
 
     @property
     def one_state(self) -> bool:

@@ -108,4 +108,6 @@ def model_of(cls: type[Spec]) -> type[SpecModel]:
     """Return the model for a class. Raises SpecError."""
     definition = Definition.of(cls)
     attributes = {"definition": definition, "name": cls.__name__, "words": frozenset(definition.methods)}
-    return type(cls.__name__, (_OneState if definition.one_state else SpecModel,), attributes)
+    model = type(cls.__name__, (_OneState if definition.one_state else SpecModel,), attributes)
+    assert issubclass(model, SpecModel)
+    return model

@@ -79,7 +79,7 @@ class Watched(dict[Any, Any]):
         self.load(key)
         return super().setdefault(key, default)
 
-    def pop(self, key: Any, *default: Any) -> Any:  # type: ignore[override]
+    def pop(self, key: Any, *default: Any) -> Any:
         self.load(key)
         return super().pop(key, *default)
 
@@ -165,7 +165,8 @@ class Saver:
         self.size += NODE_COST
         if keeps_order and type(value) is Watched:  # it has moved here from its attribute
             raise OrderMatters(value.attribute)
-        names, items = self._items(dict.keys(value)), dict.values(value)
+        names = self._items(dict.keys(value))
+        items: Collection[Any] = dict.values(value)
         if keeps_order or self._shared:
             items = self._items(items)
         else:
@@ -224,7 +225,7 @@ def _restore(node: Any, attribute: str, shared: dict[int | None, Any], label: in
         return value
     if kind is dict or kind is Watched:
         value = shared[label] = kind()
-        if kind is Watched:
+        if isinstance(value, Watched):
             value.attribute, content = attribute, content.in_order
         if not is_flat:
             content = [(_restore(name, attribute, shared), _restore(item, attribute, shared)) for name, item in content]

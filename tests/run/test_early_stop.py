@@ -212,5 +212,6 @@ def test_both_commands_hand_the_option_on(command: str, monkeypatch: pytest.Monk
         raise KeyboardInterrupt
 
     monkeypatch.setattr(options, "run_config", run_config)
+    monkeypatch.setattr("capsize.api.run_config.run_config", run_config)
     invoke([command, "--stop-at-anomaly"])
     assert given["stop_at_anomaly"] is True

@@ -78,15 +78,16 @@ def test_a_run_under_faults_is_valid_and_leaves_everything_in_the_store(tmp_path
     expect_same_verdict(finished.folder)
 
 
-def test_the_cluster_is_removed_while_its_history_is_judged(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_cluster_is_removed_while_its_verdict_is_explained(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     world = World()
 
     def judge_afterwards(folder: Path, **given: Any) -> Verdict:
+        verdict = check_stored_run(folder, **given)
         deadline = time.monotonic() + 240  # only against a hang
         while not world.destroyed and time.monotonic() < deadline:
             time.sleep(0.01)
         assert world.destroyed, "judging waits for the removal, and the removal for the judgement"
-        return check_stored_run(folder, **given)
+        return verdict
 
     monkeypatch.setattr("capsize.run.results.check_stored_run", judge_afterwards)
     verdict = execute(tmp_path, world, faults=(), time_limit_s=1.0).verdict

@@ -69,7 +69,7 @@ def test_a_workload_that_breaks_fails_the_test(cluster: ClusterUnderTest) -> Non
         yield Invocation("write", 1, 1)
         raise KeyError("nothing comes to mind")
 
-    cluster.session.clients._requests[0] = broken()
+    cluster.session.clients.streams.threads[0] = broken()
     with pytest.raises(CapsizeError, match=r"the workload register broke: KeyError"), cluster.load() as load:
         assert any(load.failure is not None for _ in attempts(240))
     with pytest.raises(CapsizeError, match=r"the workload register broke.*capsize check .* checks what was recorded"):

@@ -13,7 +13,7 @@ from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
 from capsize.errors import DefiniteError
 
 ROOT = {"name": "root", "password": "capsize"}
-ENABLING = (
+ENABLING: tuple[tuple[str, dict[str, Any]], ...] = (
     ("auth/user/add", ROOT),
     ("auth/role/add", {"name": "root"}),
     ("auth/user/grant", {"user": "root", "role": "root"}),

@@ -112,7 +112,7 @@ def test_readers_of_version_1_refuse_a_simulated_run(violation: Path) -> None:
 
 def test_replay_repeats_a_simulated_run_with_its_driver(violation: Path, tmp_path: Path, capsys) -> None:
     assert invoke(["replay", str(violation), "--store", str(tmp_path)]) == 1
-    assert "violation-own-rule came back" in capsys.readouterr().out
+    assert "violation-own-rule reproduced" in capsys.readouterr().out
 
 
 def test_the_verdict_follows_from_the_facts_and_not_from_the_stored_one(run: Path) -> None:

@@ -42,7 +42,7 @@ class Host:
         self.name, self.alive, self.has_data, self._done = name, True, True, done
 
     def process(self) -> SimpleNamespace:
-        return SimpleNamespace(alive=self.alive, pid=1, state="S")
+        return SimpleNamespace(alive=self.alive, pid=1, state="S", open_ports=())
 
     def start(self, command: Command) -> int:
         if not self.alive:
