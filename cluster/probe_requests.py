@@ -27,6 +27,8 @@ class ProbedWorkload(Protocol):
 
     def probe_change(self, key: str, number: int) -> Invocation | None: ...
 
+    def recorded_change(self) -> Invocation | None: ...
+
     def probe_query(self, key: Value) -> Invocation | None: ...
 
     def requests(self, thread: int) -> Iterator[Invocation]: ...
@@ -51,7 +53,7 @@ class ProbeRequests:
         """Return a query of the object that `change` changes, or else of the load's first object; None if none."""
         if self._workload is None:
             return self._unless_lacking(Invocation("read", key))
-        example = self.change(1, key) or _first_request(self._workload)
+        example = self.change(1, key) or self._workload.recorded_change() or _first_request(self._workload)
         return None if example is None else self._unless_lacking(self._workload.probe_query(example.key))
 
     def check_ready(self, client: Client) -> None:

@@ -5,11 +5,13 @@ import runpy
 import sys
 from itertools import islice
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from capsize.api.run_config import run_config
 from capsize.checker.linearizability import check_linearizable
+from capsize.cluster.probe_requests import ProbeRequests
 from capsize.errors import AdapterError, UsageError
 from capsize.history import History
 from capsize.history.extras import dump_json
@@ -147,3 +149,9 @@ def test_a_default_run_is_decided_with_the_default_budget(cls, one_state, broken
     run = BENCH["SimulatedRun"](BENCH["with_one_state"](cls) if one_state else cls, 1, broken=broken)
     assert any(op.outcome == "info" for op in run.history)
     assert check_linearizable(run.history, run.workload.model()).valid is not broken
+
+
+def test_a_server_with_one_state_is_ready_only_when_it_answers_a_query():
+    requests = ProbeRequests(SimpleNamespace(lacks=()), workload_of(Tickets)(1, 3))
+    assert requests.change(1) is None
+    assert requests.query().f == "everything"

@@ -430,3 +430,9 @@ def test_other_checkers_know_of_the_restarts(tmp_path):
 def test_a_run_that_never_compared_its_nodes_is_not_valid():
     assert check_survival(Timeline()) is None
     assert check_survival(Timeline([{"f": "state-step", "value": {"step": "start"}}])).valid == "unknown"
+
+
+@pytest.mark.parametrize("server", [variant(interrupted_at=12), variant(SilentAfterRestart, interrupted_at=20)])
+def test_an_interrupted_check_without_a_difference_is_no_sign_of_a_bug(server, tmp_path):
+    verdict = check_survival(record(server(), tmp_path))
+    assert {str(axis): finding.valid for axis, finding in verdict.axes.items()} == {"coverage": "unknown"}
