@@ -53,6 +53,10 @@ class RunsImages(System):
         """Return what the copies lack compared with their originals, each with the names of the affected nodes."""
         return {}
 
+    def unmet_needs(self) -> Sequence[str]:
+        """Return those `differences` that can make a correct server crash or stall after it has started."""
+        return ()
+
     @abstractmethod
     def image_digests(self) -> Sequence[str]:
         """Return digests of the user's images, container settings and mounted files, without anything of capsize."""

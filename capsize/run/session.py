@@ -18,11 +18,12 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from capsize.checker.cluster.trouble import find_troubles
+from capsize.checker.cluster.trouble import COPY_LACKS, find_troubles
 from capsize.checker.liveness.limits import ELECTIONS, MIN_LIMIT_S
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.probe_requests import ProbeRequests
+from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import open_ports
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, BackendError, CapsizeError, NotReady, StoreError
@@ -193,6 +194,8 @@ class ClusterSession:
         self.watch = MachineWatch(self.recorder, self.clock, [self.record.folder, *local_folders])
         self._stack.callback(self.watch.stop)
         self.watch.start()
+        if isinstance(cluster.system, RunsImages) and (unmet := cluster.system.unmet_needs()):
+            self.recorder.nemesis(COPY_LACKS, {"differences": list(unmet)})
         try:
             store.link_latest(self.record.folder)
         except StoreError as error:

@@ -18,7 +18,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
 
 NAME = "trouble"
-SHORTAGE, STOOD_STILL, STARVED = "shortage", "stood-still", "starved"
+SHORTAGE, STOOD_STILL, STARVED, COPY_LACKS = "shortage", "stood-still", "starved", "copy-lacks"
 """The lines that record trouble."""
 SHORTAGE_NS = 2_000_000_000
 """A shortage is recorded once in this time, so a line also stands for that time before and after it."""
@@ -35,6 +35,8 @@ class Kind(StrEnum):
     DISK = "disk"
     STOPPED = "stopped"
     PROCESSOR = "processor"
+    COPY = "copy"
+    """The copy of a container lacks something that its server may need. This lasts for the whole run."""
 
 
 ADVICE = {
@@ -76,15 +78,27 @@ def trouble_after_heal(timeline: Timeline) -> Trouble | None:
 def find_troubles(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -> list[Trouble]:
     """Return the first trouble of each kind in the closed interval. Shortages come first: they slow a machine, too."""
     first: dict[Kind, Trouble] = {}
-    for trouble in (*_shortages(timeline), *_stops(timeline), *_starvation(timeline, start_ns, end_ns)):
+    for trouble in (
+        *_shortages(timeline),
+        *_stops(timeline),
+        *_starvation(timeline, start_ns, end_ns),
+        *_copies(timeline),
+    ):
         if trouble.start_ns <= end_ns and start_ns <= trouble.end_ns:
             first.setdefault(trouble.kind, trouble)
     return list(first.values())
 
 
 def list_troubles(timeline: Timeline) -> list[Verdict]:
-    """Return a verdict with figures only, if there was trouble. A system that served in spite of it is valid."""
-    troubles = [{**asdict(trouble), "kind": str(trouble.kind)} for trouble in find_troubles(timeline)]
+    """Return a verdict with figures only, if there was trouble. A system that served in spite of it is valid.
+
+    What a copy lacks is not listed: it is the same in every run, so it must not keep runs from confirming a fix.
+    """
+    troubles = [
+        {**asdict(trouble), "kind": str(trouble.kind)}
+        for trouble in find_troubles(timeline)
+        if trouble.kind is not Kind.COPY
+    ]
     return [Verdict(NAME, {}, figures={"troubles": troubles})] if troubles else []
 
 
@@ -104,6 +118,13 @@ def _shortages(timeline: Timeline) -> Iterator[Trouble]:
             kind = Kind(value.text("of"))
             reason = f"capsize or its machine ran out of {kind} ({value.text('seen')}); {ADVICE[kind]}"
             yield Trouble(kind, line.time_ns - SHORTAGE_NS, line.time_ns + SHORTAGE_NS, reason)
+
+
+def _copies(timeline: Timeline) -> Iterator[Trouble]:
+    for line in timeline.lines(COPY_LACKS):
+        lacks = "; ".join(JsonObject.of(line.value).texts("differences"))
+        advice = "if the server does not need that, remove it from the container's settings"
+        yield Trouble(Kind.COPY, 0, END_NS, f"unlike under Docker, {lacks}; {advice}")
 
 
 def _stops(timeline: Timeline) -> Iterator[Trouble]:

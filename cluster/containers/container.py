@@ -26,13 +26,15 @@ OF_THE_MACHINE = re.compile(r"/(dev|proc|sys)(/.*)?|.*\.sock|/")
 LEFT_OUT = {
     "Privileged": "`privileged` is left out",
     "Devices": "`devices` are left out",
+    "PostStart": "`post_start` is left out",
+}
+LIMITS_LEFT_OUT = {
     "Memory": "the memory limit is left out",
     "NanoCpus": "the CPU limit is left out",
     "CpuQuota": "the CPU limit is left out",
     "CpusetCpus": "`cpuset` is left out",
     "SecurityOpt": "`security_opt` is left out",
     "CapDrop": "`cap_drop` is left out",
-    "PostStart": "`post_start` is left out",
 }
 NAMESPACES = {"NetworkMode": "network_mode", "PidMode": "pid", "IpcMode": "ipc"}
 
@@ -105,7 +107,10 @@ class Container:
     network_mode: str
     options: dict[str, Any]
     """Arguments of docker-py's `HostConfig` for the copy."""
+    unmet_needs: tuple[str, ...]
+    """What the copy lacks, and a running server may need."""
     differences: tuple[str, ...]
+    """Its other differences, which can only explain a failed start."""
 
 
 def read_container(name: str, facts: Facts, files: MountedFiles) -> Container:
@@ -145,6 +150,7 @@ def read_container(name: str, facts: Facts, files: MountedFiles) -> Container:
         depends_on=dependencies(facts),
         network_mode=host.get("NetworkMode") or "",
         options=_options(host),
+        unmet_needs=tuple(_unmet_needs(facts)),
         differences=tuple(_differences(facts)),
     )
 
@@ -184,20 +190,26 @@ def _health_check(config: Facts) -> HealthCheck | None:
     return HealthCheck((*shell, *words), timeout_s, within_s)
 
 
-def _differences(facts: Facts) -> Iterator[str]:
+def _unmet_needs(facts: Facts) -> Iterator[str]:
     host = facts["HostConfig"]
     yield from (text for key, text in LEFT_OUT.items() if host.get(key))
     for key, word in NAMESPACES.items():
         if (host.get(key) or "").partition(":")[0] in ("host", "container", "service"):
             yield f"`{word}: {host[key]}` is left out"
     yield from (f"{mount['Source']} is not mounted" for mount in facts["Mounts"] if _is_of_the_machine(mount))
-    if len(networks_of(facts)) > 1:
-        yield "there is one network, with at most the first fixed address"
+    if len(list(fixed_addresses(facts))) > 1:
+        yield "only the first fixed address is kept"
     if any(fixed_addresses(facts, "IPv6Address")):
         yield "the fixed address for IPv6 is left out"
     text = str(command_of(facts))
     if host.get("PortBindings") and ("host.docker.internal" in text or "host-gateway" in str(host.get("ExtraHosts"))):
         yield "no port is published on the host"
+
+
+def _differences(facts: Facts) -> Iterator[str]:
+    yield from (text for key, text in LIMITS_LEFT_OUT.items() if facts["HostConfig"].get(key))
+    if len(networks_of(facts)) > 1:
+        yield "there is one network"
     if facts["Config"].get("Tty"):
         yield "there is no terminal (`tty`)"
 

@@ -161,6 +161,9 @@ class CopiedSystem(ContainedSystem):
             differences["services run only if `containers` or `jobs` names them"] = list(self._not_started)
         return differences
 
+    def unmet_needs(self) -> Sequence[str]:
+        return list(self._by_difference(self._unmet_needs))
+
     def _by_difference(self, find: Callable[[Container], Iterable[str]]) -> dict[str, list[str]]:
         names: dict[str, list[str]] = {}
         for container in self.containers:
@@ -170,12 +173,17 @@ class CopiedSystem(ContainedSystem):
 
     def _surprises(self, container: Container) -> Iterator[str]:
         """Yield the differences that matter even if the cluster starts."""
+        yield from self._unmet_needs(container)
+        for mount in container.mounts:
+            if mount.begins == "empty" and mount.source is not None:
+                yield f"{mount.target} starts empty in copies, because it may be data; mount configuration read-only"
+
+    def _unmet_needs(self, container: Container) -> Iterator[str]:
+        yield from container.unmet_needs
         for service in container.depends_on.keys() & self._not_started:
             yield f"{service} is in depends_on, but is not started"
         others = [mount for other in self.containers if other is not container for mount in other.mounts]
         for mount in container.mounts:
-            if mount.begins == "empty" and mount.source is not None:
-                yield f"{mount.target} starts empty in copies, because it may be data; mount configuration read-only"
             if any(overlaps(mount.source, its.source) and its.is_data for its in others):
                 yield f"each node has its own {mount.target}, and does not see what others write there"
 

@@ -23,6 +23,7 @@ from capsize.history.verdict import Axis, Verdict, merge
 
 NO_FILES = line(20, "shortage", of="files", seen="Too many open files")
 STOP = line(20, "stood-still", for_s=10.0)
+LACKS = line(0, "copy-lacks", differences=["s3 is not started"])
 STARVED = line(20, "starved", node="n1", cpus=0.02)
 
 
@@ -30,6 +31,7 @@ STARVED = line(20, "starved", node="n1", cpus=0.02)
     ("lines", "seconds"),
     [
         ([NO_FILES], range(18, 23)),
+        ([LACKS], range(30)),
         ([STOP], range(10, 21)),
         ([line(20, "stood-still", for_s=3601.0, asleep_s=3600.0)], [19, 20]),
         ([line(20, "stood-still")], [20]),
@@ -67,6 +69,13 @@ def test_a_crash_soon_after_trouble_is_unknown_and_names_it(trouble, cause):
 def test_only_trouble_since_its_removal_excuses_a_refused_member(removed_s, valid):
     lines = [NO_FILES, *fault("remove-member", "n3", removed_s, 70), line(80, "member-refused", node="n3")]
     assert check_readmission(History.from_events(lines)).valid == valid
+
+
+def test_what_a_copy_lacks_excuses_a_crash_but_lets_clean_runs_count():
+    verdict = check_crashes(History.from_events([LACKS, line(60, "crash", node="n1", code=1, last_words="no s3")]))
+    assert verdict.valid == "unknown"
+    assert mentions(verdict.axes[Axis.HARNESS].because[0], "s3 is not started")
+    assert list_troubles(Timeline([LACKS])) == []
 
 
 def test_a_stored_verdict_lists_each_kind_of_trouble_once():

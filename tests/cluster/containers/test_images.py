@@ -13,6 +13,7 @@ import docker
 import pytest
 from composing import ROOT, created, describe, edit, log_with, run_valid
 
+from capsize.api import run
 from capsize.cli import invoke
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.fetch.command_scope import one_command
@@ -50,6 +51,42 @@ def test_a_dockerfile_goes_from_init_to_a_verdict_with_shifted_clocks(folder):
     run_valid(
         "capsize-tests/system.toml", ["power-loss", "clock-jump", "pause-process"], "--nodes=3", "--time-limit=20"
     )
+
+
+PEBBLE = ROOT / "examples/pebble"
+
+
+def test_a_description_with_files_runs_in_a_plain_image(folder):
+    shutil.copytree(PEBBLE, folder, dirs_exist_ok=True)
+    edit("pebble.toml", 'name = "pebble"', 'name = "pebble"\nimage = "debian:bookworm-slim"')
+    run_valid("pebble.toml", ["kill", "partition"], "--nodes=3", "--time-limit=10", "--opt=reads=quorum")
+
+
+@pytest.mark.program("docker-compose")
+def test_an_option_in_a_compose_file_can_be_upgraded(folder):
+    server = {"command": "sh -c 'echo ${version} >>/data/seen; cat /data/seen; sleep 300'", "volumes": ["/data"]}
+    path = describe(folder, {"kv": server}, 'compose = "compose.yaml"\noptions.version = "old"')
+    with created(path, then={"version": "new"}) as cluster:
+        cluster.start()
+        (node,) = cluster.nodes
+        log_with(node, "old")
+        cluster.switch(node, upgraded=True)
+        cluster.restart(node)
+        log_with(node, "old\nnew")
+
+
+@pytest.mark.program("docker-compose")
+@pytest.mark.parametrize(("privileged", "valid"), [(True, "unknown"), (False, False)])
+def test_a_crash_counts_only_if_the_copy_lacks_nothing(folder, privileged, valid):
+    shutil.copytree(PEBBLE, folder, dirs_exist_ok=True)
+    pebble = "python3 /pebble.py kv --listen 0.0.0.0:7000 --data /data"
+    command = f"sh -c 'mkdir /data/once && exec timeout 12 {pebble}; exec {pebble}'"
+    server = {"command": command, "privileged": privileged, "volumes": ["./pebble.py:/pebble.py:ro", "/data"]}
+    path = describe(folder, {"kv": server}, 'compose = "compose.yaml"\nports = ["7000"]')
+    edit(path, '["true"]', '["{python}", "pebble_client.py", "{reach.7000}"]')
+    verdict = run(system=path, faults=[], time_limit=14, rate=20, recovery_timeout=3).verdict
+    assert verdict.valid == valid
+    assert ("`privileged` is left out" in str(verdict.axes)) is privileged
 
 
 def test_an_image_without_a_shell_gets_configs_init_and_an_upgrade(folder):

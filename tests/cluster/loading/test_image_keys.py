@@ -55,7 +55,9 @@ def test_what_the_copies_lack_is_named(tmp_path):
     server = {"volumes": ["./state:/state", "data:/data"], "depends_on": ["s3"], "mem_limit": "1g"}
     toml = 'compose = "compose.yaml"\ncontainers = ["kv1", "other-project-kv2-1"]'
     path = describe(tmp_path, {"kv1": server, "kv2": server, "s3": {}}, toml, volumes={"data": {}})
-    text = describe_differences(make(path, {}))
+    system = make(path, {})
+    text, unmet = describe_differences(system), "; ".join(system.unmet_needs())
+    assert [part in unmet for part in ("s3", "its own /data", "memory", "starts empty")] == [True, True, False, False]
     for part in (
         "/state starts empty",
         "its own /data",
