@@ -12,14 +12,7 @@ import click
 from click.core import ParameterSource
 
 from capsize.api.arguments import name_list
-from capsize.api.run_config import config_from as config_from
-from capsize.api.run_config import hosts_in as hosts_in
-from capsize.api.run_config import node_count as node_count
 from capsize.api.run_config import option_fields
-from capsize.api.run_config import parse_faults as parse_faults
-from capsize.api.run_config import run_config as run_config
-from capsize.api.run_config import seed_or_random as seed_or_random
-from capsize.api.run_config import system_and_options as system_and_options
 from capsize.errors import UsageError
 
 if TYPE_CHECKING:  # `check` needs no config

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from capsize.api.run_config import run_config
 from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.matrix import matrix
 from capsize.campaign.testbeds.alarms import anomaly_names, why_unknown
 from capsize.campaign.testbeds.coverage_points import situations
 from capsize.campaign.testbeds.real_nodes import real_nodes
-from capsize.cli.options import run_config
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.loading.find import installed_systems
 from capsize.config import RunConfig

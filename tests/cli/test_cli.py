@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from capsize.api.run_config import run_config
 from capsize.campaign.matrix import RunOutcome, matrix
 from capsize.cli import invoke, options
 from capsize.cli.campaign_text import ending, run_line
@@ -302,7 +303,7 @@ def test_the_advice_after_a_repair_tests_the_repaired_program_under_the_earlier_
     assert "this seed gave INVALID before" in text
     (command,) = [shlex.split(line)[1:] for line in text.splitlines() if "--schedule" in line]
     with run_command.make_context("run", command[2:]) as context:
-        plan = plan_run(options.run_config(**options.only_given(context.params)))
+        plan = plan_run(run_config(**options.only_given(context.params)))
     assert "mutant" not in plan.config.options
     assert (plan.config.schedule, plan.config.time_limit_s) == (str(earlier.folder / "schedule.json"), 40)
 

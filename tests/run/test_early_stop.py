@@ -203,15 +203,13 @@ def test_the_option_is_stored_and_repeated() -> None:
 
 @pytest.mark.parametrize("command", ["run", "campaign"])
 def test_both_commands_hand_the_option_on(command: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    from capsize.cli import options
-
     given: dict[str, object] = {}
 
     def run_config(**settings: object) -> RunConfig:
         given.update(settings)
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(options, "run_config", run_config)
+    monkeypatch.setattr("capsize.cli.commands.campaign.run_config", run_config)
     monkeypatch.setattr("capsize.api.run_config.run_config", run_config)
     invoke([command, "--stop-at-anomaly"])
     assert given["stop_at_anomaly"] is True

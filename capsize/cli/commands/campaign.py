@@ -16,6 +16,7 @@ import click
 
 from capsize.analysis.coverage_gaps import Note, find_common_gaps
 from capsize.api import ci_output
+from capsize.api.run_config import parse_faults, run_config
 from capsize.campaign.family_table import count_families
 from capsize.campaign.matrix import RunOutcome, execute, matrix, replace_unusable_workloads, where
 from capsize.campaign.workers import open_workers
@@ -82,13 +83,13 @@ def campaign(
 
     --opt key=value goes to every system, --opt SYSTEM.key=value to one of them; the same holds for --then.
     """
-    base = options.run_config(**options.only_given(settings))
+    base = run_config(**options.only_given(settings))
     configs = matrix(
         base,
         systems=base.system.split(","),
         workloads=base.workload.split(","),
         runs=runs,
-        faults=[options.parse_faults(text) for text in fault_sets],
+        faults=[parse_faults(text) for text in fault_sets],
     )
     argv = sys.argv if "seed" in base.given else [*sys.argv, "--seed", str(base.seed)]
     several = len({config.system for config in configs}) > 1

@@ -9,6 +9,7 @@ from typing import Any
 
 import click
 
+from capsize.api.run_config import config_from, hosts_in
 from capsize.cli import options
 from capsize.cluster.backends.cleanup import cleanup as sweep
 from capsize.cluster.containers.node_image import remove_images
@@ -32,9 +33,9 @@ def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> i
 
     With --nodes-file, also cleans up those hosts.
     """
-    ssh = options.config_from(Ssh, hosts)
+    ssh = config_from(Ssh, hosts)
     check_backend_options("auto", ssh)
-    options.hosts_in(ssh)  # fails on an unreadable file before anything is removed
+    hosts_in(ssh)  # fails on an unreadable file before anything is removed
     cleaned = [sweep(label or None, force=force)]
     if not label:
         cleaned.append(remove_images())

@@ -11,6 +11,7 @@ from typing import Any
 
 import click
 
+from capsize.api.run_config import config_from, hosts_in, system_and_options
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.backends.backend import Backend
@@ -86,14 +87,14 @@ def doctor(
         raise UsageError(
             "SYSTEM is missing; expected a name from `capsize list systems`, module:Class, file.toml, or --bin PROGRAM"
         )
-    given = options.system_and_options(system, program, more["options"])
+    given = system_and_options(system, program, more["options"])
     system, chosen = given["system"], parse_options(given["options"])
-    ssh = options.config_from(Ssh, more)
+    ssh = config_from(Ssh, more)
     check_backend_options(backend, ssh)
     with Progress(quiet=quiet or as_json, status_every_s=STATUS_EVERY_S) as progress:
         first = make(system, chosen)
         make_workload = _workload_factory(workload or loading.default_workload(first))
-        count = nodes if nodes is not None else first.node_count or min(NODES, options.hosts_in(ssh) or NODES)
+        count = nodes if nodes is not None else first.node_count or min(NODES, hosts_in(ssh) or NODES)
         if declared_roles(first.roles) and count != first.node_count:
             raise UsageError(f"--nodes: the roles of {system} have {first.node_count} nodes, not {count}")
         backend = backend_for(first, backend)

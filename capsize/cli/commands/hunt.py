@@ -16,6 +16,7 @@ from typing import Any
 
 import click
 
+from capsize.api.run_config import run_config
 from capsize.campaign.hunt.focus import Focus, list_outages
 from capsize.campaign.hunt.folder import claim_folder
 from capsize.campaign.hunt.issue import preemptions_of
@@ -102,7 +103,7 @@ def hunt(
     """
     given = options.only_given(settings)
     simulated = settings["backend"] == SIMULATOR or core is not None
-    config = options.run_config(**given | ({"backend": None} if simulated else {}))
+    config = run_config(**given | ({"backend": None} if simulated else {}))
     asked = {name: value for name, value in given.items() if name != "name"} | ({"core": core} if core else {})
     name = config.name or f"hunt-{_short_name(config.system, core, simulated=simulated)}"
     clusters = [] if simulated else [config]

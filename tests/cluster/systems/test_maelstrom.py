@@ -18,8 +18,8 @@ from typing import Any, cast
 import pytest
 from retry import expect_exit
 
+from capsize.api.run_config import run_config
 from capsize.cli import invoke
-from capsize.cli.options import run_config
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.client import Client

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 from fake_cluster import World, cluster_of
 
+from capsize.api.run_config import run_config
 from capsize.campaign.matrix import matrix
 from capsize.cli import options
 from capsize.cli.commands.run import run
@@ -33,7 +34,7 @@ VARIED = ("workload", "concurrency", "rate")
 
 def parse(words: str) -> RunConfig:
     with run.make_context("run", shlex.split(words)) as context:
-        return options.run_config(**options.only_given(context.params))
+        return run_config(**options.only_given(context.params))
 
 
 def planned(words: str) -> RunPlan:
