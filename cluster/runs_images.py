@@ -42,6 +42,10 @@ class RunsImages(System):
         """Return whether the node's server runs, and not only because it is restarted again and again."""
         return node.process().alive
 
+    def last_exit_code(self, node: Node) -> int | None:
+        """Return the code of the last exit after which the node's server was restarted; None if it never was."""
+        return None
+
     def has_jobs(self) -> bool:
         """Return whether there are jobs or health checks. Either may be what forms the cluster."""
         return False

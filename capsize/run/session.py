@@ -371,6 +371,8 @@ class ClusterSession:
                     serves = self._read_finally(last)
                     self._raise_failure()
                     self._detect_retries()
+                if not self.interruption.is_set():
+                    self.poller.detect_restart_loops()
             self._report_interruption()
             self._groups.close()
             if self._groups.keys.error is not None:

@@ -20,6 +20,8 @@ from typing import Any
 
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.cluster import Cluster, Poll, leading
+from capsize.cluster.node import Node
+from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.errors import StoreError
 from capsize.history.cluster.groups import GROUPS
@@ -128,13 +130,29 @@ class StatusPoller:
         for name, state in gone.items():
             if name in again and (name, state.pid) not in self._crashed:
                 self._crashed.add((name, state.pid))
-                node = self._cluster.node(name)
-                words, lines = self._cluster.crash_output(node), self._cluster.last_lines(node)
-                value = {"node": name, "pid": state.pid, "code": state.code, "last_words": words, "last_lines": lines}
-                self._recorder.nemesis("crash", {**value, "watched": self._cluster.is_on_this_machine(node)})
-                log.info("the process of %s ended by itself (code %s): %s", name, state.code, words)
+                self._record_crash(name, state.pid, state.code)
                 crashed.append(name)
         return crashed
+
+    def detect_restart_loops(self) -> None:
+        """After the last heal, record a crash of each server that its container restarts again and again."""
+        system = self._cluster.system
+        if not isinstance(system, RunsImages):
+            return
+
+        def look(node: Node) -> None:
+            state = node.process()
+            if state.alive and not self._active.may_have_ended(node.name) and not system.stays_up(node):
+                self._record_crash(node.name, state.pid, system.last_exit_code(node))
+
+        self._cluster.at_once(look)
+
+    def _record_crash(self, name: str, pid: int | None, code: int | None) -> None:
+        node = self._cluster.node(name)
+        words, lines = self._cluster.crash_output(node), self._cluster.last_lines(node)
+        value = {"node": name, "pid": pid, "code": code, "last_words": words, "last_lines": lines}
+        self._recorder.nemesis("crash", {**value, "watched": self._cluster.is_on_this_machine(node)})
+        log.info("the process of %s ended by itself (code %s): %s", name, code, words)
 
     def _find_ended(self) -> dict[str, ProcessState]:
         free = {name for name in self._active.names if not self._active.may_have_ended(name)}

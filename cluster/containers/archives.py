@@ -32,6 +32,25 @@ def moved(archive: bytes, target: str, *, source: str = "/", wanted: str = "/") 
     return file.getvalue()
 
 
+def changed_since(archive: bytes, before: bytes) -> bytes:
+    """Return `archive` without the files that `before` has with the same content, owner, mode and time."""
+    with tarfile.open(fileobj=io.BytesIO(before)) as tar:
+        known = {entry.name: (entry.get_info(), _content(tar, entry)) for entry in tar if entry.isfile()}
+    file = io.BytesIO()
+    with tarfile.open(fileobj=io.BytesIO(archive)) as old, tarfile.open(fileobj=file, mode="w") as new:
+        linked = {entry.linkname for entry in old.getmembers() if entry.islnk()}
+        for entry in old.getmembers():
+            content = _content(old, entry)
+            if entry.name in linked or known.get(entry.name) != (entry.get_info(), content):
+                new.addfile(entry, io.BytesIO(content))
+    return file.getvalue()
+
+
+def _content(tar: tarfile.TarFile, entry: tarfile.TarInfo) -> bytes:
+    file = tar.extractfile(entry) if entry.isfile() else None
+    return file.read() if file else b""
+
+
 def empty_folder(mode: int) -> bytes:
     """Return an archive with an empty folder."""
     file, folder = io.BytesIO(), tarfile.TarInfo("top")

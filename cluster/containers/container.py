@@ -22,6 +22,8 @@ from capsize.cluster.containers.mounted_files import MountedFiles
 
 CONFIGURATION = re.compile(r"^/etc/|/(conf|configs?|scripts?|certs?|ssl|tls|secrets|[^/]*\.d)$")
 """Folders that hold no data, by their path in the container."""
+WRITTEN_FILES = (".log", ".pid", ".db", ".rdb", ".aof", ".sqlite")
+"""An earlier start of the user's own container may have left these in a data folder."""
 OF_THE_MACHINE = re.compile(r"/(dev|proc|sys)(/.*)?|.*\.sock|/")
 LEFT_OUT = {
     "Privileged": "`privileged` is left out",
@@ -175,8 +177,16 @@ def _is_configuration(target: str, facts: Facts, files: MountedFiles) -> bool:
     command, cwd = command_of(facts), facts["Config"].get("WorkingDir") or "/"
     words = re.findall(r"[\w./-]+", " ".join(command.argv)) + re.findall(r"/[\w./-]+", " ".join(command.env.values()))
     paths = {posixpath.normpath(posixpath.join(cwd, word)) for word in words if re.search(r"/|\.[a-z]", word)}
-    named = [path for path in paths if path.startswith(f"{target}/")]
-    return bool(CONFIGURATION.search(target)) or any(map(files.is_file, (target, *named)))
+    inner = tuple(
+        mount["Destination"] for mount in facts["Mounts"] if mount["Destination"].rstrip("/").startswith(f"{target}/")
+    )
+    named = [
+        path
+        for path in paths
+        if path.startswith(f"{target}/") and not path.startswith(inner) and not path.endswith(WRITTEN_FILES)
+    ]
+    has_telling_path = bool(CONFIGURATION.search(target)) and not target.endswith("data")
+    return has_telling_path or any(map(files.is_file, (target, *named)))
 
 
 def _health_check(config: Facts) -> HealthCheck | None:

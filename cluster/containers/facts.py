@@ -12,6 +12,8 @@ from capsize.cluster.node import Command
 Facts = Mapping[str, Any]
 COMPOSE = "com.docker.compose."
 STARTED, HEALTHY, COMPLETED = "service_started", "service_healthy", "service_completed_successfully"
+IDLE = re.compile(r"(\S*sh -c )?(sleep inf\w*|tail -f /dev/null)")
+"""The command of a container that only waits for `docker exec`."""
 JOB_NAME = re.compile(
     r"(?<!f)init(?!ial(?!i[sz]))|set-?up|bootstrap(?!-)|migrat|provision|creat|configur|prepar|format|chown|certs?\b",
     re.IGNORECASE,
@@ -130,6 +132,7 @@ def is_job(facts: Facts, project: Sequence[Facts]) -> bool:
 def jobs_of(nodes: Sequence[Facts], project: Sequence[Facts], *, awaited_only: bool = False) -> list[Facts]:
     """Return the jobs that belong to these nodes: those that they wait for, and those that use them or their files."""
     jobs = [each for each in project if each not in nodes and is_job(each, project)]
+    jobs = [job for job in jobs if not IDLE.fullmatch(" ".join(command_of(job).argv))]
     absent = {service_of(each) for each in project if each not in (*nodes, *jobs)}
     jobs = [job for job in jobs if absent.isdisjoint(dependencies(job))]
     taken = list(nodes)

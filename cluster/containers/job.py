@@ -7,7 +7,7 @@ from typing import Any
 
 from capsize.cluster.backends.docker_engine import OWNER_LABEL, RUN_LABEL
 from capsize.cluster.backends.docker_node import DockerNode
-from capsize.cluster.containers.archives import empty_folder, moved
+from capsize.cluster.containers.archives import changed_since, empty_folder, moved
 from capsize.cluster.containers.container import Container
 from capsize.cluster.containers.mount_copies import MountCopies
 from capsize.cluster.containers.mounted_files import ContainerFiles
@@ -63,11 +63,22 @@ class Job:
             **settings,
         )["Id"]
         is_root = container.user.partition(":")[0] in ("", "0", "root")
+        has_nodes_image = any(other.image == container.image for other in cluster.values())
         for mount in container.mounts:
-            if mount.begins != "copy" and not is_root:
+            # Under Docker, the folder would have its owner from the host, or from the nodes' image.
+            lacks_owner = mount.begins == "empty" or (mount.begins == "image" and not has_nodes_image)
+            if lacks_owner and not is_root:
                 api.put_archive(self._id, "/", moved(empty_folder(0o777), mount.target))
             for archive in mounts.contents(container, mount, mount.target):
                 api.put_archive(self._id, "/", archive)
+        self._files = ContainerFiles(api, self._id)
+        follows_nodes = any(other.service in container.depends_on for other in cluster.values())
+        self._received = {
+            mount: self._files.archive(mount.target)
+            for mount in container.mounts
+            if follows_nodes and mount.is_data and mounts.has_readers(container, mount)
+        }
+        """Files of running servers. Handed back, they would restore a part of a store after a deletion or a wipe."""
 
     def start(self) -> None:
         """Start it, or start it again."""
@@ -90,4 +101,7 @@ class Job:
         """Give what it wrote to the containers that share its mounts."""
         for mount in self._container.mounts:
             if self._mounts.has_readers(self._container, mount):
-                self._mounts.hand_over(mount, ContainerFiles(self._api, self._id).archive(mount.target))
+                archive = self._files.archive(mount.target)
+                if mount in self._received:
+                    archive = changed_since(archive, self._received[mount])
+                self._mounts.hand_over(mount, archive)

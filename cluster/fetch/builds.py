@@ -21,8 +21,8 @@ from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.errors import AdapterError
 
 ERRORS = (
-    re.compile(r"(?:^|\s)(?:error|ERROR|\w+Error)(?:\[\w+\]| \w+\d)?:|\[ERROR\]|undefined reference|\.go:\d+:\d+: "),
-    re.compile(r"\berror\b|not found|No such file", re.IGNORECASE),
+    re.compile(r"(?:^|\s)(?:error|ERROR|E|\w+Error)(?:\[\w+\]| \w+\d)?:|\[ERROR\]|undefined reference|\.go:\d+:\d+: "),
+    re.compile(r"(?<![\w/-])error(?![\w/-])|not found|No such file", re.IGNORECASE),
 )
 """What the first line of an error looks like: as compilers write it, else as other programs do."""
 SUMMARY = re.compile(r"^g?make\S*: \*\*\*|failed to (solve|build)|did not complete successfully")

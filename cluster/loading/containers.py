@@ -131,6 +131,10 @@ class CopiedSystem(ContainedSystem):
         within_s = max(self.start_timeout_s, 2 * STARTED_AFTER_S)
         return wait_until(lambda: not node.run(recent_exits).out, within_s, 0.5) and node.process().alive
 
+    def last_exit_code(self, node: Node) -> int | None:
+        codes = node.run(["cat", exits_file(node)]).out.split()
+        return int(codes[-1]) if codes else None
+
     def unchecked(self) -> Mapping[str, str]:
         unchecked = dict(super().unchecked())
         for node in self.nodes:
@@ -162,11 +166,11 @@ class CopiedSystem(ContainedSystem):
         return differences
 
     def unmet_needs(self) -> Sequence[str]:
-        return list(self._by_difference(self._unmet_needs))
+        return list(dict.fromkeys(what for container in self.containers for what in self._unmet_needs(container)))
 
     def _by_difference(self, find: Callable[[Container], Iterable[str]]) -> dict[str, list[str]]:
         names: dict[str, list[str]] = {}
-        for container in self.containers:
+        for container in (*self.containers, *self._jobs):
             for what in dict.fromkeys(find(container)):
                 names.setdefault(what, []).append(container.name)
         return names
@@ -184,6 +188,8 @@ class CopiedSystem(ContainedSystem):
             yield f"{service} is in depends_on, but is not started"
         others = [mount for other in self.containers if other is not container for mount in other.mounts]
         for mount in container.mounts:
+            if container in self._jobs or re.search(r"/logs?(/|$)", mount.target):
+                continue  # what a job writes reaches all nodes, and no node reads the log of another
             if any(overlaps(mount.source, its.source) and its.is_data for its in others):
                 yield f"each node has its own {mount.target}, and does not see what others write there"
 

@@ -74,6 +74,7 @@ class Firewall:
         for real, address in self.fixed.items():
             if real == own:
                 rules += f"-A PREROUTING -d {real} -j DNAT --to-destination {address}\n"
+                rules += f"-A OUTPUT -d {real} -j DNAT --to-destination {address}\n"  # a job shares this network
                 rules += f"-A POSTROUTING -s {address} ! -o lo -j SNAT --to-source {real}\n"
             else:
                 rules += f"-A OUTPUT -d {address} -j DNAT --to-destination {real}\n"

@@ -89,6 +89,18 @@ def test_a_crash_counts_only_if_the_copy_lacks_nothing(folder, privileged, valid
     assert ("`privileged` is left out" in str(verdict.axes)) is privileged
 
 
+@pytest.mark.program("docker-compose")
+def test_a_restart_policy_hides_no_server_that_never_starts_again(folder):
+    shutil.copytree(PEBBLE, folder, dirs_exist_ok=True)
+    pebble = "python3 /pebble.py kv --listen 0.0.0.0:7000 --data /data"
+    command = f"sh -c 'mkdir /data/once && exec timeout 12 {pebble}; exit 1'"
+    server = {"command": command, "restart": "always", "volumes": ["./pebble.py:/pebble.py:ro", "/data"]}
+    path = describe(folder, {"kv": server}, 'compose = "compose.yaml"\nports = ["7000"]')
+    edit(path, '["true"]', '["{python}", "pebble_client.py", "{reach.7000}"]')
+    verdict = run(system=path, faults=[], time_limit=14, rate=20, recovery_timeout=2).verdict
+    assert "crashed" in [anomaly.name for anomaly in verdict.anomalies]
+
+
 def test_an_image_without_a_shell_gets_configs_init_and_an_upgrade(folder):
     programs = ["/usr/bin/tail", "/usr/bin/cp"]
     libraries = re.findall(r"(/\S+) \(", subprocess.check_output(["ldd", *programs], text=True))

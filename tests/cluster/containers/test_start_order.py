@@ -11,6 +11,7 @@ import pytest
 from composing import created, describe, log_with
 
 from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.containers.launch import prepared_path
 from capsize.errors import AdapterError
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.docker, pytest.mark.program("docker-compose")]
@@ -85,6 +86,27 @@ def test_a_job_reaches_the_nodes_and_runs_again_when_all_have_lost_their_data(tm
         cluster.restart(node)
         log_with(node, "GET /formed", 2)
     assert not (tmp_path / "out").exists()
+
+
+@pytest.mark.long
+def test_a_job_reaches_a_fixed_address_by_name_and_hands_back_only_what_it_wrote(tmp_path):
+    server = {
+        "command": "sh -c 'touch /data/wal; exec python3 -um http.server -b 172.29.78.11 7000'",
+        "volumes": ["data:/data"],
+        "networks": {"default": {"ipv4_address": "172.29.78.11"}},
+        "healthcheck": {"test": "test -e /data/wal"},
+    }
+    job = {
+        "command": ["bash", "-c", "exec 3<>/dev/tcp/kv/7000 && cp /data/wal /data/formed"],
+        "depends_on": {"kv": {"condition": "service_healthy"}},
+        "restart": "on-failure",
+        "volumes": ["data:/data"],
+    }
+    networks = {"default": {"ipam": {"config": [{"subnet": "172.29.78.0/24"}]}}}
+    with created(describe(tmp_path, {"kv": server, "init": job}, volumes={"data": {}}, networks=networks)) as cluster:
+        cluster.start()
+        (node,), (mount,) = cluster.nodes, cluster.system.containers[0].mounts
+        assert node.run(["ls", prepared_path(node, mount)]).out == "formed\n"
 
 
 @pytest.mark.long

@@ -94,3 +94,21 @@ def test_nodes_share_a_volume_unless_it_holds_their_data(tmp_path, target, flag,
     services = {f"kv{n}": {"command": re.sub("N$", n, flag), "volumes": [f"all:{target}"]} for n in "12"}
     system = make(describe(tmp_path, services, volumes={"all": {}}), {})
     assert system.shares_files() == ("disks" in system.refuses("docker")) == is_shared
+
+
+@COMPOSE
+@pytest.mark.docker
+def test_old_data_is_not_copied_and_common_logs_excuse_no_crash(tmp_path):
+    (tmp_path / "kv1").mkdir()
+    (tmp_path / "kv1" / "kv.log").touch()
+    services = {
+        name: {"command": "kv --log=/data/kv.log", "volumes": [f"./{name}:/data", "./logs:/var/log/mydb"]}
+        for name in ("kv1", "kv2")
+    }
+    services["init"] = {"command": "true", "depends_on": ["kv1"], "volumes": ["./sql:/sql"]}
+    services["client"] = {"command": "sleep infinity", "depends_on": ["kv1"]}
+    system = make(describe(tmp_path, services), {})
+    assert [mount.begins for mount in system.containers[0].mounts] == ["empty", "empty"]
+    assert system.unmet_needs() == []
+    assert "/sql starts empty" in describe_differences(system)
+    assert "names them (client)" in describe_differences(system)
