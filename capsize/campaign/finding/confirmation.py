@@ -49,6 +49,8 @@ class Replay:
         self.runs += 1
         self.last = outcome
         self.has_changed |= outcome.differs_from(self.finding.fingerprint)
+        if outcome.is_suspect and not self.is_suspect:
+            self.uncounted = outcome
 
     def add(self, outcome: Outcome) -> None:
         """Take the outcome of a real run, or of a fresh seed."""

@@ -114,7 +114,7 @@ class _Session:
 
         for trial in scenario.exact_trials:
             replay.add_exact(outcome_of(testbed.execute(trial)))
-            self.log(f"trial     {trial.size}: {replay.anomaly or 'clean'}")
+            self.log(f"trial     {trial.size}: {replay.anomaly or ('undecided' if replay.is_suspect else 'clean')}")
             if replay.anomaly is not None:
                 return
         if not replay.has_changed:

@@ -140,6 +140,15 @@ def test_fresh_seeds_confirm_a_simulated_fix_and_its_exact_trial_does_not(tally,
     assert (replay.exit_code, replay.clean, replay.needed) == (2, 0, needed)
 
 
+@pytest.mark.parametrize(("is_suspect", "exit_code"), [(False, 0), (True, 2)])
+def test_an_undecided_exact_trial_forbids_valid(is_suspect, exit_code):
+    replay = Replay(replace(SIMULATED, tally=Tally(8, 8)), has_changed=True)
+    replay.add_exact(replace(CLEAN, doubt="undecided", is_suspect=is_suspect))
+    for _ in range(24):
+        replay.add(CLEAN)
+    assert replay.exit_code == exit_code
+
+
 @pytest.fixture
 def call(tmp_path):
     """Return a function that makes one replay with a store."""
