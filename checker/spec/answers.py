@@ -79,16 +79,29 @@ def without_ignored(answer: Any, ignored: Sequence[str], path: tuple[Any, ...] =
 
     >>> without_ignored({"age": 1, "jobs": [{"age": 2, "id": 3}]}, ["jobs.age"])
     {'age': 1, 'jobs': [{'id': 3}]}
+
+    A path that begins with a dot starts at the top. If it also ends in `*`, the keys there stay: they are state.
+
+    >>> without_ignored({"id": 1, "jobs": [{"id": 3}], "ttls": {"a": 5}}, [".id", ".ttls.*"])
+    {'jobs': [{'id': 3}], 'ttls': {'a': True}}
     """
     if isinstance(answer, list):
         return type(answer)(without_ignored(item, ignored, (*path, None)) for item in answer)
     if isinstance(answer, dict):
-        kept = [name for name in answer if not any(_ends_with((*path, name), end.split(".")) for end in ignored)]
-        return type(answer)({name: without_ignored(answer[name], ignored, (*path, name)) for name in kept})
+        kept = type(answer)()
+        for name, item in answer.items():
+            matches = [end for end in ignored if _ends_with((*path, name), end.split("."))]
+            if not matches:
+                kept[name] = without_ignored(item, ignored, (*path, name))
+            elif all(end.startswith(".") and end.endswith(EACH) for end in matches):
+                kept[name] = True
+        return kept
     return answer
 
 
 def _ends_with(path: Sequence[Any], end: Sequence[str]) -> bool:
+    if list(end) == [""]:
+        return not path
     if not path or not end:
         return not end
     if end[-1] in (EACH, path[-1]):

@@ -50,6 +50,10 @@ class Generator(ABC):
         """Return the sources of the `seen` generators in it."""
         return []
 
+    def is_unique(self) -> bool:
+        """Return whether it may generate a value that no other request may have."""
+        return False
+
 
 @dataclass(frozen=True, slots=True)
 class _Seen(Generator):
@@ -72,9 +76,13 @@ class _Seen(Generator):
 @dataclass(frozen=True, slots=True)
 class _Computed(Generator):
     compute: Callable[[Supply], Any]
+    unique: bool = False
 
     def generate(self, supply: Supply) -> Any:
         return self.compute(supply)
+
+    def is_unique(self) -> bool:
+        return self.unique
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +117,9 @@ class _OneOf(Generator):
     def sources(self) -> list[str]:
         return [source for option in self.options for source in option.sources()]
 
+    def is_unique(self) -> bool:
+        return any(option.is_unique() for option in self.options)
+
 
 def seen(source: str) -> Generator:
     """Generate a value from an earlier answer about the same object.
@@ -121,10 +132,10 @@ def seen(source: str) -> Generator:
 def unique(template: str | None = None) -> Generator:
     """Generate a number that no other request has, or a text with that number in place of `{}`."""
     if template is None:
-        return _Computed(lambda supply: next(supply.numbers))
+        return _Computed(lambda supply: next(supply.numbers), unique=True)
     if "{}" not in template:
         raise ValueError(f'unique({template!r}) has no place for the number; use unique("{template}-{{}}")')
-    return _Computed(lambda supply: template.replace("{}", str(next(supply.numbers))))
+    return _Computed(lambda supply: template.replace("{}", str(next(supply.numbers))), unique=True)
 
 
 def as_generator(given: Any) -> Generator:

@@ -160,13 +160,17 @@ def raised_in(function: Callable[..., Any], call: str, error: BaseException) -> 
 @cache
 def _read_class(cls: type[Spec]) -> Definition:
     methods: dict[str, Method] = {}
-    for base in reversed(cls.__mro__):
-        for name, member in vars(base).items():
-            if hasattr(member, "__operation__"):  # an overriding method keeps the declaration
-                try:
-                    methods[name] = _read_method(name, getattr(cls, name), *member.__operation__)
-                except TypeError as error:
-                    raise error_in(member, f"{name}: {error}") from None
+    declared = {
+        name: member
+        for base in reversed(cls.__mro__)
+        for name, member in vars(base).items()
+        if hasattr(member, "__operation__")
+    }
+    for name, member in declared.items():  # an overriding method without a decorator keeps the declaration
+        try:
+            methods[name] = _read_method(name, getattr(cls, name), *member.__operation__)
+        except TypeError as error:
+            raise error_in(member, f"{name}: {error}") from None
     for is_query, decorator in ((False, "@command"), (True, "@query")):
         if not any(method.is_query == is_query for method in methods.values()):
             raise SpecError(f"{cls.__name__} needs at least one {decorator} (docs/reference/spec.md)")

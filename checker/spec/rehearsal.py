@@ -73,16 +73,24 @@ class Rehearsal:
                 kinds[name].update(self._kinds.get(source, self._id_paths))
         return {name: sorted(each) for name, each in kinds.items()}
 
-    def seen_in(self, f: str, result: Any) -> Iterator[tuple[str, Any]]:
-        """Yield the values for `seen` in the server's answer to an `f`, each after its source."""
+    def seen_in(self, f: str, result: Any, *, typed: Collection[str] | None = None) -> Iterator[tuple[str, Any]]:
+        """Yield the values for `seen` in the server's answer to an `f`, each after its source.
+
+        The key "7" of a JSON object may be a text or a number. If other answers can tell which, such a key counts only
+        for the sources in `typed`.
+        """
         for source, places in self._places.items():
+            awaits_type = typed is not None and source not in typed and any(None not in path for _, path in places)
             for path in (path for name, path in places if name == f):
-                yield from ((source, value) for value in values_at(result, path) if value not in self._refusals[source])
+                for value in values_at(result, path):
+                    is_ambiguous = awaits_type and None in path and str(value).removeprefix("-").isdecimal()
+                    if value not in self._refusals[source] and not is_ambiguous:
+                        yield source, value
 
     def free_fields(self, f: str) -> list[str]:
-        """Return the dotted paths at which the answers to an `f` always had `ANY`."""
+        """Return the paths from the top, such as ".jobs.*.age", at which the answers to an `f` always had `ANY`."""
         paths = [path for (name, path), is_free in self._is_free.items() if name == f and is_free and path]
-        return sorted(".".join(step if step and not step.isdecimal() else EACH for step in path) for path in paths)
+        return sorted("".join(f".{step if step and not step.isdecimal() else EACH}" for step in path) for path in paths)
 
     def effects(self, method: Method, arguments: Any) -> tuple[bool, bool]:
         """Return whether a command changes a new object, and whether it changes it again when it is repeated."""

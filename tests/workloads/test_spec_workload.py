@@ -66,7 +66,7 @@ def test_ids_come_from_any_answer_but_not_from_refusals():
         workload.on_answer(0, Invocation(f, 0, {}), "ok", result)
     assert set(sent(workload, "owner", "ticket")) == {7, 8}
     assert [op.value for op in workload.state_queries([0]) if op.f == "owner"] == [{"ticket": 7}, {"ticket": 8}]
-    assert workload.query_rules["owner"].ignore == ("age",)
+    assert workload.query_rules["owner"].ignore == (".age",)
 
 
 def test_a_field_of_a_bodiless_answer_can_be_an_argument():
@@ -155,3 +155,48 @@ def test_a_server_with_one_state_is_ready_only_when_it_answers_a_query():
     requests = ProbeRequests(SimpleNamespace(lacks=()), workload_of(Tickets)(1, 3))
     assert requests.change(1) is None
     assert requests.query().f == "everything"
+
+
+class Counter(Spec, one_state=True):
+    def __init__(self):
+        self.total = 0
+
+    @command(request=unique())
+    def add(self, request):
+        self.total += 1
+
+    @query
+    def total_so_far(self):
+        return self.total
+
+
+def test_a_unique_argument_is_never_sent_twice():
+    workload = workload_of(Counter)(1, 1)
+    lost = next(op for op in workload.requests(0) if op.f == "add")
+    workload.on_answer(0, lost, "info", None)
+    assert lost.value["request"] not in sent(workload, "add", "request")
+    assert workload.recorded_change() != workload.recorded_change()
+
+
+def test_a_numeric_id_that_first_shows_as_a_key_stays_a_number():
+    workload = workload_of(Tickets)(1, 1)
+    for f, result in (("everything", {"7": "a"}), ("buy", 7)):
+        workload.on_answer(0, Invocation(f, 0, {}), "ok", result)
+    assert set(sent(workload, "owner", "ticket")) == {7}
+
+
+def test_probes_avoid_skipped_operations():
+    workload = workload_of(Tickets)(1, 1)
+    workload.skip_operations("clear,everything")
+    assert (workload.recorded_change().f, workload.probe_query(0).f) == ("buy", "receipts")
+
+
+def test_a_subclass_declares_a_query_anew_and_a_local_one_gives_no_ids():
+    class Local(Tickets, one_state=True):
+        @query(local=True, verbose=[True])
+        def everything(self, verbose):
+            return self.sold
+
+    workload = workload_of(Local)(1, 1)
+    workload.on_answer(0, Invocation("everything", 0, {}), "ok", {"x": "a"})
+    assert sent(workload, "owner", "ticket") == []

@@ -64,7 +64,7 @@ class ServerObject:
             value = int(value)
         values.append(value)
 
-    def note_command(self, op: Invocation, *, is_unknown: bool, accumulates: bool) -> None:
+    def note_command(self, op: Invocation, *, is_unknown: bool, accumulates: bool, may_repeat: bool) -> None:
         """Count a command that took effect, or may have."""
         self.commands += 1
         self.unknown += is_unknown
@@ -73,7 +73,7 @@ class ServerObject:
         if is_unknown or self.open:
             self.doubtful.extend([op.value] * 2)
         self.to_repeat = [each for each in self.to_repeat if each != op]
-        if is_unknown and self.is_lasting and not accumulates:
+        if is_unknown and self.is_lasting and may_repeat and not accumulates:
             self.to_repeat.append(op)
 
     def command_share(self, *, is_troubled: bool) -> float:

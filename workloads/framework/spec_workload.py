@@ -47,6 +47,10 @@ class SpecWorkload(Workload):
         self._rehearsal = rehearse(self.definition)
         methods = self.definition.methods.values()
         self._commands = [method for method in methods if not method.is_query]
+        self._unrepeatable = {
+            method.name for method in methods if any(each.is_unique() for each in method.arguments.values())
+        }
+        """A server may take a unique argument for the id of the request, and ignore a second request with it."""
         self._queries = [method for method in methods if method.is_query]
         self._load_queries = [method for method in self._queries if not method.is_local] or self._queries
         self.query_rules = {
@@ -60,6 +64,7 @@ class SpecWorkload(Workload):
         }
         self._lock = threading.Condition()
         self._numbers = itertools.count(1)
+        self._probe_numbers = itertools.count(SPARE_KEYS)
         live = 1 if self.definition.one_state else LIVE_KEYS
         self._live = [ServerObject(key, is_lasting=key == 0) for key in range(live)]
         self._old: list[ServerObject] = []
@@ -90,9 +95,16 @@ class SpecWorkload(Workload):
                 return
             target.answers += 1
             if op.f not in self.reads and self.definition.methods[op.f].has_body:
-                target.note_command(op, is_unknown=outcome == "info", accumulates=op.f in self._rehearsal.accumulating)
-            for source, value in self._rehearsal.seen_in(op.f, result):
-                target.remember(source, value)
+                target.note_command(
+                    op,
+                    is_unknown=outcome == "info",
+                    accumulates=op.f in self._rehearsal.accumulating,
+                    may_repeat=op.f not in self._unrepeatable,
+                )
+            for source, value in self._rehearsal.seen_in(op.f, result, typed=target.seen):
+                # The model skips local queries, so it would not know an id that only such a query has shown.
+                if not self.definition.methods[op.f].is_local or source.partition(".")[0] == op.f:
+                    target.remember(source, value)
             if target in self._live and self._is_worn(target):
                 new = ServerObject(len(self._objects), target.is_lasting)
                 self._objects[new.key] = self._live[self._live.index(target)] = new
@@ -130,11 +142,13 @@ class SpecWorkload(Workload):
         if not self.definition.one_state:
             return None
         changes = self._first_changes(0, 0)
-        return min(changes, key=lambda op: (changes[op][1], not changes[op][0]))
+        return min(changes, key=lambda op: (op.f in self._unrepeatable, changes[op][1], not changes[op][0]))
 
     def probe_query(self, key: Value) -> Invocation | None:
         key = 0 if self.definition.one_state else self._spare(key)
-        return next((op for method in self._load_queries for op in self._examples(method, key, 1)), None)
+        return next(
+            (op for method in self._unless_skipped(self._load_queries) for op in self._examples(method, key, 1)), None
+        )
 
     def explain_unsent(self, history: History) -> dict[str, str]:
         """Return why operations of the load are not in `history`, by their names."""
@@ -250,10 +264,15 @@ class SpecWorkload(Workload):
 
     def _first_changes(self, key: Value, number: int) -> dict[Invocation, tuple[bool, bool]]:
         """Return a request for each command that needs no earlier answer, with its `Rehearsal.effects`."""
-        supply = Supply(stream(self.seed, "probe", number), itertools.count(SPARE_KEYS + number), {})
-        ready = {method: method.generate(supply) for method in self._commands if method.is_ready(supply)}
+        supply = Supply(stream(self.seed, "probe", number), self._probe_numbers, {})
+        possible = self._unless_skipped([method for method in self._commands if method.is_ready(supply)])
+        ready = {method: method.generate(supply) for method in possible}
         with self._lock:
             return {_invocation(each, key, ready[each]): self._rehearsal.effects(each, ready[each]) for each in ready}
+
+    def _unless_skipped(self, methods: Sequence[Method]) -> Sequence[Method]:
+        """Return those that the user has not left out; all if there is no other, because a probe needs one."""
+        return [method for method in methods if method.name not in self.skipped_operations] or methods
 
     @staticmethod
     def _spare(key: Value) -> Value:

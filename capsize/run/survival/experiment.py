@@ -132,7 +132,7 @@ class SurvivalExperiment:
             catch_up_s=self._plan.config.recovery_timeout_s + extra_s,
             local=[f for f, rule in rules.items() if rule.local],
             ordered=[f for f, rule in rules.items() if rule.ordered],
-            ignored=[f"{f}.{name}" for f, rule in rules.items() for name in rule.ignore],
+            ignored=[f"{f}.{name.removeprefix('.')}" for f, rule in rules.items() for name in rule.ignore],
             names=self._commands.names(),
             addresses=sorted(
                 {text for node in cluster.nodes for text in (node.name, node.address, node.advertised_host)}
