@@ -115,7 +115,7 @@ def messages(source: str) -> list[str]:
 
 @pytest.mark.slow
 def test_every_message_of_the_troubleshooting_page_is_in_the_source():
-    paths = [path for folder in ("capsize", "cluster", "nemesis") for path in (ROOT / folder).rglob("*.py")]
+    paths = [path for folder in ("capsize", "checker", "cluster", "nemesis") for path in (ROOT / folder).rglob("*.py")]
     sources = [path.read_text(encoding="utf-8") for path in paths if "templates" not in path.parts]
     quoted = re.findall(r"^### `+ ?(.+?) ?`+$", read("troubleshooting.md"), re.MULTILINE)
     assert len(quoted) == read("troubleshooting.md").count("\n### ") > 0
