@@ -290,19 +290,19 @@ def _bug_reference(stored: JsonObject) -> BugReference | None:
 
 
 def _operation_to_json(op: Operation) -> dict[str, Any]:
-    return {**asdict(op), "value": _with_dicts(op.value), "result": _with_dicts(op.result)}
+    """`value` and `result` have objects as arrays of pairs, as version 1 requires. `objects` has them as they were."""
+    objects = {name: thaw(value) for name, value in (("value", op.value), ("result", op.result)) if _has_object(value)}
+    return {**asdict(op), "objects": objects} if objects else asdict(op)
 
 
-def _with_dicts(value: Any) -> Any:
-    """Return `value` with dicts for its objects, which JSON would otherwise get as arrays of pairs."""
-    if is_object(value):
-        return thaw(value)
-    return tuple(map(_with_dicts, value)) if isinstance(value, tuple) else value
+def _has_object(value: Any) -> bool:
+    return is_object(value) or (isinstance(value, tuple) and any(map(_has_object, value)))
 
 
 def operation_of(stored: JsonObject) -> Operation:
     """Return an operation as `Verdict.to_json` writes it."""
-    key, value, result = (freeze(stored.get(name)) for name in ("key", "value", "result"))
+    objects = stored.child("objects")
+    key, value, result = (freeze(objects.get(name, stored.get(name))) for name in ("key", "value", "result"))
     outcome: Outcome = stored["outcome"] if stored.get("outcome") in OUTCOMES else "info"
     return Operation(
         stored.whole("process") or 0,
