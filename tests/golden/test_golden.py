@@ -64,6 +64,7 @@ def first_screen(page: str) -> str:
 def described(folder: Path) -> str:
     """Return what is pinned of a stored run, without what differs between machines and days."""
     verdict = Verdict.from_json(json.loads((folder / "verdict.json").read_text()))
+    run = {"backend": json.loads((folder / "run.json").read_text())["backend"]}
     write_issue(folder)
     issue = (
         (folder / "issue.md").read_text().partition("\n<details>")[0].partition("\n## ")[0]
@@ -74,7 +75,9 @@ def described(folder: Path) -> str:
         "history": digest(folder / "history.jsonl"),
         "traces": digest(*sorted(folder.glob("nodes/*/trace.jsonl"))),
         "verdict": "\n".join([str(verdict.valid), *(f"{one.name}: {one.because[0]}" for one in verdict.anomalies)]),
-        "terminal": text.render(verdict, workload="kv", seed=0, report=Path("report.html"), repeat="…", folder=folder),
+        "terminal": text.render(
+            verdict, workload="kv", seed=0, report=Path("report.html"), repeat="…", folder=folder, run=run
+        ),
         "issue": issue.strip(),
         "first screen": first_screen((folder / "report.html").read_text()),
     }
