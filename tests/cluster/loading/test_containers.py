@@ -112,7 +112,8 @@ def test_running_containers_of_one_image_are_found_without_compose(
             container.remove(force=True)
         client.images.remove(tag)
     described = tomllib.loads((tmp_path / "capsize-tests" / "system.toml").read_text())
-    assert described["containers"] == sorted(container.name for container in made)
+    # Another test may be running containers of the same image.
+    assert {container.name for container in made} <= set(described["containers"])
 
 
 SAYS = """
