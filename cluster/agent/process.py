@@ -167,6 +167,8 @@ class Process:
 
     def _reap_orphans(self) -> None:
         """Remove the zombies of adopted processes: a start script would take one for a server that still runs."""
+        if sys.platform != "linux":  # only Linux lets a process adopt others
+            return
         with self._lock, contextlib.suppress(ChildProcessError):
             if not self._adopts or os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT) is None:
                 return

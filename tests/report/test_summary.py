@@ -110,7 +110,7 @@ def test_what_was_seen_comes_before_its_proof_the_one_cause_and_the_next_step() 
     lines = render(verdict, workload="kv", seed=1, report=Path("r.html"), repeat="", next_step="go").splitlines()
     assert [each.split()[0] for each in lines] == ["INVALID", "lost-write", "11.000", "✗", "possible", "report", "next"]
     assert "2 acknowledged writes" in lines[0]
-    assert "it went back (1 other" in lines[4]
+    assert "it went back (the report has 1 more" in lines[4]
     assert summary_of(invalid(LOST, diagnosis=causes[1:])).cause is None
 
 

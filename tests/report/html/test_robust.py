@@ -188,7 +188,7 @@ def test_the_report_failing_altogether_leaves_run_and_verdict(
     folder = build(tmp_path, "invalid", pace_s=0.5)
     before = digest(folder)
     (folder / "report.html").write_text("the old one")
-    monkeypatch.setattr(html, "fault_rows", lambda ledger: 1 / 0)
+    monkeypatch.setattr(html, "fault_rows", lambda *arguments: 1 / 0)
     with pytest.raises(ZeroDivisionError):
         write_html(folder)
     assert digest(folder) == before

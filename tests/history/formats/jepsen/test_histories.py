@@ -60,7 +60,7 @@ def is_expected(answer: str, expected: Expected) -> bool:
         (('0 acquire nil -> "token=5"', "0 release nil -> nil", '1 acquire nil -> "token=4"'), "INVALID stale-token"),
         (('0 acquire nil -> "5"', "0 release nil -> nil", '1 acquire nil -> "6"'), "VALID"),
         (('0 acquire nil -> "n1"', "0 release nil -> nil"), ("acquire", "n1", "no fencing token")),
-        (("0 acquire nil -> {:client 1}", "0 release nil -> nil"), ("[[client 1]]", "no fencing token")),
+        (("0 acquire nil -> {:client 1}", "0 release nil -> nil"), ('{"client": 1}', "no fencing token")),
         (("0 acquire nil -> [1 5]", "0 release nil -> nil"), ("[1 5]", "no fencing token")),
         (("0 acquire nil -> nil", "0 release nil -> nil"), ("no acquire", "fencing token")),
     ],
