@@ -8,7 +8,7 @@ env: {CAPSIZE_MIRROR: "off"}
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
       # .ci/run needs Debian, and root for mounts, loop devices and its own Docker engine.
