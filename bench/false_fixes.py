@@ -49,6 +49,8 @@ class Driver:
 
     bugs: Mapping[str, Edit | None]
     edits: Sequence[Edit]
+    options: Sequence[str] = ()
+    """Those of `capsize simulate` that avoid a bug of the unchanged library, which would be found in place of ours."""
 
 
 def values(file: str, prefix: str, old: str, *others: str) -> list[Edit]:
@@ -90,6 +92,7 @@ DRIVERS = {
             *values("src/hello.rs", "ELECTION_TICKS: u64 = ", "10", "8", "12"),
             *values("src/main.rs", "seed: ", "b.seed", "b.seed + 1"),
         ],
+        ["--opt=sync_new_term=true"],  # raft-rs-lone-voter in docs/findings.md
     ),
 }
 
@@ -133,10 +136,10 @@ def capsize(home: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(argv, cwd=home, capture_output=True, text=True, check=False)
 
 
-def make_finding(home: Path, core: str) -> None:
+def make_finding(home: Path, core: str, options: Sequence[str]) -> None:
     """Find the bug, and shrink it into bug.json."""
     for seed in range(1, MAX_SEEDS, BATCH):
-        if capsize(home, "simulate", "--core", core, "--seed", str(seed), "--runs", str(BATCH)).returncode == 1:
+        if capsize(home, "simulate", "--core", core, *options, f"--seed={seed}", f"--runs={BATCH}").returncode == 1:
             capsize(home, "shrink", "store/latest", "--out", "new.json", "--for", TIME_LIMIT).check_returncode()
             (home / "new.json").rename(home / "bug.json")
             return
@@ -152,7 +155,7 @@ def measure(name: str, bug: str, work: Path, done: Collection[str]) -> Iterator[
         if label in done:
             continue
         if not (home / "bug.json").exists():
-            make_finding(home, install(name, bug, None, home))
+            make_finding(home, install(name, bug, None, home), DRIVERS[name].options)
         finding = json.loads((home / "bug.json").read_text())
         install(name, None if edit is None else bug, edit, home)
         (answer,) = json.loads(capsize(home, "replay", "bug.json", "--for", TIME_LIMIT).stdout)["findings"]
