@@ -268,7 +268,7 @@ def _gone(path: Path, result: TrialResult, testbed: SimulatedCore) -> str | None
     if not isinstance(name, str) or not isinstance(then, dict) or result.trial != read_trial(path):
         return None
     why = why_gone(name, result, then, testbed.fingerprint())
-    return None if why is None else f"{name} is {why}"
+    return None if why is None else f"{name} is {why}, at least from this run; `capsize replay` confirms a fix"
 
 
 def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) -> SimulatedCore:

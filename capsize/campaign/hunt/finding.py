@@ -41,6 +41,7 @@ SEARCH_S, SEARCH_RUNS = 600.0, 30
 MAX_FRESH_SEEDS = 400
 """`capsize shrink` can spend more on the rate of a simulated finding."""
 UNTRIED = Tally()
+UNCONFIRMED_FIX = "gone from its own run, but fresh seeds have not confirmed a fix"
 
 
 @dataclass(slots=True)
@@ -113,6 +114,11 @@ class HuntFinding:
         """Whether it counts against the system. If a busy machine can explain its runs, it must reproduce first."""
         is_certain = self.exact or not TIMING_ANOMALIES.issuperset((*self.first.names, *self.other_anomalies))
         return not self.gone and (is_certain or self.confirmed.came_back > 0)
+
+    @property
+    def has_unconfirmed_fix(self) -> bool:
+        """Whether its trial passes now, which a change of timing can also cause."""
+        return self.gone == UNCONFIRMED_FIX
 
     @property
     def status(self) -> str:

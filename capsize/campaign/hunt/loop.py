@@ -131,9 +131,11 @@ class Hunt:
 
     @property
     def exit_code(self) -> int:
-        """1 if there are confirmed findings, 2 if no trial ran or most proved nothing, else 0."""
+        """1 for confirmed findings; 2 if a fix is unconfirmed, no trial ran or most proved nothing; else 0."""
         if self.confirmed:
             return 1
+        if any(finding.has_unconfirmed_fix for finding in self.findings):
+            return 2
         return 0 if self.runs and not self.state.proved_little else 2
 
     def status(self) -> str:
@@ -149,18 +151,18 @@ class Hunt:
         Raises CapsizeError if several trials in a row cannot run.
         """
         self._save()  # so that the same command continues it if it is killed during its first run
+        workers, began_s = workers or InProcess(), time.monotonic() - self.state.seconds
         with interruptible() as interruption:
             interruption.gentle = True
             try:
                 with contextlib.suppress(EndedEarly):
-                    self.triage.recheck()
-                return self._loop(limits, workers or InProcess(), interruption)
+                    self.triage.recheck(began_s + limits.seconds)
+                return self._loop(limits, workers, interruption, began_s)
             finally:
                 with contextlib.suppress(StoreError):
                     self._save()
 
-    def _loop(self, limits: Limits, workers: Workers, interruption: Interruption) -> str:
-        began_s = time.monotonic() - self.state.seconds
+    def _loop(self, limits: Limits, workers: Workers, interruption: Interruption, began_s: float) -> str:
         announced_end = ended_workers = False
         while True:
             self.state.seconds = time.monotonic() - began_s

@@ -10,11 +10,12 @@ from pathlib import Path
 from capsize.campaign.finding.fresh_seeds import MeasureTask
 from capsize.campaign.finding.issue import open_report_with
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.hunt.finding import HuntFinding
+from capsize.campaign.hunt.finding import UNCONFIRMED_FIX, HuntFinding
+from capsize.campaign.hunt.fix_check import check_fix
 from capsize.campaign.hunt.folder import HuntFolder
 from capsize.campaign.hunt.issue import describe_finding, issue_text
 from capsize.campaign.hunt.state import HuntState
-from capsize.campaign.testbeds.fingerprint import GONE, has_other_driver, why_gone
+from capsize.campaign.testbeds.fingerprint import has_other_driver, why_gone
 from capsize.campaign.testbeds.simulated import SimulatedCore
 from capsize.campaign.testbeds.testbed import Testbed
 from capsize.campaign.trial import Trial, TrialResult
@@ -107,22 +108,41 @@ class Triage:
         self._unsaved[finding.folder] = finding
         return finding
 
-    def recheck(self) -> None:
+    def recheck(self, deadline_s: float) -> None:
         """Repeat the simulated findings of earlier sessions: a change of the driver may fix one, or bring it back."""
-        for finding in self.findings:
-            testbed = self._testbed_of(finding)
-            fingerprint = testbed.fingerprint()
-            if fingerprint is None:
-                continue
-            if has_other_driver(finding.found_with, fingerprint):
-                self._of_other_driver.add(finding.folder)
-            finding.gone = why_gone(finding.name, testbed.execute(finding.best.trial), finding.found_with, fingerprint)
-            if finding.gone or (finding.run(finding.best) / store.REPORT).exists():
-                self._write_up(finding)
-            else:
-                self._store_run_and_write_up(finding)
-            if finding.gone:
-                self._log(f"gone      {finding.name} is {finding.gone}")
+        failures: list[TrialResult] = []
+        try:
+            for finding in self.findings:
+                testbed = self._testbed_of(finding)
+                if not isinstance(testbed, SimulatedCore):
+                    continue
+                why = self._repeat_exactly(finding, testbed)
+                if why is not None and finding.has_unconfirmed_fix:
+                    self._log(f"confirm   {finding.name}: its run passes now; trying fresh seeds")
+                    answer = check_fix(finding, testbed, deadline_s)
+                    if isinstance(answer, TrialResult):
+                        failures.append(answer)
+                        continue
+                    finding.gone = why if answer else UNCONFIRMED_FIX
+                    self._write_up(finding)
+                if finding.gone:
+                    self._log(f"gone      {finding.name} is {finding.gone}")
+        finally:
+            for result in failures:  # only now, because they replace findings
+                self.add(result, self._state.runs)
+
+    def _repeat_exactly(self, finding: HuntFinding, testbed: SimulatedCore) -> str | None:
+        """Repeat the smallest trial; if it passes, return what has changed."""
+        fingerprint = testbed.fingerprint()
+        if has_other_driver(finding.found_with, fingerprint):
+            self._of_other_driver.add(finding.folder)
+        why = why_gone(finding.name, testbed.execute(finding.best.trial), finding.found_with, fingerprint)
+        finding.gone = None if why is None else finding.gone or UNCONFIRMED_FIX
+        if finding.gone or (finding.run(finding.best) / store.REPORT).exists():
+            self._write_up(finding)
+        else:
+            self._store_run_and_write_up(finding)
+        return why
 
     def next_repetition(self, busy: Collection[Path], *, ending: bool) -> Repetition | None:
         """Return the next repetition of a finding whose folder is not in `busy`; None if no finding needs one.
@@ -180,7 +200,7 @@ class Triage:
         if result is not None:
             self._log(f"smaller   {finding.name}: {result.trial.size}")
         elif has_other_driver(finding.found_with, self._fingerprint(finding.first.trial)):
-            finding.gone = GONE
+            finding.gone = UNCONFIRMED_FIX
         self._store_run_and_write_up(finding)
 
     def save(self) -> None:

@@ -317,5 +317,5 @@ def as_data(hunt: Hunt, ended: str, repeat: str) -> dict[str, Any]:
             }
             for finding in hunt.confirmed
         ],
-        "gone": [finding.name for finding in hunt.findings if finding.gone],
+        "gone": [finding.name for finding in hunt.findings if finding.gone and not finding.has_unconfirmed_fix],
     }

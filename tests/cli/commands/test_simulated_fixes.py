@@ -22,8 +22,15 @@ pytestmark = pytest.mark.slow
 PRIMARY = (Path(__file__).parents[2] / "fakes" / "primary_core.py").read_text()
 SOUND = PRIMARY.replace('["", "no-sync", "clock", "panic", "exit"]', '[""]')
 BROKEN = SOUND.replace("return [[], old]", "return [[], -7]")
+REFUSES_READS = BROKEN.replace('"ok", result', '"fail" if request[1] == "read" else "ok", result')
 DRIVER = "python3 main.py"
 SHRINK = ["shrink", "store/latest", "--out", "tests/", "--workers", "1"]
+
+
+def broken_except_with(seed):
+    first = random.Random(f"{seed} 1 1").getrandbits(32)  # what n1 gets at its first boot
+    source = SOUND.replace("self.data, self.done =", "self.seed = boot['seed']; self.data, self.done =")
+    return source.replace("return [[], old]", f"return [[], old if self.seed == {first} else -7]")
 
 
 def simulate(seed):
@@ -75,15 +82,13 @@ def test_a_bug_that_has_only_moved_to_other_seeds_is_found(path, has_rate):
         data = json.loads(path.read_text()) | {"version": 1, "came_back": 1, "tries": 1}
         del data["unshrunk"]
         path.write_text(json.dumps(data))
-    first = random.Random("1 1 1").getrandbits(32)  # what n1 gets at its first boot with seed 1
-    moved = SOUND.replace("self.data, self.done =", "self.seed = boot['seed']; self.data, self.done =")
-    answer = replay_with(moved.replace("return [[], old]", f"return [[], old if self.seed == {first} else -7]"))
+    answer = replay_with(broken_except_with(1))
     assert answer.reproduced
     assert json.loads((answer.folder / "trial.json").read_text())["seed"] != 1
 
 
 def test_a_driver_that_refuses_all_reads_is_not_fixed(path):
-    answer = replay_with(BROKEN.replace('"ok", result', '"fail" if request[1] == "read" else "ok", result'))
+    answer = replay_with(REFUSES_READS)
     assert (answer.is_valid, answer.clean_runs) == (False, 0)
 
 
@@ -114,9 +119,30 @@ def test_a_second_shrink_continues_and_loses_nothing(path):
     assert path.read_text() == text
 
 
-def test_a_hunt_measures_the_rate_of_its_simulated_finding(path):
+def hunt_with(source, seconds=600):
+    """Start a hunt, or continue it without any further run."""
+    close_drivers()
+    Path("primary.py").write_text(source)
     hunt = Hunt(Path("hunt"), simulated_testbed(DRIVER, faults=[], nodes=1, operations=40), seed=1, asked={})
-    hunt.run(Limits(600, runs=6))
+    hunt.run(Limits(seconds, runs=6))
+    return hunt
+
+
+def test_a_continued_hunt_finds_a_bug_that_has_only_moved_to_other_seeds(path):
+    seed = hunt_with(BROKEN).findings[0].best.trial.seed
+    (finding,) = hunt_with(broken_except_with(seed)).confirmed
+    assert finding.best.trial.seed != seed
+
+
+def test_a_continued_hunt_is_unknown_until_fresh_seeds_confirm_the_fix(path):
+    hunt_with(BROKEN)
+    assert hunt_with(SOUND, seconds=0).exit_code == 2
+    assert hunt_with(REFUSES_READS).exit_code != 0
+    assert hunt_with(SOUND).exit_code == 0
+
+
+def test_a_hunt_measures_the_rate_of_its_simulated_finding(path):
+    hunt = hunt_with(BROKEN)
     finding = read_finding(hunt.findings[0].folder)
     assert finding.tally.came_back >= 8
     assert finding.scenario.unshrunk.name == hunt.findings[0].first.trial.name
