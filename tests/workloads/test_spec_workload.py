@@ -191,6 +191,12 @@ def test_probes_avoid_skipped_operations():
     assert (workload.recorded_change().f, workload.probe_query(0).f) == ("buy", "receipts")
 
 
+def test_a_skipped_query_is_not_sent_after_the_load():
+    workload = workload_of(Tickets)(1, 1)
+    workload.skip_operations("everything")
+    assert [op.f for op in (*workload.final_reads([0]), *workload.state_queries([0]))] == ["receipts"] * 2
+
+
 def test_a_subclass_declares_a_query_anew_and_a_local_one_gives_no_ids():
     class Local(Tickets, one_state=True):
         @query(local=True, verbose=[True])

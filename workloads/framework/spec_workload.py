@@ -123,13 +123,14 @@ class SpecWorkload(Workload):
         return [
             op
             for key in keys
-            for method in self._load_queries
+            for method in self._unless_skipped(self._load_queries)
             for op in self._examples(method, key, MAX_STATE_QUERIES if key == 0 else MAX_FINAL_READS)
         ]
 
     def state_queries(self, keys: Iterable[Value]) -> list[Invocation]:
         keys = [0] if self.definition.one_state else keys
-        return [op for key in keys for each in self._queries for op in self._examples(each, key, MAX_STATE_QUERIES)]
+        queries = self._unless_skipped(self._queries)
+        return [op for key in keys for each in queries for op in self._examples(each, key, MAX_STATE_QUERIES)]
 
     def probe_change(self, key: str, number: int) -> Invocation | None:
         if self.definition.one_state:
@@ -271,7 +272,7 @@ class SpecWorkload(Workload):
             return {_invocation(each, key, ready[each]): self._rehearsal.effects(each, ready[each]) for each in ready}
 
     def _unless_skipped(self, methods: Sequence[Method]) -> Sequence[Method]:
-        """Return those that the user has not left out; all if there is no other, because a probe needs one."""
+        """Return those that the user has not left out; all if there is no other, because probes and checks need one."""
         return [method for method in methods if method.name not in self.skipped_operations] or methods
 
     @staticmethod
