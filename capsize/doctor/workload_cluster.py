@@ -31,7 +31,7 @@ from capsize.run.survival.experiment import FIRST_WATCH_S
 from capsize.workloads import Workload
 
 SAMPLE = 1000
-"""So many requests of a workload show its keys and its kinds of commands."""
+"""This many requests of a workload show its keys and its kinds of commands."""
 FIRST_KEY = 1_000_000
 MAX_QUERIES = 8
 COMMANDS = (1, 3, 10, 30)

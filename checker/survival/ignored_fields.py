@@ -24,7 +24,7 @@ MIN_TIME = 10**9
 RESTLESS = 3
 """A field that changes this often on one idle node changes by itself. Fewer changes may be a node that catches up."""
 MIN_NODES = MIN_OBJECTS = 3
-"""So many are needed to see that a value depends on the node alone."""
+"""This many are needed to see that a value depends on the node alone."""
 
 
 class Why(StrEnum):

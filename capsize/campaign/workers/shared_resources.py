@@ -69,7 +69,7 @@ def _processes_of_nodes(run: RunManifest) -> Iterator[psutil.Process]:
 
 
 def _changed_files(process: psutil.Process, folders: tuple[str, ...]) -> Iterator[str]:
-    """Yield the files that have changed since a server started, at the paths that it is told about.
+    """Yield the files that have changed since a server started, at the paths in its configuration.
 
     No sample sees a file open that is only written for a moment, or replaced by a rename.
     """

@@ -1,4 +1,4 @@
-"""Sorts the containers of a Compose project into roles, by their names, their programs and whom they use."""
+"""Sorts the containers of a Compose project into roles, by their names, their programs and their dependencies."""
 
 from __future__ import annotations
 

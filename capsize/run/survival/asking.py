@@ -18,7 +18,7 @@ from capsize.history.operation import Invocation, freeze, thaw
 from capsize.run.clients.worker import error_text
 
 MAX_FAILURES = 3
-"""After so many requests in a row without any response, a node is asked again only in the next round."""
+"""After this many requests in a row without any response, a node is asked again only in the next round."""
 STATUS_FIELDS = ("term", "commit_index", "applied_index", "last_index")
 
 

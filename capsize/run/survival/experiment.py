@@ -35,7 +35,7 @@ MIN_PAUSE_S, MAX_PAUSE_S = 0.3, 2.0
 MAX_CONTROL_S = 120.0
 MAX_CONTROL_OBJECTS = 8
 ASSESS_EVERY = 10
-"""A control is assessed only after so many rounds, because each assessment reads all of them."""
+"""A control is assessed only after this many rounds, because each assessment reads all of them."""
 REPEATS = 2
 """How often a step is taken again if a late command can explain its change."""
 
