@@ -89,6 +89,8 @@ def _check_elections(evidence: Evidence) -> list[Verdict]:
         return [_skip_elections("the nodes' logs show no election of one cluster")]
     if offset_ns is None or origin_ns is None:
         return [_remove_times(verdict)]
+    if not all(event.get("mono") for anomaly in verdict.anomalies for event in anomaly.events):
+        verdict = _remove_times(verdict)  # a line of the proof has no readable timestamp
     if evidence.disks and evidence.run.get("durable") is True:
         return [verdict, check_votes(traces, evidence.disks, origin_ns)]
     return [verdict]

@@ -59,6 +59,15 @@ def test_only_a_node_that_capsize_removed_may_start_with_an_empty_disk(
     assert [anomaly.name for anomaly in anomalies] == found
 
 
+def test_a_log_without_timestamps_gives_its_anomaly_no_time(tmp_path, monkeypatch):
+    start = "newRaft a2 [peers: [], term: 0, commit: 0, applied: 0, lastindex: 0, lastterm: 0]"
+    monkeypatch.setitem(LOGS, "n2", ((1, start), *LOGS["n2"], (90, start)))
+    assert "at_s" in judged(tmp_path)["raft-invariants"].anomalies[0].details
+    (tmp_path / "nodes/n2/node.log").write_text("".join(f"INFO: {text}\n" for _, text in LOGS["n2"]))
+    (anomaly,) = check_invariants(Evidence(tmp_path, RUN))[0].anomalies
+    assert "at_s" not in anomaly.details
+
+
 def test_logs_that_show_no_election_say_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for node in LOGS:
         monkeypatch.setitem(LOGS, node, ((1, "only warnings are logged"),))
