@@ -29,3 +29,6 @@ def test_a_library_is_valid(name: str, tmp_path: Path) -> None:
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=280, check=False)
     expect_exit(done.returncode, 0, done.stdout + done.stderr)
     assert done.stdout.split()[:1] == ["VALID"], done.stdout + done.stderr
+    if name == "hashicorp-raft":  # without an address for each candidate, nodes vote twice
+        logs = "".join(path.read_text() for path in tmp_path.glob("store/latest/nodes/*/node.log"))
+        assert "last-leader-addr=n" in logs

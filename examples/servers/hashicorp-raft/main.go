@@ -217,7 +217,9 @@ func main() {
 	config.LocalID = raft.ServerID(*name)
 	config.SnapshotThreshold, config.TrailingLogs = *snapshots, *snapshots
 	config.SnapshotInterval = 5 * time.Second // how often it looks whether there are as many
-	peers := Peers{}
+	// The library also asks for this node's own address, and voters remember a candidate by it.
+	// With an empty one, they would vote twice in a term.
+	peers := Peers{config.LocalID: raft.ServerAddress(*name)}
 	members := raft.Configuration{Servers: []raft.Server{{ID: config.LocalID, Address: raft.ServerAddress(*name)}}}
 	for _, word := range flag.Args() { // name=host:port, one for each other node
 		peer, address, _ := strings.Cut(word, "=")

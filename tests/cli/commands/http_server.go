@@ -37,7 +37,10 @@ func (s *store) Restore(io.ReadCloser) error         { return nil }
 type addresses map[string]string
 
 func (a addresses) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	return raft.ServerAddress(a[string(id)]), nil
+	if address, found := a[string(id)]; found {
+		return raft.ServerAddress(address), nil
+	}
+	return raft.ServerAddress(id), nil // this node itself: voters remember a candidate by its address
 }
 
 func main() {
