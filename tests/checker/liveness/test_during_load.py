@@ -42,6 +42,8 @@ CASES = {
     "node": (CUT + SERVING + N3, "node-stalled n3"),
     "node, beside good probes of another": (CUT + probes(["n2"], 5, 20, outcome="ok") + N3, "node-stalled n3"),
     "node that served between its failures": (SERVING + N3[:2] + writes(["n3"], 2, 6) + writes(["n3"], 9, 10), "note"),
+    "node that failed only before it served": (SERVING + probes(["n3"], 0, 1) + writes(["n3"], 1, 2), "valid"),
+    "node that only says that it does not lead": (SERVING + probes(["n3"], 20, 21, not_leader=True), "valid"),
     "node while the cluster paused": (CUT + writes(["n2"], 0, 10) + writes(["n2"], 15, 30) + N3, "note"),
     "node in a partial partition": (PARTIAL + SERVING + N3, "valid"),
     "node that says at times that it does not lead": (

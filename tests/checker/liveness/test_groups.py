@@ -106,6 +106,15 @@ def test_a_key_among_several_groups_gets_the_time_for_elections():
     assert (anomaly.name, anomaly.details["group"]) == ("key-stalled", "g1")
 
 
+@pytest.mark.parametrize(("down", "valid"), [(["n4"], False), (["n4", "n5"], "unknown")])
+def test_a_key_on_running_nodes_is_owed_only_if_every_group_has_a_quorum(down, valid):
+    duty = {"f": "write", "key": 1}
+    last = changed(probes(NODES[:3], 31, 65, final=True, duty=duty), f="key-probe") + vitals(40, 50, down=down)
+    last += line("unserved", 66, **duty, since_ns=31 * S, is_certain=True) + line("duties", 66)
+    assert judged(layout(), last, nodes=NODES).valid == valid
+    assert judged(last, nodes=NODES).valid is False
+
+
 @pytest.mark.parametrize(
     "left", [line("duties", 40, group="g1", left=2), line("liveness-mode", 9, group="g1", outcome="stalled")]
 )

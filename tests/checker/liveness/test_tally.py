@@ -102,3 +102,10 @@ def test_a_long_pause_between_probes_interrupts_the_service(second_ns, since_ns)
     for now_ns in (100, second_ns):
         tally.add("n1", "ok", now_ns, None, not_leader=False)
     assert (tally.serving_since_ns, tally.last_request) == (since_ns, None)
+
+
+def test_the_load_is_unserved_since_its_own_first_failure():
+    tally = tally_of(("n1", 0, "ok"))
+    tally.add("n1", "fail", 2, None, not_leader=False)
+    assert tally.unserved_since_ns is None
+    assert tally_of(("n1", 0, "ok"), ("n1", 0, "fail"), ("n2", 0, "fail")).unserved_since_ns == 2
