@@ -68,6 +68,8 @@ class HuntFinding:
     """The fingerprint of a simulated testbed."""
     gone: str | None = None
     """Why its trial no longer shows it, if it does not."""
+    has_unconfirmed_fix: bool = field(default=False, kw_only=True)
+    """Whether it is only gone from its own trial, which a change of timing can also cause."""
     other_evidence: dict[str, str] = field(default_factory=dict[str, str], kw_only=True)
     """The first stored run of each of `other_anomalies`. It is kept, because it may show another bug."""
     _search: Search | None = field(default=None, init=False, compare=False)
@@ -116,11 +118,6 @@ class HuntFinding:
         return not self.gone and (is_certain or self.confirmed.came_back > 0)
 
     @property
-    def has_unconfirmed_fix(self) -> bool:
-        """Whether its trial passes now, which a change of timing can also cause."""
-        return self.gone == UNCONFIRMED_FIX
-
-    @property
     def status(self) -> str:
         """How often it reproduced, in a few words."""
         if self.gone:
@@ -138,6 +135,11 @@ class HuntFinding:
         """Add to the rate of a simulated finding."""
         assert self.finding is not None
         self.finding = replace(self.finding, tally=self.tally + tally)
+
+    def record_pass(self) -> None:
+        """Note that its trial no longer shows it. A fix that is already confirmed stays so."""
+        if not self.gone:
+            self.gone, self.has_unconfirmed_fix = UNCONFIRMED_FIX, True
 
     def record_smallest(self, result: TrialResult | None) -> None:
         """Save the smallest result that the testbed found by itself; None: the finding did not reproduce."""
@@ -227,6 +229,7 @@ class HuntFinding:
             "open": self.open,
             "found_with": dict(self.found_with),
             "gone": self.gone or "",
+            "unconfirmed_fix": self.has_unconfirmed_fix,
             "confirmed": [self.confirmed.came_back, self.confirmed.tries],
             "tally": [self.tally.came_back, self.tally.tries],  # only for programs that read this file
             "first": self.first.to_json(),
@@ -253,4 +256,5 @@ class HuntFinding:
             sentence=data.get("sentence", ""),
             found_with=data.get("found_with", {}),
             gone=data.get("gone") or None,
+            has_unconfirmed_fix=data.get("unconfirmed_fix", False),
         )

@@ -151,13 +151,13 @@ class Hunt:
         Raises CapsizeError if several trials in a row cannot run.
         """
         self._save()  # so that the same command continues it if it is killed during its first run
-        workers, began_s = workers or InProcess(), time.monotonic() - self.state.seconds
+        began_s = time.monotonic() - self.state.seconds
         with interruptible() as interruption:
             interruption.gentle = True
             try:
                 with contextlib.suppress(EndedEarly):
                     self.triage.recheck(began_s + limits.seconds)
-                return self._loop(limits, workers, interruption, began_s)
+                return self._loop(limits, workers or InProcess(), interruption, began_s)
             finally:
                 with contextlib.suppress(StoreError):
                     self._save()

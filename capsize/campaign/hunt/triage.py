@@ -10,7 +10,7 @@ from pathlib import Path
 from capsize.campaign.finding.fresh_seeds import MeasureTask
 from capsize.campaign.finding.issue import open_report_with
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.hunt.finding import UNCONFIRMED_FIX, HuntFinding
+from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.fix_check import check_fix
 from capsize.campaign.hunt.folder import HuntFolder
 from capsize.campaign.hunt.issue import describe_finding, issue_text
@@ -117,14 +117,15 @@ class Triage:
                 if not isinstance(testbed, SimulatedCore):
                     continue
                 why = self._repeat_exactly(finding, testbed)
-                if why is not None and finding.has_unconfirmed_fix:
+                if finding.has_unconfirmed_fix:
                     self._log(f"confirm   {finding.name}: its run passes now; trying fresh seeds")
                     answer = check_fix(finding, testbed, deadline_s)
                     if isinstance(answer, TrialResult):
                         failures.append(answer)
                         continue
-                    finding.gone = why if answer else UNCONFIRMED_FIX
-                    self._write_up(finding)
+                    if answer:
+                        finding.gone, finding.has_unconfirmed_fix = why, False
+                        self._write_up(finding)
                 if finding.gone:
                     self._log(f"gone      {finding.name} is {finding.gone}")
         finally:
@@ -137,7 +138,10 @@ class Triage:
         if has_other_driver(finding.found_with, fingerprint):
             self._of_other_driver.add(finding.folder)
         why = why_gone(finding.name, testbed.execute(finding.best.trial), finding.found_with, fingerprint)
-        finding.gone = None if why is None else finding.gone or UNCONFIRMED_FIX
+        if why is None:
+            finding.gone, finding.has_unconfirmed_fix = None, False
+        else:
+            finding.record_pass()
         if finding.gone or (finding.run(finding.best) / store.REPORT).exists():
             self._write_up(finding)
         else:
@@ -200,7 +204,7 @@ class Triage:
         if result is not None:
             self._log(f"smaller   {finding.name}: {result.trial.size}")
         elif has_other_driver(finding.found_with, self._fingerprint(finding.first.trial)):
-            finding.gone = UNCONFIRMED_FIX
+            finding.record_pass()
         self._store_run_and_write_up(finding)
 
     def save(self) -> None:
