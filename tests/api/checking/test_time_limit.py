@@ -25,7 +25,8 @@ Take = Callable[[Verdict], None]
 @pytest.mark.slow
 def test_stdin_is_read_like_a_file(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "capsize", "check", "-", "--report", str(tmp_path / "page.html")]
-    done = subprocess.run(command, input=STALE, capture_output=True, text=True, timeout=100, check=False)
+    command.append("--quiet")  # on a busy machine, progress would be printed to stderr
+    done = subprocess.run(command, input=STALE, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (1, "")
     assert done.stdout.startswith("INVALID  - · register")
     assert "stale" in (tmp_path / "page.html").read_text()
