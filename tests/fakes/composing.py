@@ -61,11 +61,14 @@ def log_with(node, text, times=1):
     return read()
 
 
-def run_valid(path, faults, *flags):
+def run_valid(path, faults, *flags, schedule=None):
     """Make a run in the current folder. It must be valid, and each of these faults must land."""
     argv = [sys.executable, "-m", "capsize", "run", f"--system={path}", "--backend=docker", "--seed=1", "--rate=30"]
-    argv += [f"--faults={','.join(faults)}", "--mix=turns", "--fault-interval=3", "--fault-duration=1-2", *flags]
-    done = subprocess.run(argv, capture_output=True, text=True, check=False)
+    if schedule is None:
+        argv += [f"--faults={','.join(faults)}", "--mix=turns", "--fault-interval=3", "--fault-duration=1-2"]
+    else:
+        argv.append(f"--schedule={schedule}")
+    done = subprocess.run([*argv, *flags], capture_output=True, text=True, check=False)
     expect_exit(done.returncode, 0, done.stdout + done.stderr)
     injected = json.loads(Path("store/latest/verdict.json").read_text())["figures"]["health"]["faults"]
     if not all(injected.get(fault, {}).get("landed") for fault in faults):

@@ -21,6 +21,8 @@ pytestmark = [
 SYSTEMS = Path(__file__).with_name("systems")
 TOML = Path("capsize-tests/system.toml")
 FAULTS = ("kill", "partition", "pause-disk")
+SCHEDULE = SYSTEMS / "kill-first.json"
+"""Kills a node that is up to date: ZooKeeper may not start again if it is killed while it syncs (ZOOKEEPER-2354)."""
 
 
 def output_of(*argv, cwd=None):
@@ -74,4 +76,5 @@ def make_nats():
 def test_a_system_survives_kills_partitions_and_paused_disks(make, tmp_path, monkeypatch):
     monkeypatch.chdir(shutil.copytree(SYSTEMS / make.__name__.removeprefix("make_"), tmp_path / "shop"))
     make()
-    run_valid(TOML, FAULTS, "--time-limit=20", "--ignore=jetstream-leader-reads")  # a published bug of NATS
+    published_bug_of_nats = "--ignore=jetstream-leader-reads"
+    run_valid(TOML, FAULTS, "--time-limit=20", published_bug_of_nats, schedule=SCHEDULE)
