@@ -37,6 +37,7 @@ from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.clients.pool import ClientPool
+from capsize.run.clients.warm_up import warm_up_programs
 from capsize.run.final_members import ask_members, record_members
 from capsize.run.group_probes import GroupProbes
 from capsize.run.interrupts import Interruption
@@ -130,6 +131,7 @@ class ClusterSession:
             self._stack.callback(self._remove_cluster)
             self._plan_for_backend(created.why)
             self._start_cluster()
+            warm_up_programs(self.plan, self.cluster)
             self._start_recording()
         except BaseException as error:
             logger.error("%s", error)

@@ -30,6 +30,16 @@ FAILING_FROM = 2
 GroupOf = Callable[[Value], str | None]
 
 
+def client_settings(
+    workload: Workload, nodes: Sequence[str], timeout_s: float, election_s: float
+) -> list[tuple[str, float]]:
+    """Return the node and the timeout of each client of a load."""
+    return [
+        (nodes[thread % len(nodes)], timeout_s + election_s if workload.is_patient(thread) else timeout_s)
+        for thread in range(workload.threads)
+    ]
+
+
 class Load:
     """All client threads of a workload. Call `start`, `stop`, `read_finally`, `close`, in this order.
 
@@ -61,15 +71,15 @@ class Load:
         self._ending = threading.Event()
         self._workers = [
             Worker(
-                self.nodes[thread % len(self.nodes)],
+                node,
                 processes=processes,
                 make=make,
                 recorder=recorder,
                 reads=workload.reads,
                 clock=clock,
-                timeout_s=timeout_s + election_s if workload.is_patient(thread) else timeout_s,
+                timeout_s=own_timeout_s,
             )
-            for thread in range(workload.threads)
+            for node, own_timeout_s in client_settings(workload, nodes, timeout_s, election_s)
         ]
         self._requests = requests or [workload.load_requests(thread) for thread in range(workload.threads)]
         self._pace = Pace(workload.seed, workload.threads, rate, clock.now_ns())

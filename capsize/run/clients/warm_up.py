@@ -1,0 +1,61 @@
+"""Starts the reusable client programs of a load before the run's clock does.
+
+Ten JVMs that start together can occupy a small machine for longer than the cluster may go without a write.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+from collections.abc import Iterator
+from functools import partial
+from itertools import islice
+
+from capsize.cluster.client import Client, in_background
+from capsize.cluster.cluster import READY_PROCESS, Cluster
+from capsize.cluster.protocols.json_lines import NotKnown
+from capsize.cluster.protocols.program_pool import PooledClient
+from capsize.errors import DefiniteError
+from capsize.history.operation import Invocation
+from capsize.run.clients.load import client_settings
+from capsize.run.plan.planner import RunPlan
+
+log = logging.getLogger(__name__)
+
+
+def warm_up_programs(plan: RunPlan, cluster: Cluster) -> None:
+    """Leave a running program in the system's pool for each client of the load, if its programs can be reused."""
+    try:
+        with contextlib.ExitStack() as in_use:  # until all run, or the next client would take the same program
+            _start(_pooled_clients(plan, cluster, in_use), cluster)
+    except Exception:  # a client may raise anything; the load tries again, and records the error
+        log.debug("not all client programs could be started before the load", exc_info=True)
+
+
+def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStack) -> Iterator[Client]:
+    nodes = [node.name for node in cluster.client_nodes]
+    for node, timeout_s in client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s):
+        client = plan.system.client(cluster.node(node), READY_PROCESS)
+        if not isinstance(client, PooledClient):
+            return
+        client.timeout_s = timeout_s
+        in_use.callback(client.close)
+        yield client
+
+
+def _start(clients: Iterator[Client], cluster: Cluster) -> None:
+    while batch := list(islice(clients, os.cpu_count() or 1)):
+        query = cluster.probe_requests.query()
+        for task in [in_background("warm-up", partial(_warm_up, client, query)) for client in batch]:
+            task.result()
+
+
+def _warm_up(client: Client, query: Invocation | None) -> None:
+    """Open the client, and send the query: many libraries load their code and connect only for the first request."""
+    with contextlib.suppress(DefiniteError):  # the program runs, but this node refuses it
+        client.open()
+        if query is not None:
+            client.timeout_s += client.start_s
+            with contextlib.suppress(NotKnown):
+                client.invoke(query)

@@ -1,0 +1,63 @@
+"""Client programs that can be reused are running, and have served a query, when the load begins."""
+
+import sys
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from capsize.cluster.protocols.json_lines import ProgramClient
+from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
+from capsize.history.operation import Invocation
+from capsize.run.clients.warm_up import warm_up_programs
+
+PROGRAM = """
+import json, sys
+seen = []
+for line in sys.stdin:
+    request = json.loads(line)
+    outcome = sys.argv[1] if request["f"] == "read" else "ok"
+    print(json.dumps({"id": request["id"], "type": outcome, "result": seen}), flush=True)
+    seen.append(request["f"])
+"""
+
+
+def warm_up(make_client):
+    """Warm up four clients on two nodes. The first one is patient."""
+    system = SimpleNamespace(election_s=30.0, client=lambda node, process: make_client(node))
+    workload = SimpleNamespace(threads=4, is_patient=lambda thread: thread == 0)
+    cluster = SimpleNamespace(
+        client_nodes=[SimpleNamespace(name="n1"), SimpleNamespace(name="n2")],
+        node=lambda name: name,
+        probe_requests=SimpleNamespace(query=lambda: Invocation("read", "spare")),
+    )
+    warm_up_programs(SimpleNamespace(system=system, workload=workload, config=SimpleNamespace(timeout_s=60.0)), cluster)
+
+
+@pytest.mark.parametrize("outcome", ["ok", "fail", "info"])
+def test_each_client_of_the_load_finds_a_program_that_has_served_one_query(outcome, request):
+    pool = ProgramPool()
+
+    def make_client(node):
+        return PooledClient(pool, ProgramClient([sys.executable, "-IS", "-c", PROGRAM, outcome, node]))
+
+    warm_up(make_client)
+    for node, timeout_s in (("n1", 90.0), ("n2", 60.0), ("n1", 60.0), ("n2", 60.0)):
+        client = make_client(node)
+        client.timeout_s = timeout_s
+        client.open()
+        request.addfinalizer(client._program.close)
+        assert client.request("seen") == ["open", "read", "open"]
+
+
+def test_other_clients_are_not_opened():
+    client = Mock()
+    warm_up(lambda node: client)
+    assert client.mock_calls == []
+
+
+def test_a_program_that_does_not_start_ends_the_warm_up_but_not_the_run(monkeypatch):
+    monkeypatch.setattr("os.cpu_count", lambda: 1)
+    make_client = Mock(return_value=PooledClient(ProgramPool(), ProgramClient(["no-such-client-program"])))
+    warm_up(make_client)
+    assert make_client.call_count == 1
