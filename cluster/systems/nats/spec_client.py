@@ -44,11 +44,8 @@ class StreamsClient(Client):
         self._bucket.close()
 
     def invoke(self, op: Invocation) -> Reply:
-        arguments = thaw(op.value)
-        if "stream" in arguments:
-            arguments["stream"] = PREFIX + arguments["stream"]
         try:
-            result = getattr(self, op.f)(**arguments)
+            result = getattr(self, op.f)(f"{PREFIX}{op.key}", **thaw(op.value))
         except _Refused as refusal:
             result = {"error": str(refusal)}
         return Reply(freeze(result), {"asked": self._bucket.node.name})
@@ -101,9 +98,8 @@ class StreamsClient(Client):
             self._connection().publish(message.answer_to, reply.encode(), None)
         return message.payload.decode()
 
-    def stream_names(self) -> list[str]:
-        names = self._api("STREAM.NAMES")["streams"] or ()
-        return sorted(name.removeprefix(PREFIX) for name in names if name.startswith(PREFIX))
+    def is_listed(self, stream: str) -> bool:
+        return stream in (self._api("STREAM.NAMES", subject=f"{stream}.*")["streams"] or ())
 
     def stream_info(self, stream: str) -> dict[str, object]:
         return _stream_state(self._api(f"STREAM.INFO.{stream}", subjects_filter=">"))

@@ -97,7 +97,7 @@ def delete_stream(**error):
     message = Message(0, {}, json.dumps({"error": error}).encode())
     connection = SimpleNamespace(tcp=SimpleNamespace(), request=lambda *_: message)
     client = StreamsClient(SimpleNamespace(node=NODE, connection=connection), set(), is_everywhere=True)
-    return thaw(client.invoke(Invocation("delete_stream", 0, {"stream": "a"})).result)
+    return thaw(client.invoke(Invocation("delete_stream", 0, {})).result)
 
 
 def test_a_refusal_of_jetstream_is_an_answer_unless_it_is_unavailable():
