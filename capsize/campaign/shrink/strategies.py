@@ -46,8 +46,8 @@ class Strategies:
         return chain(
             self._open(),
             self._confirm_contenders(),
-            self._race_without_faults(),
             self._change_workload(),
+            self._race_without_faults(),
             self._find_faults(),
             self._simplify(),
             self._speed_up(),
@@ -72,12 +72,12 @@ class Strategies:
     def _race_without_faults(self) -> Wishes:
         """If the first loops of faults show nothing, the bug may be a race that the short try was too short for."""
         seen_s = self.first.outcome.seen_s
-        if seen_s is not None and self.turn >= WIDE_EVERY and not (self._is_small and self._is_reliable):
+        if seen_s is not None and self.turn >= WIDE_EVERY and not self._has_good_leader:
             yield moves.under_load_alone(self.original, seen_s), 1
 
     def _change_workload(self) -> Wishes:
         """While nothing small fails reliably, try one workload after the other without faults, which is cheap."""
-        if self._is_small and self._is_reliable:
+        if self._has_good_leader:
             return
         for workload in self.workloads[: self.turn // WORKLOAD_EVERY + self._may_need_no_fault]:
             yield moves.without_faults(moves.with_workload(self.original, workload)), 1
@@ -144,6 +144,12 @@ class Strategies:
     @property
     def _may_need_no_fault(self) -> bool:
         return any(not each.outcome.strikes for each in self._failures)
+
+    @property
+    def _has_good_leader(self) -> bool:
+        """Whether something small fails reliably. A failure before the first fault is no merit of the faults."""
+        earned = [outcome for outcome in self.leader.failures if outcome.strikes or not self._best.kinds]
+        return self._is_small and len(earned) >= RELIABLE * len(self.leader.tries)
 
     @property
     def _is_small(self) -> bool:
