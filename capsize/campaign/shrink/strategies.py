@@ -79,7 +79,8 @@ class Strategies:
         """While nothing small fails reliably, try one workload after the other without faults, which is cheap."""
         if self._has_good_leader:
             return
-        for workload in self.workloads[: self.turn // WORKLOAD_EVERY + self._may_need_no_fault]:
+        begins_at_once = self._may_need_no_fault or self._is_rare  # a slow system has time for only a few turns
+        for workload in self.workloads[: self.turn // WORKLOAD_EVERY + begins_at_once]:
             yield moves.without_faults(moves.with_workload(self.original, workload)), 1
 
     def _find_faults(self) -> Wishes:
@@ -144,6 +145,10 @@ class Strategies:
     @property
     def _may_need_no_fault(self) -> bool:
         return any(not each.outcome.strikes for each in self._failures)
+
+    @property
+    def _is_rare(self) -> bool:
+        return any(each.candidate.digest == self.original.digest and not each.failures for each in self.standings)
 
     @property
     def _has_good_leader(self) -> bool:

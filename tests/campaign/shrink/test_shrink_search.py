@@ -178,6 +178,26 @@ def test_a_rare_bug_gets_the_workload_that_shows_it_often():
     assert finding.tally == Tally(10, 10)
 
 
+def test_another_workload_is_tried_as_soon_as_the_original_run_does_not_fail_again():
+    search = new_search(Bug(1, "g"), original(), workloads=["set", "kv"])
+    run_search(search, lambda candidate: Outcome(seconds=5), max_tries=4)
+    workloads = [each.candidate.others.get("workload") for each in search.log.tries]
+    assert (workloads[2], workloads.count("set"), workloads.count("kv")) == ("set", 1, 0)
+
+
+def test_failures_before_the_first_fault_do_not_keep_the_search_from_other_workloads():
+    of_original = Bug(1, "g")
+
+    def bug(candidate):
+        if candidate.digest == original().digest:
+            return of_original(candidate)
+        is_lucky = candidate.kinds or candidate.others.get("workload") == "set"
+        return Outcome(("lost-write",), seconds=5, seen_s=0.5) if is_lucky else Outcome(seconds=10)
+
+    finding = run_search(new_search(bug, original(), workloads=["set"]), bug)
+    assert (finding.scenario.config.workload, finding.scenario.schedule.steps) == ("set", ())
+
+
 def test_a_frequent_bug_keeps_its_workload():
     bug = Bug(1, "g")
     assert run_search(new_search(bug, original(), workloads=["set"]), bug).scenario.config.workload == "register"
