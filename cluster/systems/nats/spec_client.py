@@ -16,6 +16,8 @@ from capsize.history.operation import Invocation, Reply, freeze, thaw
 PREFIX = "capsize-stream-"
 NEVER_NS = 24 * 3600 * 10**9
 """Longer than a run, so that no timer changes the state."""
+PULL_NS = 20 * 10**6
+"""Even with `no_wait`, a pull waits until it expires if the consumer has reached `max_ack_pending`."""
 UNAVAILABLE = 503
 """The status of JetStream's errors that do not follow from its state, such as a missing leader."""
 
@@ -87,7 +89,7 @@ class StreamsClient(Client):
         self._api(f"CONSUMER.DELETE.{stream}.{consumer}")
 
     def fetch(self, stream: str, consumer: str, reply: str | None = None) -> str | None:
-        request = json.dumps({"batch": 1, "no_wait": True}).encode()
+        request = json.dumps({"batch": 1, "no_wait": True, "expires": PULL_NS}).encode()
         try:
             message = self._connection().fetch(f"$JS.API.CONSUMER.MSG.NEXT.{stream}.{consumer}", request)
         except DefiniteError as error:  # a consumer that does not exist has no responders
@@ -116,6 +118,8 @@ class StreamsClient(Client):
             return None
         page = "/jsz?acc=%24G&streams=true&consumers=true&config=true"
         answer = get_json(self._bucket.node.reach("monitor"), page, timeout_s=self.timeout_s)
+        if answer.get("disabled"):  # as after a full disk; the page then lists no stream, whatever is stored
+            raise DefiniteError("JetStream is disabled on this server")
         for account in answer.get("account_details", ()):
             for info in account.get("stream_detail", ()):
                 if info["name"] == stream:

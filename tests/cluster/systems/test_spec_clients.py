@@ -106,6 +106,27 @@ def test_a_refusal_of_jetstream_is_an_answer_unless_it_is_unavailable():
         delete_stream(code=503, description="insufficient resources")
 
 
+def test_a_server_with_jetstream_disabled_does_not_claim_to_have_no_copy(monkeypatch):
+    page = {}
+    monkeypatch.setattr("capsize.cluster.systems.nats.spec_client.get_json", lambda *_, **__: page)
+    client = StreamsClient(SimpleNamespace(node=SimpleNamespace(name="n1", reach=str)), set(), is_everywhere=True)
+    assert client.invoke(Invocation("local_copy", 0, {})).result is None
+    page["disabled"] = True
+    with pytest.raises(DefiniteError, match="disabled"):
+        client.invoke(Invocation("local_copy", 0, {}))
+
+
+def test_a_pull_that_the_consumer_holds_back_is_answered_in_time():
+    def held_back(subject, request):
+        if not 0 < json.loads(request).get("expires", 0) < connection.tcp.timeout_s * 10**9:
+            raise TimeoutError
+        return Message(408, {}, b"")
+
+    connection = SimpleNamespace(tcp=SimpleNamespace(), fetch=held_back)
+    client = StreamsClient(SimpleNamespace(node=NODE, connection=connection), set(), is_everywhere=True)
+    assert client.invoke(Invocation("fetch", 0, {"consumer": "first"})).result is None
+
+
 @pytest.mark.parametrize("workload", SYSTEM_SPECS)
 def test_the_client_has_each_operation_of_the_class(workload):
     client = make(workload.partition("-")[0], {}).own_client(workload, NODE, 0)
