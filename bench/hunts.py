@@ -6,8 +6,9 @@
     python bench/hunts.py shipped --figures FILE                    published bugs of state machines; needs micromamba
     python bench/hunts.py levels --figures FILE --store FOLDER      two hours on Docker: memory, files, threads, store
 
-A hunt for a planted bug is ended at its first finding that counts. `levels` kills its hunt once, after a third of the
-time, and runs the command of --restart-engine after two thirds.
+A hunt for a planted bug is ended at its first finding that counts. A release may have further bugs, so read the findings
+of `shipped` before you count them. `levels` kills its hunt once, after a third of the time, and runs the command of
+--restart-engine after two thirds.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ def start_hunt(python: str, folder: Path, seconds: float, *options: str) -> subp
     """Start or continue the hunt in `folder`; its progress goes to a file beside that."""
     folder.parent.mkdir(parents=True, exist_ok=True)
     argv = [python, "-m", "capsize", "hunt", "--json", "--store", ".", "--name", folder.name, "--for", f"{seconds}s"]
-    with folder.with_suffix(".log").open("a") as log:
+    with folder.with_name(f"{folder.name}.log").open("a") as log:
         return subprocess.Popen([*argv, *options], cwd=folder.parent, stdout=subprocess.PIPE, stderr=log)
 
 
