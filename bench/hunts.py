@@ -6,9 +6,9 @@
     python bench/hunts.py shipped --figures FILE                    published bugs of state machines; needs micromamba
     python bench/hunts.py levels --figures FILE --store FOLDER      two hours on Docker: memory, files, threads, store
 
-A hunt for a planted bug is ended at its first finding that counts. A release may have further bugs, so read the findings
-of `shipped` before you count them. `levels` kills its hunt once, after a third of the time, and runs the command of
---restart-engine after two thirds.
+A hunt for a planted bug is ended at its first finding that counts. A release may have further bugs, so read the
+findings of `shipped` before you count them. `levels` kills its hunt once, after a third of the time, and runs the
+command of --restart-engine after two thirds.
 """
 
 from __future__ import annotations

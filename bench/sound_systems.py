@@ -49,13 +49,13 @@ def recorded(path: Path) -> list[dict[str, Any]]:
     return list(map(json.loads, path.read_text().splitlines())) if path.exists() else []
 
 
-def measure(path: Path, store: Path, names: Sequence[str]) -> None:
+def measure(path: Path, store: Path, names: Sequence[str], seeds: Sequence[int]) -> None:
     """Make the runs that the file lacks, and add them."""
     done = {(run["system"], run["seed"]) for run in recorded(path)}
     for name in names:
         config = SYSTEMS[name]
         make(config.system, config.options).prepare()
-        for seed in (seed for seed in SEEDS if (name, seed) not in done):
+        for seed in (seed for seed in seeds if (name, seed) not in done):
             began = time.monotonic()
             run = make_run(replace(config, seed=seed), name, store)
             line = json.dumps({"system": name, **run, "seconds": round(time.monotonic() - began, 1)})
@@ -80,12 +80,13 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--figures", type=Path, default=FIGURES, metavar="FILE")
     parser.add_argument("--only", nargs="+", choices=SYSTEMS, default=list(SYSTEMS))
+    parser.add_argument("--runs", type=int, choices=range(1, len(SEEDS) + 1), help="fewer runs of each system")
     parser.add_argument("--table", action="store_true")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     asked = parser.parse_args()
     if not asked.table:
         with tempfile.TemporaryDirectory(prefix="capsize-sound-") as folder:
-            measure(asked.figures, asked.store or Path(folder), asked.only)
+            measure(asked.figures, asked.store or Path(folder), asked.only, SEEDS[: asked.runs])
     print("\n".join(table(recorded(asked.figures))))
     return 0
 
