@@ -29,8 +29,14 @@ def found(monkeypatch: pytest.MonkeyPatch) -> Callable[..., MadeContainers | Non
     """What is found in a folder with these containers."""
 
     def find(*containers: Any) -> MadeContainers | None:
-        engine = SimpleNamespace(containers=SimpleNamespace(list=lambda **_: containers))
-        monkeypatch.setattr(docker_engine, "connect", lambda _: engine)
+        engine = SimpleNamespace(
+            containers=SimpleNamespace(list=lambda **_: containers),
+            ping=lambda: True,
+            api=SimpleNamespace(api_version="1.41"),
+        )
+        # Not `connect`: a module that is first imported during the test would keep the fake.
+        monkeypatch.setattr("docker.DockerClient", lambda **_: engine)
+        monkeypatch.setattr(docker_engine, "_api_versions", {})
         return made_containers(Path("/shop"))
 
     return find
