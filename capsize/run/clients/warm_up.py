@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from functools import partial
 from itertools import islice
 
-from capsize.cluster.client import Client, in_background
+from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.protocols.json_lines import NotKnown
 from capsize.cluster.protocols.program_pool import PooledClient
@@ -38,6 +38,7 @@ def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStac
     for node, timeout_s in client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s):
         client = plan.system.client(cluster.node(node), READY_PROCESS)
         if not isinstance(client, PooledClient):
+            BoundedClient(client, timeout_s).close()  # its constructor may have connected
             return
         client.timeout_s = timeout_s
         in_use.callback(client.close)

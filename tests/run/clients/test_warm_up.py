@@ -6,6 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.protocols.json_lines import ProgramClient
 from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
 from capsize.history.operation import Invocation
@@ -50,10 +51,11 @@ def test_each_client_of_the_load_finds_a_program_that_has_served_one_query(outco
         assert client.request("seen") == ["open", "read", "open"]
 
 
-def test_other_clients_are_not_opened():
+def test_other_clients_are_only_closed():
     client = Mock()
     warm_up(lambda node: client)
-    assert client.mock_calls == []
+    client.open.assert_not_called()
+    assert wait_until(lambda: client.close.called, 60)
 
 
 def test_a_program_that_does_not_start_ends_the_warm_up_but_not_the_run(monkeypatch):
