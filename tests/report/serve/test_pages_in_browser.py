@@ -51,6 +51,14 @@ def url(store: Path) -> Iterator[str]:
     assert process.wait(timeout=60) == 0
 
 
+def fetch_outside_chromium(route: Any) -> None:
+    """Chromium aborts its requests when any network interface changes, which happens with each Docker test."""
+    if route.request.resource_type == "eventsource":  # it never ends, and reconnects by itself
+        route.continue_()
+    else:
+        route.fulfill(response=route.fetch(max_redirects=0))
+
+
 @pytest.fixture
 def visit(browser: Any, url: str) -> Iterator[Visit]:
     """`visit(path)` opens a page; at the end no error and no request to anywhere else may have been seen.
@@ -63,6 +71,7 @@ def visit(browser: Any, url: str) -> Iterator[Visit]:
     def visited(path: str, width: int = 1440, height: int = 900, *, still: bool = False, **options: Any) -> Any:
         context = browser.new_context(viewport={"width": width, "height": height}, reduced_motion="reduce", **options)
         contexts.append(context)
+        context.route(f"{url}**", fetch_outside_chromium)
         page = context.new_page()
         if still:
             page.add_init_script("window.setInterval = () => 0")
@@ -76,9 +85,11 @@ def visit(browser: Any, url: str) -> Iterator[Visit]:
         return page
 
     yield visited
+    errors = [message for message in wrong if "ERR_NETWORK_CHANGED" not in message]
     for context in contexts:
+        context.unroute_all(behavior="ignoreErrors")
         context.close()
-    assert wrong == []
+    assert errors == []
 
 
 def states(page: Any) -> list[str]:
