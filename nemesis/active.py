@@ -198,7 +198,13 @@ class ActiveFaults(Holds):
     def start(self, node: Node) -> None:
         """Start the process of `node` unless a fault keeps it down."""
         if not self.held("down", node.name):
-            self.restart(node)
+            self.restart_unless_killed(node)
+
+    def restart_unless_killed(self, node: Node) -> None:
+        """Restart `node`, and kill it if a fault wants it down by then: that fault may have found no process yet."""
+        self.restart(node)
+        if self.wanted("down", node.name):
+            node.kill(wait_s=2.0)
 
     def restart(self, node: Node) -> None:
         """Start the process of `node` unless it runs, or has no power. The new process is not paused."""

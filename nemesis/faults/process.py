@@ -40,9 +40,7 @@ def _restart(active: ActiveFaults, node: Node) -> None:
     if active.held("unsynced", node.name) and node.disk.failed_fsyncs():
         reboot_if_down(active, node)
     if not active.held("off", node.name):  # the end of the power loss starts it
-        active.restart(node)
-        if active.wanted("down", node.name):  # another fault killed it while it was about to start
-            node.kill(wait_s=2.0)
+        active.restart_unless_killed(node)
 
 
 STATES["paused"] = State(do=lambda _, node: node.signal(SIGSTOP), undo=_resume)

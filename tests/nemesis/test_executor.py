@@ -452,7 +452,8 @@ def test_a_power_loss_waits_for_a_start_in_progress() -> None:
     assert stage.world.orders == ["kill n1", "start n1", "power-off n1"]
 
 
-def test_a_kill_during_the_restart_after_another_kill_keeps_the_node_down() -> None:
+@pytest.mark.parametrize("state", ["down", "full", "dead", "off"])
+def test_a_kill_during_the_restart_after_another_fault_keeps_the_node_down(state: str) -> None:
     stage = OnFakes()
 
     def restart(node: Any) -> None:
@@ -464,8 +465,8 @@ def test_a_kill_during_the_restart_after_another_kill_keeps_the_node_down() -> N
     struck: list[int] = []
 
     active = ActiveFaults(nodes_of(stage.world), restart)
-    active.hold("down", 1, ["n1"])
-    assert not active.release("down", 1, ["n1"])
+    active.hold(state, 1, ["n1"])
+    assert not active.release(state, 1, ["n1"])
     assert not stage.world.alive["n1"]
     assert not active.release("down", 2, ["n1"])
     assert stage.world.alive["n1"]
