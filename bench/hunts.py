@@ -178,7 +178,7 @@ def print_hunts(rows: list[dict[str, Any]]) -> int:
         )
         print(f"| {' | '.join(map(str, cells))} |")
     if bugs := [row for row in rows if row["bug"] != NO_BUG]:
-        print(f"found {sum(bool(row['findings']) for row in bugs)} of {len(bugs)}")
+        print(f"{sum(bool(row['findings']) for row in bugs)} of {len(bugs)} hunts had a finding; it may be another bug")
     return int(any(row["findings"] for row in rows if row["bug"] == NO_BUG))
 
 
