@@ -186,7 +186,7 @@ def _node_event(recorded: Mapping[str, Any], at_ns: int | None) -> NodeEvent:
         if position is not None:
             state.append(f"{text} {position[0]}" + (f" of term {position[1]}" if position[1] else ""))
     at_s = JsonObject(recorded).number("at_s") if at_ns is None else at_ns / 1e9
-    what = event_text(event)
+    what = visible(event.ev) if "shown_as" in recorded else event_text(event)  # the checker has worded the former
     return NodeEvent(
         None if at_s is None else round(at_s, 3), visible(event.node or "?", 40), what, ", ".join(filter(None, state))
     )
