@@ -41,9 +41,10 @@ class Helper:
     def _request(self, do: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Callable[[], Any]:
         assert self.process.stdin is not None
         assert self.process.stdout is not None
+        request = to_line({"id": 0, "do": do, "args": args, "kwargs": kwargs})
         with self._lock:
-            with contextlib.suppress(OSError):
-                self.process.stdin.write(to_line({"id": 0, "do": do, "args": args, "kwargs": kwargs}))
+            with contextlib.suppress(OSError, ValueError):  # it has exited, or another thread has closed its stdin
+                self.process.stdin.write(request)
             line = self.process.stdout.readline()
         if not line:
             raise RequestError(f"{self.name} has ended")
