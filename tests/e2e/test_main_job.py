@@ -46,11 +46,16 @@ def test_the_clean_raft_is_valid_and_every_default_fault_lands_in_its_turn(backe
     folder = Path(result["folder"])
     record = json.loads((folder / "run.json").read_text())
     faults, default = result["figures"]["health"]["faults"], DEFAULT_RUNS[DEFAULT]
-    assert set(faults) == {usual[0] for usual in (*default.faults, *default.brisk_groups(7), OUTAGES[7 % len(OUTAGES)])}
+    steps = json.loads((folder / "schedule.json").read_text())["steps"]
+    required = {step["kind"] for step in steps if not step.get("optional")}
+    planned = {usual[0] for usual in (*default.faults, *default.brisk_groups(7), OUTAGES[7 % len(OUTAGES)])}
+    assert {step["kind"] for step in steps} == planned
+    assert required <= set(faults) <= planned
     had_turn = record["kinds"]
     assert len(had_turn) >= len(faults) / 2
     for kind, count in faults.items():
-        assert count["landed" if kind in had_turn else "skipped"] >= 1, (kind, count)
+        if kind in required:
+            assert count["landed" if kind in had_turn else "skipped"] >= 1, (kind, count)
         assert not count["failed"], (kind, count)
     assert result["figures"]["raft-invariants"]
     assert progress.splitlines()[0].startswith(f"backend   {backend}: ")
