@@ -1,16 +1,12 @@
-"""Each server of the survey that a registry serves is built and run: here, or by the test of one of its known bugs."""
+"""Each server of the survey that a registry serves is built and run by the test of one of its known bugs."""
 
 from __future__ import annotations
 
 import json
-import subprocess
 import tomllib
 from pathlib import Path
 
 import pytest
-from retry import expect_exit
-
-from capsize.cli import invoke
 
 ROOT = Path(__file__).resolve().parents[2]
 SURVEY = ROOT / "examples" / "survey"
@@ -26,14 +22,5 @@ def test_a_listed_server_has_a_description(name):
         assert SERVERS[name]["version"] in (SURVEY / name / "build.sh").read_text()
 
 
-@pytest.mark.slow
-@pytest.mark.long
-@pytest.mark.realtime
-@pytest.mark.download
-@pytest.mark.parametrize(
-    "name", [name for name, about in SERVERS.items() if "registry" in about and SURVEY / name not in BUILT_FOR_A_BUG]
-)
-def test_a_default_run_of_a_server_without_a_known_bug_is_valid(name, tmp_path):
-    subprocess.run([SURVEY / name / "build.sh"], check=True)
-    words = ["--backend", "local", "--seed", "1", "--store", str(tmp_path)]
-    expect_exit(invoke(["run", "--system", str(SURVEY / name / "system.toml"), *words]), 0)
+def test_each_server_from_a_registry_is_built_by_the_test_of_a_known_bug():
+    assert {SURVEY / name for name, about in SERVERS.items() if "registry" in about} <= BUILT_FOR_A_BUG
