@@ -45,9 +45,9 @@ CAUSES = {
     "vote.write_error_ignored": ["while it was starting", r"made to fail .* reported \d+ syncs", "is ended and start"],
     "read.quorum_minus_one": ["n2 served reads under a lease"],
     "read.follower_local": [r"\(follower\) ✗ read → "],
-    "quorum.minority": [r"with only \d of \d votes", "✗ becomes leader", "lost-write"],
+    "quorum.minority": ["without the votes of a majority", "✗ becomes leader", "lost-write"],
     "apply.leader_only": [r"(?s)cas .* on key \S+ \(#\d+\).*hash A.*replayed after a restart.*hash B", "0 changed its"],
-    "disk.leader_no_fsync": [r"must not count for entry \d+ .* held its log durably"],
+    "disk.leader_no_fsync": [r"n2.* must not count for entry \d+", "n2 held its log durably up to"],
     "disk.rename_unsynced": ["cannot start again", r"the data of /raft/meta \(it had renamed a new file"],
     "quorum.unsorted_match": ["n2 and n3, a majority .* had entry 469 of its own term 4, but .* stayed at 145"],
     "vote.prevote_counts": [r"(?s)becomes candidate.*pre-vote granted.*✗ becomes leader"],
@@ -66,7 +66,7 @@ CAUSES = {
     "sm.local_error": ["had no effect, but changed the same data"],
     "sm.random": ["had no effect, but changed the same data"],
     "apply.twice_after_restart": [r"(?s)restarts in term .* its log ends at entry (\d+) .*✗ applies entry \1 "],
-    "vote.carried_to_new_term": ["while its disk held term 1 and no vote"],
+    "vote.carried_to_new_term": [r"(?s)syncs term 1 and no vote to its disk.*✗ sends n\d: RequestVote, term 1"],
     "vote.count_duplicates": ["vote granted, term 1, the same message again"],
 }
 """What the page must show of a mutant."""
