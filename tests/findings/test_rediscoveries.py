@@ -87,7 +87,7 @@ def errors_in_witnesses(folder: Path) -> list[str]:
         where = {(f"p{op.process}", op.node) for op in history}
         named = [one for reason in reasons for one in re.findall(r"(p\d+)(?: on (n\d+))", reason)]
         when = [one for reason in reasons for one in re.findall(r"(?:at|watched until|\() ?(\d+\.\d{3} s)", reason)]
-        if not named or not when:
+        if not when or not (named or run["attributes"].get("client_routes")):  # then no request has a known node
             wrong.append(f"{name} names no client on a node, or no moment: {reasons}")
         wrong += [f"{name}: {who} never was on {node}" for who, node in named if (who, node) not in where]
         wrong += [f"{name}: nothing was asked or answered at {at}" for at in when if at not in moments]
