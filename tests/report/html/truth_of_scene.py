@@ -86,7 +86,8 @@ def _is_state(text: str, node: str, at_ns: int, its: Sequence[TraceEvent], lines
     true = {"role unknown"}
     if following in ("recover", "stop") or node in outages.get("down", ()):
         true.add("down")
-    if before and node not in outages.get("down", ()):
+    # A node may restart and die again in the same instant.
+    if before and (node not in outages.get("down", ()) or (before[-1].ev, before[-1].mono) == ("recover", at_ns)):
         true |= {ROLES[before[-1].state.role], f"term {before[-1].state.term}"}
     if node in outages.get("paused", ()):
         true.add("paused")
@@ -96,6 +97,7 @@ def _is_state(text: str, node: str, at_ns: int, its: Sequence[TraceEvent], lines
 
 
 def _untrue_step(row: str, text: str, at: str, facts: str, its: Sequence[TraceEvent], run: Simulated) -> Iterator[str]:
+    text = text.removeprefix("each ")  # a row of several nodes is checked for each of them
     if row:
         op = run.history[int(row)]
         if (op.meta.get("served_by") or op.node, f"{(op.return_ns or op.call_ns) / 1e9:.3f}") != (its[0].node, at):
