@@ -86,8 +86,8 @@ def _is_state(text: str, node: str, at_ns: int, its: Sequence[TraceEvent], lines
     true = {"role unknown"}
     if following in ("recover", "stop") or node in outages.get("down", ()):
         true.add("down")
-    # A node may restart and die again in the same instant.
-    if before and (node not in outages.get("down", ()) or (before[-1].ev, before[-1].mono) == ("recover", at_ns)):
+    # A node may take a role and die in the same instant.
+    if before and (node not in outages.get("down", ()) or before[-1].mono == at_ns):
         true |= {ROLES[before[-1].state.role], f"term {before[-1].state.term}"}
     if node in outages.get("paused", ()):
         true.add("paused")
