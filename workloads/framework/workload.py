@@ -97,6 +97,13 @@ class Workload(ABC):
         `result` has ordinary lists and dicts. It is None unless the outcome is `ok`.
         """
 
+    def _timer_lengths_s(self) -> tuple[float, ...]:
+        """Return the lengths of the timers that its requests set. With any, a default run skips time to meet them."""
+        return ()
+
+    def _on_skip(self, seconds: float) -> None:  # noqa: B027 (optional)
+        """Learn that the clocks of all nodes have just moved forward. The nemesis calls this from its own thread."""
+
     def skip_operations(self, names: str) -> None:
         """Leave the kinds of operations in a comma-separated list out of the load."""
         self.skipped_operations = frozenset(names.replace(",", " ").split())

@@ -20,7 +20,7 @@ damages   synced data is destroyed, so the node may vote twice
 """
 Layer = Literal[
     "process", "goroutine", "release", "links", "packets", "messages", "clients", "disk", "power", "files", "clock",
-    "resources", "members", "request",
+    "time", "resources", "members", "request",
 ]  # fmt: skip
 
 
@@ -61,6 +61,11 @@ class FaultFacts:
     def may(self, harm: Harm) -> bool:
         """Return whether the fault may do this to its targets; yes if that is unknown."""
         return self.does is None or harm in self.does
+
+    @property
+    def skips_time(self) -> bool:
+        """Whether it moves all clocks of all nodes forward together."""
+        return self.layer == "time"
 
     @property
     def is_harmless(self) -> bool:

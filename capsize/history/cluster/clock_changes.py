@@ -1,0 +1,63 @@
+"""What faults did to the nodes' clocks. The times of a history itself stay on capsize's one monotonic clock."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from capsize.history.cluster.timeline import RecordedFault, Timeline
+
+if TYPE_CHECKING:
+    from capsize.history.columns import History
+
+NEVER_NS = 2**62
+"""The end of a change whose end was not recorded."""
+
+
+@dataclass(frozen=True, slots=True)
+class Skip:
+    """All clocks of all nodes moved forward by `seconds`, at some moment between `start_ns` and `end_ns`."""
+
+    start_ns: int
+    end_ns: int
+    seconds: float
+    is_certain: bool = True
+    """False if the skip failed half-way, or capsize ended during it: each node may or may not have skipped."""
+
+
+def skips(history: History) -> list[Skip]:
+    """Return the skips of a run, in order."""
+    return skips_in(Timeline.of(history))
+
+
+def skips_in(timeline: Timeline) -> list[Skip]:
+    """Return the skips of a timeline, in order."""
+    began = [fault for fault in timeline.faults.values() if fault.facts.skips_time and _has_begun(fault)]
+    return sorted(map(_skip_of, began), key=lambda skip: skip.start_ns)
+
+
+def wall_shifts(history: History) -> list[tuple[int, int]]:
+    """Return the spans in which a node's wall clock, or the rate of a clock, may differ from the others'.
+
+    A fault that capsize does not know, such as a user's own, may set clocks, too.
+    """
+    return sorted(
+        (fault.lines[0].time_ns, fault.over_ns if fault.over_ns is not None and _is_undone(fault) else NEVER_NS)
+        for fault in Timeline.of(history).faults.values()
+        if fault.facts.layer in ("clock", None) and fault.last.keys() != {"skip"}
+    )
+
+
+def _has_begun(fault: RecordedFault) -> bool:
+    return "intend" in fault.last and not fault.skipped
+
+
+def _is_undone(fault: RecordedFault) -> bool:
+    return fault.healed is not False
+
+
+def _skip_of(fault: RecordedFault) -> Skip:
+    seconds = fault.plan.get("seconds")
+    ends_ns = (fault.time_ns("inject"), fault.over_ns, NEVER_NS)
+    end_ns = next(time_ns for time_ns in ends_ns if time_ns is not None)
+    return Skip(fault.start_ns, end_ns, float(seconds) if isinstance(seconds, int | float) else 0.0, bool(fault.landed))
