@@ -15,6 +15,7 @@ from pathlib import Path
 
 import click
 
+from capsize.cli.scaffold.clients import CLIENTS, TEMPLATES, http_client
 from capsize.cli.scaffold.container_files import (
     compose_files,
     dockerfile_config,
@@ -36,15 +37,6 @@ from capsize.cli.scaffold.operations import SPEC_FILE, SPEC_LINE, fit_operations
 from capsize.cli.scaffold.requirement import requirement, what_to_fill_in
 from capsize.errors import AdapterError, UsageError
 
-TEMPLATES = Path(__file__).parent.parent / "scaffold" / "templates"
-CLIENTS = {
-    "python": ("client.py", ("python3", "client.py"), ""),
-    "go": ("client.go", ("./client",), "go build -o client client.go"),
-    "rust": ("client.rs", ("./client",), "rustc -O -o client client.rs"),
-    "java": ("Client.java", ("java", "-cp", ".", "Client"), "javac Client.java"),
-    "node": ("client.mjs", ("node", "client.mjs"), ""),
-}
-"""Language -> the client's file, the command that runs it, and the command that builds it."""
 MARKS = {
     "go.mod": "go",
     "Cargo.toml": "rust",
@@ -114,10 +106,9 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
         return init_core(folder or Path("capsize-core"), "go", goroutines=True)
     if core:
         return init_core(folder or Path("capsize-core"), language)
-    if language not in CLIENTS:
-        raise UsageError(f"--lang: there is no client in {language}, only in {', '.join(CLIENTS)}")
     folder = folder or Path("capsize-tests")
-    file, run, build = CLIENTS[language]
+    client = http_client(folder, language, spec=spec)
+    run, build = client.command, client.build
     back = os.path.relpath(here, folder.absolute())
     programs = find_programs(here, back)
     server, server_build = (programs[0].path, programs[0].build) if programs else (f"{back}/{NO_SERVER}", None)
@@ -146,6 +137,7 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
         "PORTS": _listed(found.ports if found else ("raft", "client")),
         "PORT": "client",
         "COMPOSE": "",
+        "SPEC_CLASS": client.spec_class,
     }
     described, dockerfile = "system.toml", find_dockerfile()
     compose, cluster = _containers(
@@ -164,25 +156,25 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
             words |= {"DOCKERFILE": line, "BUILD": _build_line(build), "START": _listed(start or [NO_SERVER])}
         else:
             print(f"note   to test the image instead, replace `files` by: {line}")
+    own = described != "known.toml"
     wanted = {
-        folder / "system.toml": described,
-        folder / file: file,
-        folder / "test_capsize.py": "test_capsize.py",
-        folder / ".gitignore": "gitignore.txt",
-        Path(".github/workflows/capsize.yml"): "workflow.yml",
+        folder / "system.toml": _filled(described, words, spec=spec),
+        **{folder / name: text for name, text in client.texts.items() if own},
+        folder / "test_capsize.py": _filled("test_capsize.py", words, spec=spec),
+        folder / ".gitignore": _filled("gitignore.txt", words, spec=spec),
+        Path(".github/workflows/capsize.yml"): _filled("workflow.yml", words, spec=spec),
     }
-    if spec:
-        wanted[folder / SPEC_FILE] = SPEC_FILE
     if cluster.names:
         print(f"found  {cluster.description}")
     for note in cluster.note.splitlines():
         print(f"note   {note}")
-    if described == "known.toml":
-        del wanted[folder / file]
+    if own:
+        for note in client.notes:
+            print(f"note   {note}")
+    else:
         print(f"note   capsize's own clients ask {cluster.known}; to test yours, too, add --lang python, go, rust …")
     unchanged = {_filled(name, words, spec=side) for name in DESCRIPTIONS for side in (False, True)}
-    for target, template in wanted.items():
-        text = _filled(template, words, spec=spec)
+    for target, text in wanted.items():
         if target.exists() and target.read_text() not in unchanged - {text}:
             print(f"kept   {target}, which already exists")
             continue
@@ -192,19 +184,17 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
     for edit in what_to_fill_in(words["SOURCE"]):
         print(f"note   in .github/workflows/capsize.yml, {edit}")
     system = folder / "system.toml"
-    own = described != "known.toml"
     if own:
         todo = [f"(1) in {system}: {'which containers' if cluster.names else 'how to start a node'}"]
         todo = [] if cluster.names and cluster.alike else todo
         if run[-1] not in system.read_text():
             line = f'command = [{words["CLIENT"]}, "{{reach.{words["PORT"]}}}"]'
             todo = [f"(1) in {system}, {line} under [client]; or delete the file and repeat this command"]
-        todo.append(f"(2) in {folder / file}: how to ask your server")
-        if spec:
-            todo.append(f"(3) in {folder / SPEC_FILE}: your server's operations")
-            if SPEC_FILE not in system.read_text():
-                todo.append(f"at the top of {system}: {SPEC_LINE}")
-        print(f"\nnow    fill in {f'{chr(10)}       and '.join(todo)}")
+        todo += client.todo
+        if spec and SPEC_FILE not in system.read_text():
+            todo.append(f"at the top of {system}: {SPEC_LINE.replace('@SPEC_CLASS@', client.spec_class)}")
+        if todo:
+            print(f"\nnow    fill in {f'{chr(10)}       and '.join(todo)}")
     print(f"{'' if own else chr(10)}then   capsize doctor {system}\n       capsize run --system {system}")
     if not _has_pytest():
         print(f"       {shlex.join([sys.executable, '-m', 'pip', 'install', 'pytest'])}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 SPEC_FILE = "spec.py"
-SPEC_LINE = f'workloads = ["{SPEC_FILE}:Jobs"]    # the class that describes your operations'
+SPEC_LINE = f'workloads = ["{SPEC_FILE}:@SPEC_CLASS@"]    # the class that describes your operations'
 KEYS_LINE = (
     'lacks = ["cas", "get", "put", "delete", "append", "incr"]    # remove the operations that you add to the client'
 )
