@@ -39,7 +39,7 @@ GROUP_RULES = ("cluster/groups.py", "nemesis/group_choice.py", "capsize/run/grou
 GROUP_TESTS = (
     "tests/cluster/test_groups.py",
     "tests/run/test_group_load.py",
-    "tests/run/test_group_probes.py",
+    "tests/run/liveness/test_group_probes.py",
     "tests/nemesis/test_group_choice.py",
 )
 REPLAY_RULES = [
@@ -54,7 +54,7 @@ TESTS = {
     **dict.fromkeys(GROUP_RULES, GROUP_TESTS),
     **dict.fromkeys(REPLAY_RULES, ("tests/campaign/finding",)),
     **dict.fromkeys(SURVIVAL_RULES, ("tests/run/survival", "tests/checker/survival")),
-    "capsize/run/change_kinds.py": ("tests/run/test_duties.py",),
+    "capsize/run/liveness/change_kinds.py": ("tests/run/liveness/test_duties.py",),
 }
 """What is mutated -> the tests that must notice it."""
 MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable
 
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.system import NodeStatus, System
+from capsize.run.liveness.write_probes import declares_election_time
 from capsize.run.plan.missing_hooks import can_add, missing_hooks, quoted
-from capsize.run.write_probes import declares_election_time
 from capsize.text.formatting import count
 
 STATUS_FIELDS = {

@@ -13,6 +13,7 @@ from capsize.history.verdict import Verdict
 from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.early_stop import EarlyStop
+from capsize.run.ending import Ending
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.run.load_time import LATE_S, late_allowance_s
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
@@ -96,7 +97,7 @@ def run(
                 _follow_schedule(session)
                 if plan.default_faults is not None:
                     _make_unstarted_faults_optional(session)
-            session.finish()
+            Ending(session).run()
             with session.advise_on_errors():
                 verdict = session.check(remove=True)
             report = write_reports(record.folder, session.log)

@@ -1,7 +1,8 @@
-"""The life cycle of one cluster under test: start, load and faults, healing, final reads, removal.
+"""The life cycle of one cluster under test: start, load and faults, healing, removal.
 
-`runner.py` drives it by a schedule, `capsize/testing` by the code of a test. `record.py` keeps the run's folder, and
-`results.py` checks it afterwards. If the clean-up fails, capsize prints a warning; the verdict stays.
+`runner.py` drives it by a schedule, `capsize/testing` by the code of a test. `ending.py` has its last steps.
+`record.py` keeps the run's folder, and `results.py` checks it afterwards. If the clean-up fails, capsize prints a
+warning; the verdict stays.
 """
 
 from __future__ import annotations
@@ -18,8 +19,8 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from capsize.checker.cluster.trouble import COPY_LACKS, find_troubles
-from capsize.checker.liveness.limits import ELECTIONS, MIN_LIMIT_S
+from capsize.checker.cluster.trouble import COPY_LACKS
+from capsize.checker.liveness.limits import ELECTIONS
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.probe_requests import ProbeRequests
@@ -29,43 +30,35 @@ from capsize.config import RunConfig
 from capsize.errors import AdapterError, BackendError, CapsizeError, NotReady, StoreError
 from capsize.history import store
 from capsize.history.clock import MonotonicClock
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Verdict
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
-from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.warm_up import warm_up_programs
-from capsize.run.final_members import ask_members, record_members
-from capsize.run.group_probes import GroupProbes
+from capsize.run.final_members import ask_members
 from capsize.run.interrupts import Interruption
-from capsize.run.last_requests import LastRequests
 from capsize.run.library_process import LibrarySimulation
-from capsize.run.liveness_mode import LivenessMode
+from capsize.run.liveness.group_probes import GroupProbes
+from capsize.run.liveness.liveness_mode import LivenessMode
+from capsize.run.liveness.write_probes import Probes, choose_limits
 from capsize.run.machine_watch import MachineWatch, raise_file_limit
 from capsize.run.node_data import keep_data
-from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import ClusterFactory, RunPlan, create_cluster, plan_for_backend, plan_for_ready_cluster
 from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.record import RunRecord
-from capsize.run.results import check_run, preload, proves_stall
-from capsize.run.stacks import collect_at_end, collect_under_faults
+from capsize.run.results import check_run, preload
+from capsize.run.stacks import collect_under_faults
 from capsize.run.status_poller import StatusPoller
 from capsize.run.survival.experiment import SurvivalExperiment
 from capsize.run.survival.steps import with_upgrade_postponed
 from capsize.run.teardown import (
     collect_logs_for_error,
-    compare_replicas,
-    detect_starvation,
     record_refused_members,
-    recover,
     remove_cluster,
-    unreachable,
 )
 from capsize.run.voter_watch import VoterWatch
-from capsize.run.write_probes import Probes, choose_limits
 
 logger = logging.getLogger(__name__)
 
@@ -76,7 +69,7 @@ SHOW_REMOVAL_AFTER_S = 1.0
 
 
 class ClusterSession:
-    """Call `open`, then run load and faults, then `finish` and `check`. `close` removes the cluster at any time."""
+    """Call `open`, run load and faults, then an `Ending`, then `check`. `close` removes the cluster at any time."""
 
     cluster: Cluster
     clock: MonotonicClock
@@ -88,7 +81,10 @@ class ClusterSession:
     nemesis: Nemesis
     poller: StatusPoller
     probes: Probes
+    groups: GroupProbes
     liveness: LivenessMode
+    active: ActiveFaults
+    voters: VoterWatch
 
     def __init__(
         self,
@@ -105,7 +101,7 @@ class ClusterSession:
         """All messages so far."""
         self._listener = listener
         self._library: LibrarySimulation | None = None
-        self._survival: SurvivalExperiment | None = None
+        self.survival: SurvivalExperiment | None = None
         self._ready_s = 0.0
         self._is_quiesced = False
         self._interruption_reported = False
@@ -147,7 +143,7 @@ class ClusterSession:
         self._advance_plan(plan_for_backend(self.plan, backend))
         self.record.add_backend(self.plan, self.cluster, why)
         if self.plan.needs & {"network", "shape"} and (warning := open_ports(self.plan.system, backend.name)):
-            self._warn(warning)
+            self.warn(warning)
 
     def _start_cluster(self) -> None:
         cluster = self.cluster
@@ -187,7 +183,7 @@ class ClusterSession:
 
     def _start_recording(self) -> None:
         cluster = self.cluster
-        self._first_members = ask_members(cluster)
+        self.first_members = ask_members(cluster)
         self.clock = MonotonicClock()
         self.record.add_clock(self.clock.origin_ns)
         self.recorder = Recorder(self.record.folder / store.HISTORY, self.clock, model=self.record.metadata["model"])
@@ -204,12 +200,12 @@ class ClusterSession:
             self.log(f"warning   {error}")
         self.interruption.gentle = True  # from now on, there is something to check
         admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s)
-        active = self._active = ActiveFaults(cluster.nodes, cluster.restart, admin)
+        active = self.active = ActiveFaults(cluster.nodes, cluster.restart, admin)
         limits = choose_limits(self.plan.system, self.config.recovery_timeout_s, self._ready_s)
         limits = replace(limits, without_clients=frozenset(active.names) - {node.name for node in cluster.client_nodes})
         workload, timeout_s = self.plan.workload, self.config.timeout_s
         self.clients = ClientPool(
-            self.plan, cluster, self.recorder, self.clock, lambda key: self._groups.keys.group_of(key)
+            self.plan, cluster, self.recorder, self.clock, lambda key: self.groups.keys.group_of(key)
         )
         new_probes = partial(
             Probes,
@@ -222,8 +218,8 @@ class ClusterSession:
             clients=self.clients,
         )
         self.probes = new_probes(replace(limits, spans_groups=cluster.groups.are_named))
-        self._groups = GroupProbes(self.probes, self.recorder, lambda group: new_probes(limits, group=group))
-        self._stack.callback(self._groups.close)
+        self.groups = GroupProbes(self.probes, self.recorder, lambda group: new_probes(limits, group=group))
+        self._stack.callback(self.groups.close)
         self.nemesis = Nemesis(
             self.plan.schedule,
             active,
@@ -233,14 +229,14 @@ class ClusterSession:
             running_clock=self.watch,
             owed=lambda: self.liveness.owed(),
         )
-        self.liveness = LivenessMode(self._groups, active, self.nemesis.clock, self.log)
+        self.liveness = LivenessMode(self.groups, active, self.nemesis.clock, self.log)
         self.poller = StatusPoller(cluster, active, self.recorder, origin_ns=self.clock.origin_ns)
         self._stack.callback(self.clients.close)
         self._stack.callback(self.poller.stop)
         self._stack.callback(self.quiesce)
-        self._voters = VoterWatch(cluster, self.recorder)
-        self._stack.callback(self._voters.stop)
-        self._voters.start(self._first_members)
+        self.voters = VoterWatch(cluster, self.recorder)
+        self._stack.callback(self.voters.stop)
+        self.voters.start(self.first_members)
         self.poller.start()
         if workload.query_rules:
             self._prepare_survival()
@@ -248,20 +244,20 @@ class ClusterSession:
         in_background("imports", preload)
 
     def _prepare_survival(self) -> None:
-        self._survival = SurvivalExperiment(
+        self.survival = SurvivalExperiment(
             self.plan,
             self.cluster,
             self.recorder,
             self.clock,
             interrupted=self.interruption,
-            show=self._show_only,
+            show=self.show_only,
             has_crash=self.poller.detect_crashes,
         )
-        self._survival.ask_empty_cluster()
+        self.survival.ask_empty_cluster()
 
     # -- load and faults --------------------------------------------------------------------------------------------
     def simulate_library(self, module: str) -> None:
-        """Let `module` simulate the system's Raft library, if capsize knows it, until `finish` is done."""
+        """Let `module` simulate the system's Raft library, if capsize knows it, until the run has ended."""
         if "library" in self.plan.system.capabilities():
             self._library = LibrarySimulation(module, self.record.folder)
             self._stack.callback(self._library.end)
@@ -271,7 +267,7 @@ class ClusterSession:
         """Why the run cannot continue: the history cannot be written, or the backend or the workload broke."""
         return self.recorder.failure or self.cluster.backend.failure or self.clients.failure
 
-    def _raise_failure(self) -> None:
+    def raise_failure(self) -> None:
         """Raise `failure`, if there is one. The history records the backend's, so that no check blames the system."""
         if self.cluster.backend.failure is not None:
             self.nemesis.report(str(self.cluster.backend.failure))
@@ -294,7 +290,7 @@ class ClusterSession:
                 )
             )
 
-    def _show_only(self, phase: str) -> None:
+    def show_only(self, phase: str) -> None:
         """Send a phase without clients and faults to the listener."""
         if self._listener is not None:
             elapsed_s = self.watch.now_ns() / 1e9
@@ -307,7 +303,7 @@ class ClusterSession:
         if self._listener is not None:
             self._listener.log(text)
 
-    def _warn(self, note: str) -> None:
+    def warn(self, note: str) -> None:
         """Show a warning now, and again under the verdict."""
         self.record.add_note(note)
         self.log(f"warning   {note}")
@@ -317,14 +313,14 @@ class ClusterSession:
         """Stop every load, and heal every fault. Does nothing the second time."""
         if self._is_quiesced:
             return
-        self._report_interruption()
+        self.report_interruption()
         self.liveness.stop()
         for load in self.clients.loads:
             load.end()
         if self.liveness.has_stalled and not self.interruption.is_set():
             self._collect_stacks_under_faults()
         self.nemesis.stop()
-        record_refused_members(self._active, self.recorder)
+        record_refused_members(self.active, self.recorder)
         for problem in self.cluster.heal():
             self.nemesis.report(problem)
         for load in self.clients.loads:
@@ -332,16 +328,10 @@ class ClusterSession:
         self._is_quiesced = True
 
     def _collect_stacks_under_faults(self) -> None:
-        if ended := collect_under_faults(self.cluster, self.record, self._active):
+        if ended := collect_under_faults(self.cluster, self.record, self.active):
             self.recorder.phase("recover")  # stalls of the load are checked up to this line
             self._cut_short_by = f"the command for stacks, which ended {', '.join(ended)}"
             self.interruption.set()  # whatever failed from now on would not be the server's bug
-
-    def _has_proved_stall(self) -> bool:
-        """Return whether the closed history has a stall. A run that never had to wait needs no check for that."""
-        ending_s = (self.clock.now_ns() - (Timeline(self.recorder.nemesis_lines).began_ns("recover") or 0)) / 1e9
-        has_waited = self.liveness.has_stalled or ending_s >= MIN_LIMIT_S
-        return has_waited and proves_stall(self.record.folder, self.plan.workload)
 
     def end_within(self, seconds: float, why: str) -> None:
         """Limit recovery and final reads: after this time they end as after a signal, but only for this run."""
@@ -354,49 +344,6 @@ class ClusterSession:
         timer.daemon = True
         self._stack.callback(timer.cancel)
         timer.start()
-
-    def finish(self) -> None:
-        """Heal, wait for recovery, read every key on every node, and collect the logs. Then the run can be checked.
-
-        After a signal, recovery and final reads are skipped. Raises CapsizeError if the history is incomplete.
-        """
-        with self.advise_on_errors():
-            self.quiesce()
-            self._raise_failure()
-            serves = False
-            if not self.interruption.is_set():
-                self.recorder.phase("recover")
-                last = LastRequests(self.probes, self.interruption, has_stalled=self.liveness.has_stalled)
-                self._recover(last)
-                self._raise_failure()
-                if not self.interruption.is_set():
-                    serves = self._read_finally(last)
-                    self._raise_failure()
-                    self._detect_retries()
-                if not self.interruption.is_set():
-                    self.poller.detect_restart_loops()
-            self._report_interruption()
-            self._groups.close()
-            if self._groups.keys.error is not None:
-                self._warn(f"the adapter's group_of never answered: {self._groups.keys.error}")
-            self.poller.stop()
-            self._voters.stop()
-            self.clients.close()
-            self._try_survival(serves=serves)
-            self.watch.stop()
-            self.recorder.phase("done")
-            self.recorder.close()
-            if self.recorder.failure is not None:  # the last fsync failed, so data may be missing on disk
-                raise self.recorder.failure
-            for trouble in find_troubles(Timeline(self.recorder.nemesis_lines)):
-                self._warn(trouble.reason)
-            library_ended = in_background("library", self._finish_library)
-            if not self.interruption.by and self._has_proved_stall():
-                collect_at_end(self.cluster, self.record)
-            for problem in self.record.collect(self.plan, self.cluster):
-                self.log(f"warning   {problem}")
-        library_ended.result()
-        self._show_only("checking")
 
     def check(self, *, remove: bool = False) -> Verdict:
         """Check the finished run, and keep the nodes' data if it is invalid.
@@ -423,7 +370,7 @@ class ClusterSession:
             logger.error("%s", advice)
             raise advice from error
 
-    def _report_interruption(self) -> None:
+    def report_interruption(self) -> None:
         """Record, once, that the run ends early; a signal may also come during recovery or final reads."""
         by = self.interruption.by or self._cut_short_by
         if not by or self._interruption_reported:
@@ -433,88 +380,8 @@ class ClusterSession:
             self.recorder.phase("interrupted", by=by)
         self.log(f"{by}: ending early; healing, checking what was recorded, cleaning up")
 
-    def _recover(self, last: LastRequests) -> None:
-        recover(
-            self.cluster,
-            self.recorder,
-            self.poller,
-            within_s=last.cluster_left_s(),
-            interrupted=self.interruption,
-            log=self.log,
-            on_poll=lambda: self.show("recovery"),
-            is_hopeless=last.is_hopeless,
-        )
-
-    def _read_finally(self, last: LastRequests) -> bool:
-        """Return whether the cluster answered."""
-        if settles_s := self.plan.workload.settles_s:
-            self.show(f"settling for {settles_s:g} s")
-            self.interruption.wait(settles_s)
-        one_refusal = self.probes.reads.only_leaders_serve and not self.probes.limits.spans_groups
-        self.recorder.phase("final", one_refusal=one_refusal)
-        self.show("final reads")
-        readers = self.clients.loads[-1] if self.clients.loads else self.clients.new_load()
-        keys = list(self.recorder.keys.values())
-        timeout_s = max(self.config.recovery_timeout_s, last.nodes_left_s()) + 0.02 * len(keys)
-        answered = self.recorder.outcomes["ok"]
-        left = readers.read_finally(
-            keys,
-            timeout_s=timeout_s,
-            interrupted=self.interruption,
-            on_poll=lambda left: self.show("final reads", left),
-            patient=not one_refusal,
-            first_within_s=last.cluster_left_s(),
-            dead=lambda: self.probes.nodes if last.is_hopeless() else last.dead(),
-        )
-        if left:
-            self.log(f"warning   {left} final reads got no answer")
-            if not self.interruption.is_set():
-                detect_starvation(self.cluster, self.recorder)
-        recovery_s = self.config.recovery_timeout_s
-        serves = self.recorder.outcomes["ok"] > answered or not keys
-        if serves:
-            self.show("last write")
-            if not last.send(self._groups.current()):
-                recovery_s = 0.0  # the replicas have had their time
-        compare_replicas(self.cluster, self.recorder, interrupted=self.interruption, recovery_s=recovery_s)
-        if serves:  # without a leader, no node can learn of a change
-            record_members(
-                self.cluster,
-                self._active,
-                self.recorder,
-                self._first_members,
-                interrupted=self.interruption,
-                within_s=recovery_s,
-            )
-        for problem in unreachable(self.cluster):
-            self.nemesis.report(problem)
-        return serves
-
-    def _try_survival(self, *, serves: bool) -> None:
-        """It restarts nodes outside any fault, so it comes when clients, probes and polls have ended."""
-        if self._survival is None:
-            return
-        if self.interruption.is_set() or "stopped" in self.record.metadata:
-            self._survival.skip("the run ended early")
-        elif self.liveness.has_stalled or not serves:
-            self._survival.skip("the cluster had stalled")
-        else:
-            self.recorder.phase("survival", nodes=list(self._active.names))
-            try:
-                self._survival.run()
-            except (AdapterError, BackendError) as error:  # the verdict on the load stands
-                self.nemesis.report(f"the check of the state broke off: {error}")
-            self.poller.detect_crashes()
-            self._report_interruption()
-            self._raise_failure()
-
-    def _detect_retries(self) -> None:
-        """Add a note if the client of a user's own adapter repeats writes."""
-        own = is_users_own(self.config.system)
-        if own and retries_writes(self.cluster):
-            self._warn(NOTE)
-
-    def _finish_library(self) -> None:
+    def finish_library(self) -> None:
+        """End the simulation of the library, if one runs."""
         if self._library is None:
             return
         if self.interruption.is_set():
@@ -533,7 +400,7 @@ class ClusterSession:
             problems = remove_cluster(self.cluster)
         else:
             if not wait([self._removal], SHOW_REMOVAL_AFTER_S).done:
-                self._show_only("removing the cluster")
+                self.show_only("removing the cluster")
             problems = self._removal.result()
         for problem in problems:
             self.log(f"warning   {problem}")

@@ -20,6 +20,7 @@ from capsize.history.operation import Operation
 from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.schedule import Schedule
 from capsize.run.clients.load import Load
+from capsize.run.ending import Ending
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.record import RunRecord
 from capsize.run.results import write_reports
@@ -150,7 +151,7 @@ class ClusterUnderTest:
         """Heal all faults, read every key on every node, and check the history."""
         self.nemesis.close()
         self.session.recorder.phase("by-hand")  # the test chose when clients sent requests
-        self.session.finish()
+        Ending(self.session).run()
         verdict = self.session.check()
         self.report = write_reports(self.folder, self.session.log)
         return verdict

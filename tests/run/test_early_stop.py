@@ -28,7 +28,7 @@ from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule
 from capsize.run import runner
 from capsize.run.early_stop import EarlyStop
-from capsize.run.session import ClusterSession
+from capsize.run.ending import Ending
 
 from .test_runner import execute
 
@@ -114,7 +114,7 @@ def test_after_the_anomaly_a_run_does_not_wait_for_a_broken_cluster(tmp_path, mo
     world = World()
     world.bugs = {"lossy"}
     monkeypatch.setattr(runner, "ENDING_S", 0.1)
-    monkeypatch.setattr(ClusterSession, "_recover", lambda session, last: session.interruption.wait(60))
+    monkeypatch.setattr(Ending, "_recover", lambda ending: ending._interrupted.wait(60))
     finished = execute(tmp_path, world, faults=(), time_limit_s=60.0, stop_at_anomaly=True)
     assert finished.verdict.axes[Axis.SAFETY].valid is False
     assert finished.verdict.axes[Axis.LIVENESS].valid is not False

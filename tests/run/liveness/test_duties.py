@@ -7,7 +7,7 @@ import pytest
 from capsize.checker.liveness.duty import Duty
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
-from capsize.run.duties import Duties
+from capsize.run.liveness.duties import Duties
 
 NODES = ("n1", "n2", "n3")
 WRITE, READ, CAS = Invocation("write", 0, 5), Invocation("read", 0), Invocation("cas", 0, (3, 4))

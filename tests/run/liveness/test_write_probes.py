@@ -13,8 +13,8 @@ from capsize.cluster.agent.polling import wait_until
 from capsize.errors import DefiniteError
 from capsize.history.clock import MonotonicClock
 from capsize.history.recorder import Recorder
-from capsize.run.attempts import Attempts
-from capsize.run.write_probes import Probes, choose_limits
+from capsize.run.liveness.attempts import Attempts
+from capsize.run.liveness.write_probes import Probes, choose_limits
 
 
 @pytest.fixture
@@ -51,7 +51,7 @@ def test_held_connections_count_only_for_the_nodes_that_matter(probes, recorder,
 
 
 def test_the_log_has_the_error_of_a_measurement_that_broke(probes, monkeypatch, caplog):
-    caplog.set_level(logging.DEBUG, "capsize.run.write_probes")
+    caplog.set_level(logging.DEBUG, "capsize.run.liveness.write_probes")
     monkeypatch.setattr(FakeNode, "burn", lambda node, for_s: 1 / 0)
     probes.measure(["n1"])
     assert wait_until(lambda: "ZeroDivisionError" in caplog.text, 30.0)

@@ -10,8 +10,8 @@ from retry import expect_verdict
 from capsize.checker.liveness import limits
 from capsize.config import RunConfig
 from capsize.errors import DefiniteError
-from capsize.run import write_probes
-from capsize.run.last_requests import LastRequests
+from capsize.run.liveness import write_probes
+from capsize.run.liveness.last_requests import LastRequests
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 

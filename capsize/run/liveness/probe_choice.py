@@ -10,7 +10,7 @@ from capsize.checker.liveness.requests import MIN_PROBES
 from capsize.cluster.probe_requests import READY_KEY, ProbeRequests
 from capsize.history.operation import Invocation
 from capsize.run.clients.pool import ClientPool
-from capsize.run.duties import Duties
+from capsize.run.liveness.duties import Duties
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import ns
 from capsize.checker.liveness.requests import MIN_PROBES
 from capsize.cluster.client import in_background
-from capsize.run.write_probes import RETRY_S, Failure, Probes
+from capsize.run.liveness.write_probes import RETRY_S, Failure, Probes
 
 
 class Attempts:

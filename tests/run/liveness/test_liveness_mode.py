@@ -19,7 +19,7 @@ from capsize.config import RunConfig
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
-from capsize.run import write_probes
+from capsize.run.liveness import write_probes
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 

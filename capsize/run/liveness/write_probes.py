@@ -32,10 +32,10 @@ from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.worker import error_text, is_client_bug
-from capsize.run.deadlines import Deadlines
-from capsize.run.duties import Duties
+from capsize.run.liveness.deadlines import Deadlines
+from capsize.run.liveness.duties import Duties
+from capsize.run.liveness.probe_choice import ProbeChoice, ProbeRequest
 from capsize.run.machine_watch import note_error
-from capsize.run.probe_choice import ProbeChoice, ProbeRequest
 
 log = logging.getLogger(__name__)
 

@@ -21,10 +21,10 @@ from capsize.checker.liveness.service import MODE, SERVED, STALLED, UNDECIDED
 from capsize.checker.liveness.stall import MAJORITY_STALLED, NODE_STALLED, READS_STALLED
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.schedule_clock import ScheduleClock
-from capsize.run.attempts import Attempts
-from capsize.run.deadlines import Deadline
-from capsize.run.group_probes import GroupProbes
-from capsize.run.write_probes import Probes
+from capsize.run.liveness.attempts import Attempts
+from capsize.run.liveness.deadlines import Deadline
+from capsize.run.liveness.group_probes import GroupProbes
+from capsize.run.liveness.write_probes import Probes
 from capsize.text.joining import joined
 
 logger = logging.getLogger(__name__)

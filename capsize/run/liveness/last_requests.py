@@ -21,10 +21,10 @@ from capsize.checker.liveness.limits import ns
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import leading
 from capsize.errors import DefiniteError, NotLeader
-from capsize.run.attempts import Attempts
-from capsize.run.deadlines import MARGIN_NS, Deadline
+from capsize.run.liveness.attempts import Attempts
+from capsize.run.liveness.deadlines import MARGIN_NS, Deadline
+from capsize.run.liveness.write_probes import Failure, Probes
 from capsize.run.teardown import is_running
-from capsize.run.write_probes import Failure, Probes
 
 POLL_S = 0.03
 RETRY_S = 0.2

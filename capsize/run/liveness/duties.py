@@ -17,8 +17,8 @@ from capsize.checker.liveness.duty import BLIND_WRITES, MIN_FAILED, NEED_A_VALUE
 from capsize.checker.liveness.tally import Tally
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Outcome, Value, freeze, keys_of
-from capsize.run.change_kinds import MIN_REFUSALS, ChangeKinds
 from capsize.run.clients.worker import error_text
+from capsize.run.liveness.change_kinds import MIN_REFUSALS, ChangeKinds
 
 MAX_KEYS = 1_000
 """Of more keys, the latest are duties."""

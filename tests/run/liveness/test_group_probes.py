@@ -27,15 +27,15 @@ from capsize.nemesis.faults.process import Kill
 from capsize.run import key_groups, teardown
 from capsize.run.clients import final_reads
 from capsize.run.clients.silent_groups import SilentGroups
-from capsize.run.group_probes import GroupProbes
-from capsize.run.last_requests import LastRequests
-from capsize.run.liveness_mode import LivenessMode
+from capsize.run.liveness.group_probes import GroupProbes
+from capsize.run.liveness.last_requests import LastRequests
+from capsize.run.liveness.liveness_mode import LivenessMode
+from capsize.run.liveness.write_probes import Probes
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 from capsize.run.status_poller import StatusPoller
-from capsize.run.write_probes import Probes
 
-SHARDS = str(Path(__file__).parents[1] / "fakes" / "shards" / "shards.toml")
+SHARDS = str(Path(__file__).parents[2] / "fakes" / "shards" / "shards.toml")
 
 
 def run_shards(tmp_path, step, time_limit_s, **options):

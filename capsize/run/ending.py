@@ -1,0 +1,203 @@
+"""The end of a run: every step from the last heal to the collected logs, in order."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from capsize.checker.cluster.trouble import find_troubles
+from capsize.checker.liveness.limits import MIN_LIMIT_S
+from capsize.cluster.client import in_background
+from capsize.errors import AdapterError, BackendError
+from capsize.history.cluster.timeline import Timeline
+from capsize.run.clients.hidden_retries import NOTE, retries_writes
+from capsize.run.final_members import record_members
+from capsize.run.liveness.last_requests import LastRequests
+from capsize.run.plan.missing_hooks import is_users_own
+from capsize.run.results import proves_stall
+from capsize.run.session import ClusterSession
+from capsize.run.stacks import collect_at_end
+from capsize.run.teardown import compare_replicas, detect_starvation, recover, unreachable
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One step of the end. After a signal, only those run that are `always` needed."""
+
+    take: Callable[[], object]
+    always: bool = False
+
+
+class Ending:
+    """Ends one session. Afterwards the run can be checked."""
+
+    _last: LastRequests
+
+    def __init__(self, session: ClusterSession) -> None:
+        self._session = session
+        self._cluster, self._recorder, self._interrupted = session.cluster, session.recorder, session.interruption
+        self._serves = False
+        """Whether the cluster has answered a final read."""
+        self._catch_up_s = session.config.recovery_timeout_s
+        """How long a replica that is behind may still take."""
+        self._is_history_closed = False
+
+    def steps(self) -> list[Step]:
+        """Return the steps in their order."""
+        return [
+            Step(self._session.quiesce, always=True),
+            Step(self._recover),
+            Step(self._let_settle),
+            Step(self._read_finally),
+            Step(self._ask_for_duties),
+            Step(self._compare_replicas),
+            Step(self._compare_members),
+            Step(self._report_unreachable_nodes, always=True),
+            Step(self._detect_hidden_retries),
+            Step(self._session.poller.detect_restart_loops),
+            Step(self._stop_watching, always=True),
+            Step(self._compare_state, always=True),
+            Step(self._close_history, always=True),
+            Step(self._collect_evidence, always=True),
+        ]
+
+    def run(self) -> None:
+        """Take the steps. Raises CapsizeError if the history is incomplete."""
+        session = self._session
+        with session.advise_on_errors():
+            for step in self.steps():
+                if step.always or not self._interrupted.is_set():
+                    step.take()
+                    if not self._is_history_closed:
+                        session.report_interruption()
+                        session.raise_failure()
+        session.show_only("checking")
+
+    def _recover(self) -> None:
+        """Restart the nodes that ended by themselves, and wait for a leader."""
+        session = self._session
+        self._recorder.phase("recover")
+        self._last = LastRequests(session.probes, self._interrupted, has_stalled=session.liveness.has_stalled)
+        recover(
+            self._cluster,
+            self._recorder,
+            session.poller,
+            within_s=self._last.cluster_left_s(),
+            interrupted=self._interrupted,
+            log=session.log,
+            on_poll=lambda: session.show("recovery"),
+            is_hopeless=self._last.is_hopeless,
+        )
+
+    def _let_settle(self) -> None:
+        if settles_s := self._session.plan.workload.settles_s:
+            self._session.show(f"settling for {settles_s:g} s")
+            self._interrupted.wait(settles_s)
+
+    def _read_finally(self) -> None:
+        """Read every key on every node."""
+        session, last, probes = self._session, self._last, self._session.probes
+        one_refusal = probes.reads.only_leaders_serve and not probes.limits.spans_groups
+        self._recorder.phase("final", one_refusal=one_refusal)
+        session.show("final reads")
+        readers = session.clients.loads[-1] if session.clients.loads else session.clients.new_load()
+        keys = list(self._recorder.keys.values())
+        answered = self._recorder.outcomes["ok"]
+        left = readers.read_finally(
+            keys,
+            timeout_s=max(session.config.recovery_timeout_s, last.nodes_left_s()) + 0.02 * len(keys),
+            interrupted=self._interrupted,
+            on_poll=lambda left: session.show("final reads", left),
+            patient=not one_refusal,
+            first_within_s=last.cluster_left_s(),
+            dead=lambda: probes.nodes if last.is_hopeless() else last.dead(),
+        )
+        if left:
+            session.log(f"warning   {left} final reads got no answer")
+            if not self._interrupted.is_set():
+                detect_starvation(self._cluster, self._recorder)
+        self._serves = self._recorder.outcomes["ok"] > answered or not keys
+
+    def _ask_for_duties(self) -> None:
+        """Ask new clients for all that was served before, and wait until every member has caught up."""
+        if self._serves:
+            self._session.show("last write")
+            if not self._last.send(self._session.groups.current()):
+                self._catch_up_s = 0.0  # the replicas have had their time
+
+    def _compare_replicas(self) -> None:
+        compare_replicas(self._cluster, self._recorder, interrupted=self._interrupted, recovery_s=self._catch_up_s)
+
+    def _compare_members(self) -> None:
+        if self._serves:  # without a leader, no node can learn of a change
+            record_members(
+                self._cluster,
+                self._session.active,
+                self._recorder,
+                self._session.first_members,
+                interrupted=self._interrupted,
+                within_s=self._catch_up_s,
+            )
+
+    def _report_unreachable_nodes(self) -> None:
+        for problem in unreachable(self._cluster):
+            self._session.nemesis.report(problem)
+
+    def _detect_hidden_retries(self) -> None:
+        """Add a note if the client of a user's own adapter repeats writes."""
+        if is_users_own(self._session.config.system) and retries_writes(self._cluster):
+            self._session.warn(NOTE)
+
+    def _stop_watching(self) -> None:
+        """End probes and polls: the next step restarts nodes outside any fault."""
+        session = self._session
+        session.groups.close()
+        if session.groups.keys.error is not None:
+            session.warn(f"the adapter's group_of never answered: {session.groups.keys.error}")
+        session.poller.stop()
+        session.voters.stop()
+        session.clients.close()
+
+    def _compare_state(self) -> None:
+        """Compare the answers of the nodes, also after a change of leader, restarts and a snapshot."""
+        session, survival = self._session, self._session.survival
+        if survival is None:
+            return
+        if self._interrupted.is_set() or "stopped" in session.record.metadata:
+            survival.skip("the run ended early")
+        elif session.liveness.has_stalled or not self._serves:
+            survival.skip("the cluster had stalled")
+        else:
+            self._recorder.phase("survival", nodes=list(session.active.names))
+            try:
+                survival.run()
+            except (AdapterError, BackendError) as error:  # the verdict on the load stands
+                session.nemesis.report(f"the check of the state broke off: {error}")
+            session.poller.detect_crashes()
+
+    def _close_history(self) -> None:
+        self._is_history_closed = True
+        self._session.watch.stop()
+        self._recorder.phase("done")
+        self._recorder.close()
+        if self._recorder.failure is not None:  # the last fsync failed, so data may be missing on disk
+            raise self._recorder.failure
+        for trouble in find_troubles(Timeline(self._recorder.nemesis_lines)):
+            self._session.warn(trouble.reason)
+
+    def _collect_evidence(self) -> None:
+        """Collect logs and traces, and the servers' stacks after a stall."""
+        session = self._session
+        library_ended = in_background("library", session.finish_library)
+        if not self._interrupted.by and self._has_proved_stall():
+            collect_at_end(self._cluster, session.record)
+        for problem in session.record.collect(session.plan, self._cluster):
+            session.log(f"warning   {problem}")
+        library_ended.result()
+
+    def _has_proved_stall(self) -> bool:
+        """Return whether the closed history has a stall. A run that never had to wait needs no check for that."""
+        session = self._session
+        ending_s = (session.clock.now_ns() - (Timeline(self._recorder.nemesis_lines).began_ns("recover") or 0)) / 1e9
+        has_waited = session.liveness.has_stalled or ending_s >= MIN_LIMIT_S
+        return has_waited and proves_stall(session.record.folder, session.plan.workload)
