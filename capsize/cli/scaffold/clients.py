@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from capsize.cli.scaffold.operations import SPEC_FILE, fit_operations
@@ -33,6 +33,10 @@ class ClientFiles:
     todo: tuple[str, ...] = ()
     """The places that the user must fill in."""
     notes: tuple[str, ...] = ()
+    protocol: str = "http"
+    """Or "grpc", which is also the extra that the client needs."""
+    generated: Mapping[str, bytes] = field(default_factory=dict[str, bytes])
+    """Files that no user edits. Each `init` replaces them."""
 
 
 def http_client(folder: Path, language: str, *, spec: bool) -> ClientFiles:

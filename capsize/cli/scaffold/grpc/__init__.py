@@ -1,0 +1,1 @@
+"""What `capsize init` writes for a gRPC server: a client, and a class without bodies."""

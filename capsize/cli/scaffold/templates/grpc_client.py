@@ -1,0 +1,216 @@
+"""A gRPC client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout.
+
+api.binpb holds your .proto files, compiled. After you change them, repeat the `capsize init` command to update it.
+More: docs/how-to/test-a-grpc-server.md
+"""
+
+import base64
+import json
+import math
+import os
+import re
+import socket
+import sys
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+try:
+    import grpc
+    from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+    from google.protobuf.message import Message
+except ImportError as missing:
+    sys.exit(f"error: {missing}; run: {sys.executable} -m pip install grpcio protobuf")
+
+SERVER = sys.argv[1]
+TIMEOUT_S = 0.9 * float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))  # the rest is left to report the error
+METHODS = {
+    # @METHODS@
+}
+NOT_LEADER = []
+"""Parts of the errors with which a follower refuses. List one only if the server sends it before it logs anything."""
+
+
+def request_for(f, key, value):
+    """(2) HOW TO ASK YOUR SERVER: return a name in METHODS, and the fields of its request."""
+    # @IF SPEC@
+    if key is not None and f in METHODS:  # a method of the class in spec.py; `value` holds its arguments by name
+        return f, value
+    # @ELSE@
+    # @REQUESTS@
+    # @END@
+    # Hooks such as "status" and "snapshot" have no key. They allow more faults: docs/reference/client-protocol.md
+    return None
+
+
+def result_of(f, reply):
+    """Return the result for capsize. `reply` is a dict with all fields of the server's message."""
+    # @IF SPEC@
+    return reply
+    # @ELSE@
+    # @RESULTS@
+    return None
+    # @END@
+
+
+def reports_error(reply):
+    """Return whether a reply with the status OK says that the request did not succeed."""
+    return False  # @REPORTS_ERROR@
+
+
+# gRPC defines these codes as rejections. Any other, UNAVAILABLE included, may come after the request took effect.
+ABOUT_THE_STATE = {"NOT_FOUND", "ALREADY_EXISTS", "OUT_OF_RANGE"}
+REJECTED = {"INVALID_ARGUMENT", "FAILED_PRECONDITION", "PERMISSION_DENIED", "UNAUTHENTICATED", "UNIMPLEMENTED"}
+ABOUT_THE_CLUSTER = re.compile(r"leader|follower|redirect|quorum|time.?out|timed.?out|unavailable", re.IGNORECASE)
+LIKE_NOT_LEADER = re.compile(r"(not|wrong|n't).{0,12}leader|leader.?(is|hint|addr|id)|follower|redirect", re.IGNORECASE)
+
+
+def answer(f, key, value):
+    """Return the outcome. ok: it happened. fail: it did not and never will. info: unknown.
+
+    An error that you do not know is "info", with every server: after a wrong "fail", capsize blames your Raft.
+    """
+    try:
+        if f == "open":
+            connection.open()
+            return {"type": "ok"}
+        request = request_for(f, key, value)
+        if request is None:
+            return {"type": "fail", "error": f"unknown operation {f}"}
+        send = connection.prepare(*request)
+    except Exception as error:  # nothing was sent
+        return {"type": "fail", "error": f"{type(error).__name__}: {error}"}
+    try:
+        reply = plain(send())
+    except grpc.RpcError as error:
+        code = error.code().name
+        if code not in REJECTED | ABOUT_THE_STATE:
+            connection.close()
+        return outcome_of_error(f, code, f"{code}: {error.details()}")
+    if reports_error(reply):
+        return outcome_of_error(f, "OK", json.dumps({name: v for name, v in reply.items() if v or v is False}), reply)
+    return {"type": "ok", "result": result_of(f, reply)}
+
+
+def outcome_of_error(f, code, text, reply=None):
+    """Return the outcome of an error status, or of a `reply` that reports an error."""
+    if any(part in text for part in NOT_LEADER):
+        return {"type": "fail", "error": text, "not_leader": True}
+    words = re.sub(r'"\w+": false' if reply else "^$", "", text)  # "wrong_leader": false says nothing of a leader
+    # @IF SPEC@
+    if (code == "OK" or code in ABOUT_THE_STATE) and not ABOUT_THE_CLUSTER.search(words):
+        return {"type": "ok", "result": reply or {"error": code}}  # the application's refusal is an answer
+    has_no_effect = code in REJECTED | ABOUT_THE_STATE
+    # @ELSE@
+    is_absent = code == "NOT_FOUND" or re.search(r"not.?found|no.?(such.)?key|not.exist", words, re.IGNORECASE)
+    if f == "read" and is_absent and code != "UNIMPLEMENTED" and not ABOUT_THE_CLUSTER.search(words):
+        return {"type": "ok", "result": None}
+    has_no_effect = code in REJECTED | ABOUT_THE_STATE or f == "read"
+    # @END@
+    is_like_not_leader = LIKE_NOT_LEADER.search(words) is not None
+    if has_no_effect:
+        return {"type": "fail", "error": text, "not_leader": is_like_not_leader}
+    advice = " (if a follower refused, add this error to NOT_LEADER in client.py)" if is_like_not_leader else ""
+    return {"type": "info", "error": text + advice}
+
+
+class Connection:
+    """The channel to one node. An error replaces it, because gRPC waits ever longer before it connects again."""
+
+    OPTIONS = (
+        ("grpc.enable_retries", 0),
+        ("grpc.enable_http_proxy", 0),
+        ("grpc.service_config_disable_resolution", 1),
+        ("grpc.use_local_subchannel_pool", 1),  # or a new channel would inherit the old one's delay
+        ("grpc.max_receive_message_length", -1),
+    )
+
+    def __init__(self):
+        self.channel = None
+        self.types = descriptor_pool.DescriptorPool()
+        for file in descriptor_pb2.FileDescriptorSet.FromString(
+            Path(__file__).with_name("api.binpb").read_bytes()
+        ).file:
+            self.types.Add(file)
+
+    def open(self):
+        """Raise OSError if the node takes no connection. gRPC says UNAVAILABLE both for that and for a lost answer."""
+        self.close()
+        host, _, port = SERVER.rpartition(":")
+        socket.create_connection((host.strip("[]"), int(port)), TIMEOUT_S).close()
+        self.channel = grpc.insecure_channel(SERVER, self.OPTIONS)  # for TLS, use grpc.secure_channel
+
+    def close(self):
+        if self.channel is not None:
+            self.channel.close()
+        self.channel = None
+
+    def prepare(self, name, fields):
+        """Return a function that sends the request."""
+        method = self.types.FindMethodByName(METHODS[name].replace("/", "."))
+        request, reply = (message_factory.GetMessageClass(each) for each in (method.input_type, method.output_type))
+        message = json_format.ParseDict(as_proto_json(method.input_type, fields), request(), descriptor_pool=self.types)
+        if self.channel is None:
+            self.open()
+        call = self.channel.unary_unary(f"/{METHODS[name]}", response_deserializer=reply.FromString)
+        content = message.SerializeToString()
+        return lambda: call(content, timeout=TIMEOUT_S)
+
+
+def as_proto_json(message_type, fields):
+    """Return the fields of a request in protobuf's JSON. The name of a oneof stands for the one field in its value."""
+    if message_type.full_name.startswith("google.protobuf."):  # Duration, StringValue and others have short forms
+        if message_type.name == "BytesValue":
+            return field_as_proto_json(message_type.fields[0], fields)
+        return fields
+    converted = {}
+    for name, value in fields.items():
+        if name not in message_type.fields_by_name and name not in message_type.oneofs_by_name:
+            name = name.removesuffix("_")  # `from_` stands for `from`, which Python reserves
+        if name in message_type.oneofs_by_name:
+            converted |= as_proto_json(message_type, value or {})
+        elif name in message_type.fields_by_name:
+            converted[name] = field_as_proto_json(message_type.fields_by_name[name], value)
+        else:
+            raise ValueError(f"{message_type.full_name} has no field {name}")
+    return converted
+
+
+def field_as_proto_json(field, value):
+    if value is None:
+        return None
+    if field.message_type and field.message_type.GetOptions().map_entry:
+        return {key: field_as_proto_json(field.message_type.fields[1], item) for key, item in value.items()}
+    if isinstance(value, list) and field.is_repeated:
+        return [field_as_proto_json(field, item) for item in value]
+    if field.type == field.TYPE_BYTES:
+        return base64.b64encode(value.encode("latin-1")).decode()
+    return as_proto_json(field.message_type, value) if field.message_type else value
+
+
+def plain(value, field=None):
+    """Return a reply as JSON. Numbers of 64 bits stay numbers, enums become names, and each byte one character."""
+    if isinstance(value, Message):
+        fields = value.DESCRIPTOR.fields
+        if value.DESCRIPTOR.file.name == "google/protobuf/wrappers.proto":
+            return plain(value.value)
+        is_set = {each.name for each in fields if not each.has_presence or value.HasField(each.name)}
+        return {each.name: plain(getattr(value, each.name), each) if each.name in is_set else None for each in fields}
+    if isinstance(value, Mapping):
+        return {str(key): plain(value[key], field.message_type.fields[1]) for key in sorted(value)}
+    if isinstance(value, bytes):
+        return value.decode("latin-1")
+    if isinstance(value, Sequence) and not isinstance(value, str):
+        return [plain(item, field) for item in value]
+    if field is not None and field.enum_type and value in field.enum_type.values_by_number:
+        return field.enum_type.values_by_number[value].name
+    return str(value) if isinstance(value, float) and not math.isfinite(value) else value
+
+
+connection = Connection()
+for line in sys.stdin:
+    operation = json.loads(line)
+    try:
+        outcome = answer(operation["f"], operation["key"], operation["value"])
+    except Exception as error:
+        outcome = {"type": "info", "error": f"{type(error).__name__}: {error}"}
+    print(json.dumps({"id": operation["id"], **outcome}), flush=True)
