@@ -22,6 +22,7 @@ from capsize.cluster.agent.startable import NOEXEC, is_noexec
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.failed_start import LONGER_START, StartState, examine_start
+from capsize.cluster.first_starts import FirstStarts
 from capsize.cluster.groups import KnownGroups, in_group
 from capsize.cluster.node import SIGTERM, Command, Node
 from capsize.cluster.probe_requests import READY_KEY as READY_KEY
@@ -87,6 +88,7 @@ class Cluster:
         """Whether the nodes run, but do not have the state of a backup yet. The load must not reach them."""
         self._pool = ThreadPoolExecutor(max(1, 4 * len(self.nodes)), thread_name_prefix="cluster")
         self._set_up = ClusterSetUp(system, self.nodes, self.client_nodes)
+        self._first_starts = FirstStarts()
         self._was_ready = False
         self._polls: dict[str, Future[Poll]] = {}
         self._status_errors: dict[str, Exception] = {}
@@ -168,7 +170,7 @@ class Cluster:
         self._set_up.begin()
 
     def _start_node(self, node: Node) -> int:
-        return node.start(self.command(node))
+        return node.start(self._first_starts.next_start(node, self.command(node)))
 
     def _start_all(self, start: Start) -> None:
         if self.system.one_founder:
@@ -277,9 +279,10 @@ class Cluster:
                 error = self._try_write(node, write or self.probe_requests.check_ready, deadline)
                 if error is None:
                     ports_s = max(PORTS_S, time.monotonic() - began)
-                    self._wait_for_joins(self.nodes, time.monotonic() + JOIN_S)
+                    absent = self._wait_for_joins(self.nodes, time.monotonic() + JOIN_S)
                     self._wait_for_clients(self.nodes, min(deadline, time.monotonic() + ports_s))
                     self._wait_for_groups(deadline)
+                    self._finish_first_starts(absent)
                     self._note_ready()
                     return time.monotonic() - began
                 # The last tries have little time and just time out: an earlier error says more.
@@ -305,8 +308,14 @@ class Cluster:
         self._was_ready = True
         self.at_once(lambda node: node.note_ready())
 
-    def _wait_for_joins(self, nodes: Sequence[Node], deadline: float) -> None:
-        """Wait until these nodes, if they run, give a status that is not behind the leader's term; else log them."""
+    def _finish_first_starts(self, absent: Sequence[Node]) -> None:
+        """Take the running nodes of a ready cluster for members, except those in `absent`."""
+        for node in self.nodes:
+            if self._first_starts.is_unfinished(node) and node not in absent and node.process().alive:
+                self._first_starts.finish(node)
+
+    def _wait_for_joins(self, nodes: Sequence[Node], deadline: float) -> list[Node]:
+        """Wait until these nodes, if they run, give a status that is not behind the leader's term; return the rest."""
         waiting = list(nodes) if "status" in self.system.capabilities() else []
         while waiting:
             statuses = self.statuses()
@@ -314,9 +323,10 @@ class Cluster:
             waiting = [node for node in waiting if not _has_joined(statuses[node.name], term) and node.process().alive]
             if waiting and time.monotonic() >= deadline:
                 log.warning("not known to have joined: %s", ", ".join(node.name for node in waiting))
-                return
+                break
             if waiting:
                 time.sleep(0.05)
+        return waiting
 
     def _wait_for_groups(self, deadline: float) -> None:
         """Wait until every named group has a leader; log those that have none in time."""
@@ -423,6 +433,8 @@ class Cluster:
             call_ns = time.monotonic_ns()
             poll = Poll(self.system_of(node).status(node), call_ns, time.monotonic_ns())
             self.groups.hear(node.name, poll.status)
+            if poll.status.leader or poll.status.role == "leader":
+                self._first_starts.finish(node)
             return poll
 
         for node in nodes:

@@ -74,6 +74,8 @@ class Command:
     """Name of the log file inside the node's log directory."""
     stacks: tuple[str, ...] = ()
     """A command that prints the server's stacks after a stall; "{pid}" stands for its process."""
+    first_start: tuple[str, ...] = ()
+    """Arguments that follow `argv` only at the first start, and at the first one after the node's data was deleted."""
 
     def with_init(self, init: Sequence[str], data_dir: str) -> Command:
         """Return a command that first runs `init` if `data_dir` is empty, and syncs the files that it made."""
@@ -138,6 +140,8 @@ class Node:
         self.uploaded: set[Path] = set()
         """The files and folders of the controller that were copied to this node."""
         self.started_with: Command | None = None
+        self.wipes = 0
+        """How often its data was deleted."""
         self._number = number
         self._assigned_ports: set[int] = set()
         self._why_no_disks = why_no_disks
@@ -367,6 +371,7 @@ class Node:
     def wipe(self) -> None:
         """Empty the data directory; the system must be stopped."""
         self.agent.wipe()
+        self.wipes += 1
 
     # -- clock, CPU and memory -----------------------------------------------------------------------------------
     def prepare(self, needs: frozenset[str]) -> None:

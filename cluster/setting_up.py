@@ -49,7 +49,7 @@ class ClusterSetUp:
         with_jobs = isinstance(self._system, RunsImages) and self._system.has_jobs()
         if self._wanted or with_jobs:
             with self._lock:
-                if not any(node.process().alive for node in self._nodes) and all(map(_is_empty, self._nodes)):
+                if not any(node.process().alive for node in self._nodes) and all(map(is_empty, self._nodes)):
                     self.begin(with_jobs=with_jobs)
 
     def stop(self) -> None:
@@ -79,7 +79,8 @@ class ClusterSetUp:
         log.warning("%s", self.problem)
 
 
-def _is_empty(node: Node) -> bool:
+def is_empty(node: Node) -> bool:
+    """Return whether the node is known to have no data."""
     try:
         listing = node.run(["ls", "-A", node.data_dir], timeout_s=LIST_S)
     except BackendError:  # a frozen disk

@@ -1,4 +1,4 @@
-"""Says that a failure may not be the server's bug, because it follows a fault that a correct server may not survive."""
+"""Says that a failure may not be the server's bug: a correct server may not survive its fault, or its restart."""
 
 from __future__ import annotations
 
@@ -21,10 +21,17 @@ def describe_caveat(history: History, anomaly: Anomaly | None, *, is_simulated: 
         if anomaly is None or not _was_answered_before(anomaly, fault.start_ns):
             caveats[fault.name] = facts.caveat
     if not caveats:
-        return None
+        return _repeated_arguments(anomaly)
     (name, caveat), *others = caveats.items()
     sentence = f"a correct server may fail, too: {name} {caveat}"
     return f"{sentence}; the run also had {joined([name for name, _ in others])}" if others else sentence
+
+
+def _repeated_arguments(anomaly: Anomaly | None) -> str | None:
+    """Return a sentence if a node crashed after a restart with the arguments of `founding` or `joining`."""
+    if anomaly is None or not (key := anomaly.details.get("repeats")):
+        return None
+    return f"each restart gets `{key}` again; if that is only for a first start, write `{key}_once` instead"
 
 
 def _was_answered_before(anomaly: Anomaly, time_ns: int) -> bool:

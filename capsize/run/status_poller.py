@@ -20,6 +20,7 @@ from typing import Any
 
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.cluster import Cluster, Poll, leading
+from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import GroupStatus, NodeStatus
@@ -151,6 +152,9 @@ class StatusPoller:
         node = self._cluster.node(name)
         words, lines = self._cluster.crash_output(node), self._cluster.last_lines(node)
         value = {"node": name, "pid": pid, "code": code, "last_words": words, "last_lines": lines}
+        system = self._cluster.system_of(node)
+        if isinstance(system, DescribedSystem) and (key := system.repeated_entry_key(node)):
+            value["repeats"] = key
         self._recorder.nemesis("crash", {**value, "watched": self._cluster.is_on_this_machine(node)})
         log.info("the process of %s ended by itself (code %s): %s", name, code, words)
 

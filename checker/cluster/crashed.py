@@ -183,6 +183,8 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
     }
     if cut_files:
         details["cut_files"] = cut_files
+    if restarted and crash.get("repeats"):
+        details["repeats"] = crash["repeats"]
     facts = Facts(kind="process-crashed" if last else "process-ended", nodes=tuple(crashed), time_ns=when)
     return Anomaly("crashed", tuple(because), events=tuple(shown), details=details, facts=facts)
 

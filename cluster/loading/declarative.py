@@ -5,7 +5,6 @@ from __future__ import annotations
 import atexit
 import json
 import os
-import re
 import shlex
 import shutil
 import subprocess
@@ -26,6 +25,7 @@ from capsize.cluster.fetch.command_scope import command_folder
 from capsize.cluster.loading.built_files import build_files
 from capsize.cluster.loading.declarations import REQUESTS
 from capsize.cluster.loading.node_tables import arguments_of, has_image, node_table, node_tables, own_port, port_names
+from capsize.cluster.loading.placeholders import PLACEHOLDER, address_values, fill, has_address
 from capsize.cluster.loading.requested_hooks import HookRequests
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.json_lines import JsonLinesClient, LineClient, ProgramClient
@@ -34,7 +34,6 @@ from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
 from capsize.cluster.system import OPTIONAL, System
 from capsize.errors import AdapterError
 
-PLACEHOLDER = re.compile(r"\{([a-z]+(?:\.[A-Za-z0-9_-]+)?)\}")
 LEFT_OUT: Mapping[str, str] = {
     **{hook: f"the TOML file has no `{'client.' if hook in REQUESTS else ''}{hook}`" for hook in OPTIONAL},
     "force_alone": "the TOML file has neither `node.alone` nor `client.force_alone`",
@@ -109,8 +108,8 @@ class DescribedSystem(System):
     def command(self, node: Node) -> Command:
         table = self._table(node)
         values = self._values_with_peers(node)
-        joins = node.name in self._joined or (self.one_founder and node.name != self.nodes[0].name)
-        words = [*table.get("command", []), *table.get("joining" if joins else "founding", [])]
+        entry = self._entry_key(node)
+        words = [*table.get("command", []), *table.get(entry, [])]
         if node.name in self._forced and node.process().pid == self._forced[node.name]:
             words += table.get("alone", [])
         argv = [fill(argument, values) for argument in words]
@@ -124,9 +123,20 @@ class DescribedSystem(System):
         env = {str(name): fill(str(value), values) for name, value in table["env"].items()}
         cwd = fill(table["cwd"], values) if "cwd" in table else None
         command = self.started(node, Command(tuple(argv), env, cwd, str(table.get("log", "node.log"))))
-        command = replace(command, stacks=self._stacks(node))
+        first_start = tuple(fill(argument, values) for argument in table.get(f"{entry}_once", []))
+        command = replace(command, stacks=self._stacks(node), first_start=first_start)
         command = self._launched(node, command, [fill(argument, values) for argument in table.get("init", [])])
         return command.as_service() if table.get("service") else command
+
+    def _entry_key(self, node: Node) -> str:
+        """Return the key with the arguments by which `node` enters the cluster."""
+        joins = node.name in self._joined or (self.one_founder and node.name != self.nodes[0].name)
+        return "joining" if joins else "founding"
+
+    def repeated_entry_key(self, node: Node) -> str | None:
+        """Return `founding` or `joining` if each restart of `node` gets arguments from that key."""
+        key = self._entry_key(node)
+        return key if self._table(node).get(key) else None
 
     def _default_command(self, node: Node) -> Sequence[str]:
         """Return the command of a node whose table has none."""
@@ -156,8 +166,10 @@ class DescribedSystem(System):
             values[f"peers{suffix}"] = separator.join(chain(*(arguments[name] for name in names if name != node.name)))
         founder = next((peer for peer in self.nodes if peer.name != node.name), node)
         texts = " ".join([*arguments_of(table), *map(str, table["env"].values())])
-        used = [port for port in self._ports() if f"{{founder.{port}}}" in texts]
-        return values | {f"founder.{port}": self._peer_address(founder, port) for port in used}
+        for port in self._ports():
+            if has_address(texts, "founder", port):
+                values |= address_values("founder", port, self._peer_address(founder, port))
+        return values
 
     def force_alone_by_arguments(self, node: Node) -> None:
         """Add `node.alone` to the next command of `node`; before that, the client may change its data."""
@@ -193,8 +205,9 @@ class DescribedSystem(System):
         peer_values: dict[str, str] = {}
         for port in self._ports():
             # Without {reach.…} the server uses one address to listen and to tell others: it must be the first.
-            itself = peer is node and f"{{reach.{port}}}" not in command and not self.same_ports
-            peer_values[f"peer.{port}"] = values[f"listen.{port}"] if itself else self._peer_address(peer, port)
+            itself = peer is node and not has_address(command, "reach", port) and not self.same_ports
+            address = values[f"listen.{port}"] if itself else self._peer_address(peer, port)
+            peer_values |= address_values("peer", port, address)
         number = str(self.nodes.index(peer) + 1)
         peer_values |= {"peer.name": peer.name, "peer.number": number}
         return [fill(argument, {**values, **peer_values}) for argument in self._table(peer).get("each_peer", [])]
@@ -233,9 +246,11 @@ class DescribedSystem(System):
         arguments: list[object] = []
         for table in node_tables(self.description).values():
             arguments += [*arguments_of(table), *table.get("each_peer", []), *table["env"].values()]
-        used = set(PLACEHOLDER.findall(" ".join(map(str, arguments))))
+        text = " ".join(map(str, arguments))
         ports = [port for port in self._ports() if port not in self.direct_ports]
-        return [port for port in ports if self.same_ports or used & {f"{whose}.{port}" for whose in ADVERTISED}]
+        return [
+            port for port in ports if self.same_ports or any(has_address(text, whose, port) for whose in ADVERTISED)
+        ]
 
     def _why_no_clock(self) -> str:
         """Return why the server's clock cannot be set; "" if it can, or if `build` has not made the server yet."""
@@ -258,7 +273,9 @@ class DescribedSystem(System):
 
     def _on_controller(self, arguments: list[str], node: Node) -> list[str]:
         """Return a command for this machine that talks to `node`, with its placeholders filled."""
-        values = {f"reach.{port}": address_text(self._client_address(node, port)) for port in self._ports()}
+        values: dict[str, str] = {}
+        for port in self._ports():
+            values |= address_values("reach", port, address_text(self._client_address(node, port)))
         values |= self._option_values() | {"name": node.name, "role": node.role or "", "python": sys.executable}
         if any("{members" in str(argument) for argument in arguments):
             itself = next(peer for peer in self.nodes if peer.name == node.name)  # `node` may be a copy
@@ -319,7 +336,7 @@ class DescribedSystem(System):
             values |= {"host.listen": host, "host.reach": node.advertised_host if self.same_ports else host}
             values[f"listen.{port}"] = address_text(self._listen(node, port))
             values[f"port.{port}"] = str(number)
-            values[f"reach.{port}"] = self._peer_address(node, port)
+            values |= address_values("reach", port, self._peer_address(node, port))
         return values | self._option_values()
 
     def _ports(self) -> list[str]:
@@ -357,15 +374,6 @@ def options_of(table: Mapping[str, Any]) -> dict[str, list[str]]:
         name: [str(item) for item in value] if isinstance(value, list) else [str(value)]
         for name, value in table.get("options", {}).items()
     }
-
-
-def fill(argument: object, values: Mapping[str, str]) -> str:
-    """Replace the placeholders in `argument`.
-
-    >>> fill("--peer={peer.name}@{peer.raft}", {"peer.name": "n2", "peer.raft": "127.0.0.1:7001"})
-    '--peer=n2@127.0.0.1:7001'
-    """
-    return PLACEHOLDER.sub(lambda match: values[match.group(1)], str(argument))
 
 
 def address_text(address: tuple[str, int]) -> str:

@@ -9,8 +9,9 @@ from typing import Any
 
 from capsize.cluster.containers.compose import containers_of, read_project
 from capsize.cluster.containers.facts import find_named, is_job, short_name
-from capsize.cluster.loading.declarative import PLACEHOLDER, fill, options_of
+from capsize.cluster.loading.declarative import options_of
 from capsize.cluster.loading.node_tables import container_names, has_image, node_tables
+from capsize.cluster.loading.placeholders import PLACEHOLDER, fill
 from capsize.errors import AdapterError
 
 

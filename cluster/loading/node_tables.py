@@ -8,6 +8,9 @@ from typing import Any
 MERGED = ("env", "configs")
 """The tables to which a role adds entries. Its other keys replace those of `[node]`."""
 IMAGE_KEYS = ("image", "dockerfile")
+START_KEYS = ("founding", "joining", "founding_once", "joining_once")
+"""The arguments that depend on how a node enters the cluster."""
+ARGUMENT_KEYS = ("command", "init", *START_KEYS, "alone")
 
 
 def node_table(description: Mapping[str, Any], role: str | None) -> dict[str, Any]:
@@ -31,8 +34,7 @@ def node_tables(description: Mapping[str, Any]) -> dict[str | None, dict[str, An
 
 def arguments_of(table: Mapping[str, Any]) -> list[str]:
     """Return the arguments of every form of a node's command, and the texts of its configuration files."""
-    forms = ("command", "init", "founding", "joining", "alone")
-    return [*(str(argument) for key in forms for argument in table.get(key, [])), *table["configs"].values()]
+    return [*(str(argument) for key in ARGUMENT_KEYS for argument in table.get(key, [])), *table["configs"].values()]
 
 
 def container_names(description: Mapping[str, Any]) -> list[str]:

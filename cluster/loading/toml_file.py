@@ -25,7 +25,7 @@ from __future__ import annotations
 import difflib
 import functools
 import tomllib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, cast
 
@@ -33,9 +33,17 @@ from capsize.class_loader import relocate
 from capsize.cluster.loading.builtin_client import PORTS, WithKnownClients, facts_of, has_program
 from capsize.cluster.loading.check import validate
 from capsize.cluster.loading.declarations import ATTRIBUTES, CONSTANTS, REQUESTS
-from capsize.cluster.loading.declarative import LEFT_OUT, PLACEHOLDER, DescribedSystem, WithOwnClients, options_of
+from capsize.cluster.loading.declarative import LEFT_OUT, DescribedSystem, WithOwnClients, options_of
 from capsize.cluster.loading.image_keys import Dockerfile, default_containers, image_problems, needs_docker
-from capsize.cluster.loading.node_tables import container_names, has_image, node_tables, port_names
+from capsize.cluster.loading.node_tables import (
+    ARGUMENT_KEYS,
+    START_KEYS,
+    container_names,
+    has_image,
+    node_tables,
+    port_names,
+)
+from capsize.cluster.loading.placeholders import PLACEHOLDER, address_names, placeholder_problems
 from capsize.cluster.loading.requested_hooks import requested
 from capsize.cluster.loading.typed_values import WrongValueError, convert
 from capsize.cluster.roles import Role
@@ -68,6 +76,8 @@ NODE_KEYS: Mapping[str, Any] = {
     "configs": dict[str, str],
     "founding": list[Any],
     "joining": list[Any],
+    "founding_once": list[Any],
+    "joining_once": list[Any],
     "alone": list[Any],
     "env": dict[str, Any],
     "cwd": str,
@@ -183,7 +193,7 @@ def _hooks(table: Mapping[str, Any]) -> dict[str, Callable[..., Any]]:
     if has_program(table["client"]):
         hooks |= {name: requested(name) for key, name in HOOK_KEYS.items() if table["client"].get(key)}
     nodes = node_tables(table).values()
-    if "add_member" in hooks and any(node.keys() & {"founding", "joining"} for node in nodes):
+    if "add_member" in hooks and any(node.keys() & START_KEYS for node in nodes):
         hooks["add_member"] = DescribedSystem.add_joining_member
     if "restore" in hooks:
         hooks["restore"] = DescribedSystem.restore_as_founder
@@ -301,20 +311,19 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
             if name not in ports:
                 problems.append(f"{where}: unknown port {name!r}; `ports` has {', '.join(ports) or 'none'}")
     anywhere = {"name", "python", *(f"option.{name}" for name in table.get("options", {}))}
-    anywhere |= {f"reach.{port}" for port in ports}
     for where, texts in (("build", [table.get("build", "")]), ("files", table.get("files", []))):
         options = {name for text in texts for name in PLACEHOLDER.findall(str(text)) if name.startswith("option.")}
         problems += [f"{where}: {{{name}}} is not under [options]" for name in sorted(options - anywhere)]
     nodes = node_tables(table)
     if table.get("roles"):
         anywhere.add("role")
-    on_controller = set(anywhere)
+    on_controller = anywhere | address_names("reach", ports)
     if any(node.get("command") or has_image(node) for node in nodes.values()):
         on_controller |= {"members", *(f"members.{role}" for role in _listable_roles(table))}
     for role in nodes:
-        problems += _node_problems(table, role, anywhere - {f"reach.{port}" for port in ports})
-    problems += _unknown_placeholders("client.command", client.get("command", []), on_controller)
-    problems += _unknown_placeholders("setup", table.get("setup", []), on_controller)
+        problems += _node_problems(table, role, anywhere)
+    problems += placeholder_problems("client.command", client.get("command", []), on_controller)
+    problems += placeholder_problems("setup", table.get("setup", []), on_controller)
     return list(dict.fromkeys(problems))
 
 
@@ -327,10 +336,10 @@ def _node_problems(table: Mapping[str, Any], role: str | None, anywhere: set[str
     """Return the unknown placeholders and wrong file names of one role, or of `[node]`."""
     node, ports = node_tables(table)[role], port_names(table, role)
     prefix = "node." if role is None else f"roles.{role}."
-    on_node = anywhere | {"install", "data", "logs", "number", "count"}
+    on_node = anywhere | {"install", "data", "logs", "number", "count"} | address_names("reach", ports)
     for port in ports:
-        on_node |= {f"listen.{port}", f"reach.{port}", f"port.{port}", "host.listen", "host.reach"}
-    in_command = on_node | {"peers", "members", *(f"founder.{port}" for port in port_names(table))}
+        on_node |= {f"listen.{port}", f"port.{port}", "host.listen", "host.reach"}
+    in_command = on_node | {"peers", "members"} | address_names("founder", port_names(table))
     in_command |= {f"{word}.{other}" for other in _listable_roles(table) for word in ("peers", "members")}
     in_command |= {f"count.{other}" for other in table.get("roles", {})}
     problems = [
@@ -338,18 +347,10 @@ def _node_problems(table: Mapping[str, Any], role: str | None, anywhere: set[str
         for name in node["configs"]
         if (name != Path(name).name or name in ("", "..")) and not (has_image(node) and name.startswith("/"))
     ]
-    texts = {key: node.get(key, []) for key in ("command", "init", "founding", "joining", "alone")}
+    texts = {key: node.get(key, []) for key in ARGUMENT_KEYS}
     texts |= {"configs": node["configs"].values(), "env": node["env"].values(), "cwd": [node.get("cwd", "")]}
     for key, words in texts.items():
-        problems += _unknown_placeholders(f"{prefix}{key}", words, in_command)
-    problems += _unknown_placeholders(f"{prefix}stacks", node.get("stacks", []), on_node | {"pid"})
-    of_peer = on_node | {f"peer.{word}" for word in ("name", "number", *ports)}
-    return problems + _unknown_placeholders(f"{prefix}each_peer", node.get("each_peer", []), of_peer)
-
-
-def _unknown_placeholders(where: str, words: Iterable[object], known: set[str]) -> list[str]:
-    problems: list[str] = []
-    for name in sorted({name for word in words for name in PLACEHOLDER.findall(str(word))} - known):
-        hint = " (it needs a role of that name with each_peer)" if name.startswith(("members.", "peers.")) else ""
-        problems.append(f"{where}: unknown placeholder {{{name}}}{hint}; known: {', '.join(sorted(known))}")
-    return problems
+        problems += placeholder_problems(f"{prefix}{key}", words, in_command)
+    problems += placeholder_problems(f"{prefix}stacks", node.get("stacks", []), on_node | {"pid"})
+    of_peer = on_node | {"peer.name", "peer.number"} | address_names("peer", ports)
+    return problems + placeholder_problems(f"{prefix}each_peer", node.get("each_peer", []), of_peer)

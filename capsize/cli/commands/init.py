@@ -136,6 +136,7 @@ def init(folder: Path | None, lang: str | None, spec: bool, core: bool, goroutin
         "EACH_PEER": _listed(found.each_peer if found and found.each_peer else ("{peer.name}={peer.raft}",)),
         "PORTS": _listed(found.ports if found else ("raft", "client")),
         "PORT": "client",
+        "PEER_PORT": "client" if found and "raft" not in found.ports else "raft",
         "COMPOSE": "",
         "SPEC_CLASS": client.spec_class,
     }

@@ -40,7 +40,11 @@ CANNOT_START = 127
 
 
 def main() -> None:
-    {"start": start, "exec": execute, "update": update}[sys.argv[1]](json.loads(sys.argv[2]))
+    action, settings, *first_start = sys.argv[1:]
+    launch = json.loads(settings)
+    if first_start:
+        launch["argv"] += first_start
+    {"start": start, "exec": execute, "update": update}[action](launch)
 
 
 def start(launch: dict[str, Any]) -> None:

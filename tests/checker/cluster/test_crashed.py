@@ -12,6 +12,7 @@ from mentions import mentions, mentions_only
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.health import Health
+from capsize.diagnosis.caveat import describe_caveat
 from capsize.diagnosis.root_cause import find_root_cause
 from capsize.history.columns import History
 from capsize.history.operation import Operation
@@ -266,3 +267,11 @@ def test_a_server_that_uses_up_files_or_memory_itself_has_crashed(error, verdict
     assert judged(unwatched, line("phase", 3, {"phase": "recover"}), ended("n1", 4, 1, error)).valid == verdict
     assert judged(unwatched).valid == "unknown"
     assert judged(line("shortage", 1, {"of": "memory"}), watched).valid == "unknown"
+
+
+@pytest.mark.parametrize("killed", ["n1", "n2"])
+def test_a_crash_after_a_restart_with_founding_names_that_key(killed: str) -> None:
+    crash = line("crash", 5, {**ended("n1", 5)["value"], "repeats": "founding"})
+    history = History.from_events([*fault("kill", killed, 1, 2), crash])
+    caveat = describe_caveat(history, check_crashes(history).anomalies[0], is_simulated=False)
+    assert ("`founding_once`" in (caveat or "")) is (killed == "n1")

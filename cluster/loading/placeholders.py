@@ -1,0 +1,80 @@
+"""The placeholders of a TOML file, and how they differ from the braces of JSON, a shell or a server's own templates."""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections.abc import Collection, Iterable, Mapping
+
+log = logging.getLogger(__name__)
+
+PREFIXES = ("peer", "peers", "members", "founder", "listen", "reach", "port", "host", "option", "count")
+"""The words that stand before a dot."""
+WORDS = frozenset({*PREFIXES, "name", "number", "role", "data", "logs", "install", "python", "pid", "node", "id"})
+"""A name that has one of these words was meant for capsize."""
+PLACEHOLDER = re.compile(
+    rf"\{{([a-z]+(?:\.[A-Za-z0-9_-]+)?|(?<![$%]\{{)(?:{'|'.join(PREFIXES)})(?:\.[A-Za-z0-9_-]+){{2,}})\}}"
+)
+"""What capsize replaces. ${peer.a.b} is a property of the server, as in Java."""
+NAME_IN_BRACES = re.compile(r"(?P<before>[$#@\\{]|%\w*)?\{ ?(?P<name>[A-Za-z][\w.-]*(?::[A-Za-z][\w.-]*)?) ?\}")
+"""Text that looks like a placeholder. With `before` it is not one: ${HOME}, {{Name}}, %d{ISO8601}."""
+
+
+def fill(argument: object, values: Mapping[str, str]) -> str:
+    """Replace the placeholders in `argument`.
+
+    >>> fill("--peer={peer.name}@{peer.raft}", {"peer.name": "n2", "peer.raft": "127.0.0.1:7001"})
+    '--peer=n2@127.0.0.1:7001'
+    """
+    return PLACEHOLDER.sub(lambda match: values[match.group(1)], str(argument))
+
+
+def address_names(whose: str, ports: Iterable[str]) -> set[str]:
+    """Return the placeholders for the addresses of these ports, and for their parts."""
+    return {name for port in ports for name in address_values(whose, port, ":")}
+
+
+def address_values(whose: str, port: str, address: str) -> dict[str, str]:
+    """Return the values of the placeholders for one address.
+
+    >>> address_values("peer", "raft", "10.0.0.2:7001")
+    {'peer.raft': '10.0.0.2:7001', 'peer.host.raft': '10.0.0.2', 'peer.port.raft': '7001'}
+    """
+    host, _, number = address.rpartition(":")
+    return {f"{whose}.{port}": address, f"{whose}.host.{port}": host, f"{whose}.port.{port}": number}
+
+
+def has_address(text: str, whose: str, port: str) -> bool:
+    """Return whether `text` has a placeholder for this address, or for a part of it."""
+    return any(f"{{{name}}}" in text for name in address_names(whose, [port]))
+
+
+def placeholder_problems(where: str, texts: Iterable[object], known: Collection[str]) -> list[str]:
+    """Return a sentence for each unknown placeholder; log a warning for braces that may be the server's own."""
+    unknown: set[str] = set()
+    for text in map(str, texts):
+        unknown.update(name for name in PLACEHOLDER.findall(text) if name not in known)
+        for match in NAME_IN_BRACES.finditer(text):
+            if match["before"] or PLACEHOLDER.fullmatch(match[0]):
+                continue
+            if _is_misspelled(match["name"], text.replace(match[0], "")):
+                unknown.add(match[0][1:-1])
+            elif " " not in match[0]:
+                log.warning("%s: unknown placeholder %s; the program gets it as it is", where, match[0])
+    problems: list[str] = []
+    for name in sorted(unknown):
+        hint = " (it needs a role of that name with each_peer)" if name.startswith(("members.", "peers.")) else ""
+        problems.append(f"{where}: unknown placeholder {{{name}}}{hint}; known: {', '.join(sorted(known))}")
+    return problems
+
+
+def _is_misspelled(name: str, around: str) -> bool:
+    """Return whether a name such as `data_dir` or `Peer.raft` was meant for capsize.
+
+    Scripts, configuration files and formats of log lines have names of their own, so there only a prefix proves it.
+    """
+    prefix, dot, _ = name.lower().partition(".")
+    if dot and prefix in PREFIXES:
+        return True
+    words = {word.lower() for word in re.findall(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])", name)}
+    return not WORDS.isdisjoint(words) and not re.search(r"[\s(]", around)
