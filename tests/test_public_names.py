@@ -5,6 +5,7 @@
 
 import inspect
 import re
+from enum import EnumType
 from importlib import import_module
 from pathlib import Path
 
@@ -32,7 +33,7 @@ def what_broke(line: str) -> str | None:
         if not hasattr(value, member) and not any(member in inspect.get_annotations(cls) for cls in value.__mro__):
             return "it is gone"
         value = getattr(value, member, None)
-    if arguments is None:
+    if arguments is None or isinstance(value, EnumType):  # an enum's signature is Python's, and changes with it
         return None
     by_position, _, by_name = (re.findall(r"\w+", part) for part in arguments.partition("*"))
     signature = inspect.signature(value)

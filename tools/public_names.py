@@ -23,6 +23,7 @@ from types import ModuleType
 LISTS = Path(__file__).resolve().parents[1] / "tests" / "public_names"
 MODULES = (
     "capsize.adapter",
+    "capsize.api",
     "capsize.checker.models",
     "capsize.checker.transactions",
     "capsize.errors",
@@ -30,6 +31,7 @@ MODULES = (
     "capsize.history.logs",
     "capsize.history.operation",
     "capsize.nemesis",
+    "capsize.spec",
     "capsize.testing",
     "capsize.workloads",
 )
