@@ -8,6 +8,10 @@ ARGS   ?=
 # The number of pytest's workers; tests/conftest.py says what auto is.
 JOBS   ?= auto
 
+# Where the README says that capsize runs. Each dependency must have a wheel there.
+PYTHONS   := 3.11 3.12 3.13 3.14
+PLATFORMS := x86_64-manylinux_2_28 aarch64-manylinux_2_28 x86_64-apple-darwin aarch64-apple-darwin
+
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null || echo none)
 CORES   := $(shell getconf _NPROCESSORS_ONLN)
 PYTEST  := $(BIN)/python -m pytest --numprocesses $(JOBS) --dist loadgroup --durations 0 --durations-min 3
@@ -109,6 +113,11 @@ constraints: $(VENV)/.made   ## renew constraints.txt: the newest dependencies, 
 	@$(PIP) install uv
 	$(BIN)/uv pip compile pyproject.toml --quiet --upgrade --universal --python-version 3.11 --all-extras --no-annotate \
 	  --no-emit-package pip --custom-compile-command 'make constraints' --output-file constraints.txt
+	@for python in $(PYTHONS); do for platform in $(PLATFORMS); do \
+	  $(BIN)/uv pip compile pyproject.toml --quiet --extra dev --constraints constraints.txt --only-binary :all: \
+	    --python-version $$python --python-platform $$platform >/dev/null || \
+	  { echo "a wheel is missing for Python $$python on $$platform; limit that package in pyproject.toml" >&2; exit 1; }; \
+	done; done
 
 image-base:                  ## build debian:bookworm-slim from Debian packages, where no image registry can be reached
 	sh cluster/backends/image/base.sh
