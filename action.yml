@@ -67,5 +67,8 @@ runs:
       if: always() && steps.capsize.outputs.artifact
       with:
         name: "${{ steps.capsize.outputs.artifact }}"
-        path: "${{ steps.capsize.outputs.store }}"
+        # The links called `latest` would add the last run twice more.
+        path: |
+          ${{ steps.capsize.outputs.store }}
+          !${{ steps.capsize.outputs.store }}/**/latest
         if-no-files-found: ignore

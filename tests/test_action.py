@@ -18,6 +18,7 @@ import json, sys
 print(json.dumps(sys.argv[1:]))
 sys.exit(1 if "invalid" in sys.argv else 0)
 """
+STORE = "${{ steps.capsize.outputs.store }}"
 STEPS = yaml.safe_load((ROOT / "action.yml").read_text())["runs"]["steps"]
 
 
@@ -47,7 +48,7 @@ def run_step(
     path = f"{programs}{os.pathsep}{os.environ['PATH']}"
     done = execute("capsize", folder, context, PATH=path, GITHUB_OUTPUT=str(outputs))
     assert STEPS[-1]["with"]["name"] == "${{ steps.capsize.outputs.artifact }}"
-    assert STEPS[-1]["with"]["path"] == "${{ steps.capsize.outputs.store }}"
+    assert STEPS[-1]["with"]["path"].splitlines() == [STORE, f"!{STORE}/**/latest"]
     return done, dict(line.split("=", 1) for line in outputs.read_text().splitlines())
 
 
