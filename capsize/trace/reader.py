@@ -26,6 +26,8 @@ MAX_APPLIED = 3_000
 """Applied entries read from each trace to find the origin."""
 MAX_MESSAGES = 50_000
 """Messages read from each trace to compare clocks."""
+BUFFER_BYTES = 8_192
+"""Each step of a binary search fills the buffer again; Python 3.14 would read 128 KiB for it."""
 MAX_LINES = 20_000
 """Lines read from one trace file for one drawing."""
 MAX_SEARCHED = 1 << 24
@@ -198,7 +200,7 @@ def events_between(
 def _lines_between(path: Path, start: int, end: int, wanted: re.Pattern[bytes]) -> Iterator[bytes]:
     left = MAX_LINES
     try:
-        with path.open("rb") as file:
+        with path.open("rb", buffering=BUFFER_BYTES) as file:
             file.seek(_first(file, start))
             while left:
                 line = file.readline(1 << 20)
