@@ -1,6 +1,6 @@
 """What all tests share: what they need of the machine, how many run at once, and which are too slow for `make test`.
 
-What a test needs is asked for by a marker; it is skipped with its reason, or fails.
+What a test needs is asked for by a marker; without that it is skipped, and `fakes/skips.py` may then fail it.
 """
 
 from __future__ import annotations
@@ -41,7 +41,6 @@ hypothesis.settings.load_profile("untimed")
 
 collect_ignore = ["compat"]  # `make compat` runs the kits, whose own tests are data
 
-REQUIRE_ALL = os.environ.get("CAPSIZE_REQUIRE_ALL") == "1"
 SLOW_S = 4.0
 """A test function that takes longer on a quiet machine, all its parameters together, is marked `slow`."""
 
@@ -92,6 +91,7 @@ def why_no_llvm_tools_for_rust() -> str:
 def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
     pluginmanager.import_plugin("retry")
     pluginmanager.import_plugin("share")
+    pluginmanager.import_plugin("skips")
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
@@ -99,8 +99,6 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     needs += [program for marker in item.iter_markers("program") for program in marker.args]
     for need in needs:
         if missing(need):
-            if REQUIRE_ALL:
-                pytest.fail(f"CAPSIZE_REQUIRE_ALL=1, and {missing(need)}", pytrace=False)
             pytest.skip(missing(need))
 
 

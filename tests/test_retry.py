@@ -74,6 +74,7 @@ def test_only_an_inconclusive_realtime_test_is_retried_and_only_once(workers: li
     (tmp_path / "test_suite.py").write_text(SUITE)
     (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers = realtime\n")
     env = {**os.environ, "PYTHONPATH": str(Path(retry.__file__).parent), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    env["CAPSIZE_RETRIES"] = str(tmp_path / "retries")
     argv = [sys.executable, "-m", "pytest", "-p", "retry", "--junitxml", "junit.xml", "--basetemp", "temp", *workers]
     done = subprocess.run(argv, cwd=tmp_path, env=env, capture_output=True, text=True, check=False)
 
@@ -85,3 +86,4 @@ def test_only_an_inconclusive_realtime_test_is_retried_and_only_once(workers: li
     assert {case.get("name") for case in cases if len(case)} == set(attempts) - PASS
     printed = {line.split()[1] for line in done.stdout.splitlines() if line.startswith("RETRIED ")}
     assert printed == {f"test_suite.py::{name}" for name in RETRIED}
+    assert len((tmp_path / "retries").read_text().splitlines()) == len(RETRIED)

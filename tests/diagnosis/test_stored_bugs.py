@@ -1,11 +1,7 @@
-"""A regression suite: stored runs of real bugs in public servers. capsize was tuned on them.
-
-Their archives are in the folder `shared` beside the checkout, or in CAPSIZE_SHARED; without it the tests are skipped.
-"""
+"""A regression suite: stored runs of real bugs in public servers. capsize was tuned on them."""
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 import tarfile
@@ -13,8 +9,9 @@ from pathlib import Path
 
 import pytest
 
-SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[3] / "shared"))
-FOLDER = SHARED / "research" / "strangers" / "runs"
+from capsize.cluster.fetch.unpacking import unpack
+
+FOLDER = Path(__file__).with_name("stored_runs")
 EXPECTED = {
     "rqlite-write-twice": ["applied twice", "n2, n5 lose-replies"],
     "rqlite-cas-twice": ["cas 5176 to 5191 → no match", "n1, n3 lose-replies"],
@@ -27,11 +24,10 @@ EXPECTED = {
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not FOLDER.is_dir(), reason="the stored runs are not beside this checkout")
 @pytest.mark.parametrize("name", EXPECTED)
 def test_the_first_screen_has_the_facts_that_lead_to_the_bug(name: str, tmp_path: Path) -> None:
     with tarfile.open(Path(FOLDER, f"{name}.tar.xz")) as archive:
-        archive.extractall(tmp_path, filter="data")
+        unpack(archive, tmp_path)
     argv = [sys.executable, "-m", "capsize", "check", str(tmp_path / name)]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=600, check=False)
     screen = " ".join(done.stdout.split())

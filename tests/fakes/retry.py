@@ -8,7 +8,9 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Generator
+from pathlib import Path
 
 import pytest
 from _pytest.runner import runtestprotocol
@@ -101,5 +103,11 @@ def pytest_report_teststatus(report: pytest.TestReport) -> tuple[str, str, str] 
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    for report in terminalreporter.stats.get(RETRIED, []):
-        terminalreporter.line(f"RETRIED {report.nodeid} - {report.retry_reason}", yellow=True)
+    """Print each retry, and add it to the file that CAPSIZE_RETRIES names: CI counts those of all its rounds."""
+    lines = [f"RETRIED {report.nodeid} - {report.retry_reason}" for report in terminalreporter.stats.get(RETRIED, [])]
+    for line in lines:
+        terminalreporter.line(line, yellow=True)
+    is_worker = hasattr(terminalreporter.config, "workerinput")
+    if (path := os.environ.get("CAPSIZE_RETRIES")) and not is_worker:
+        with Path(path).open("a", encoding="utf-8", errors="backslashreplace") as file:
+            file.writelines(f"{line}\n" for line in lines)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import os
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -47,10 +46,7 @@ def sshd_image() -> str:
         try:
             client.images.build(fileobj=io.BytesIO(dockerfile), tag=IMAGE, rm=True)
         except docker.errors.BuildError as error:
-            why = f"no image with sshd could be built (Debian's packages are needed): {error.msg}"
-            if os.environ.get("CAPSIZE_REQUIRE_ALL") == "1":
-                pytest.fail(why, pytrace=False)
-            pytest.skip(why)
+            pytest.skip(f"no image with sshd could be built (Debian's packages are needed): {error.msg}")
     return IMAGE
 
 

@@ -1,20 +1,18 @@
 """`capsize check` on histories as people in this field have them: one for each peculiarity, with the right answer.
 
-The files of CAPSIZE_SHARED, or of a folder `shared` beside the repository, are read too where they exist.
+The files in `field/` were written for these tests, after features of public reports.
 """
 
 from __future__ import annotations
 
 import json
-import os
 from pathlib import Path
 
 import pytest
 
 from capsize.cli import invoke
 
-SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[4] / "shared"))
-FIELD = SHARED / "data" / "field"
+FIELD = Path(__file__).with_name("field")
 
 
 def lines(*operations: str) -> str:
@@ -337,10 +335,8 @@ RIGHT = {
 
 
 @pytest.mark.parametrize("name", RIGHT)
-def test_a_file_of_the_shared_folder_has_the_right_answer(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_whole_file_has_the_right_answer(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     options, code, said = RIGHT[name]
-    if not (FIELD / name).exists():
-        pytest.skip(f"no {name} in {FIELD}")
     assert invoke(["check", str(FIELD / name), *options.split()]) == code, capsys.readouterr()
     out, err = capsys.readouterr()
     assert said in out + err

@@ -2,21 +2,17 @@
 
 from __future__ import annotations
 
-import os
 import random
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
+from others import DATA, needs_histories
 
 from capsize.checker.transactions import Level, check_transactions, parse_level
 from capsize.history import History
 from capsize.history.formats import read_history
 from capsize.history.operation import Operation
 
-# Histories of other projects with known verdicts. They are not in this repository; without them the tests are skipped.
-SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[4] / "shared"))
-DATA = SHARED / "data"
 STRONGEST = {
     "elle/huge-scc.edn": ["strong-session-serializable", "strong-monotonic-read-committed"],
     "elle/si-without-g-single.edn": ["strong-session-snapshot-isolation", "strong-monotonic-read-committed"],
@@ -31,7 +27,7 @@ AWDIT = {
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not DATA.exists(), reason=f"no histories of known verdict in {DATA}")
+@needs_histories
 def test_histories_of_registers_have_the_levels_that_another_checker_found() -> None:
     paths = sorted((DATA / "awdit").rglob("*.txt"))
     assert paths
@@ -44,17 +40,15 @@ def test_histories_of_registers_have_the_levels_that_another_checker_found() -> 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", STRONGEST)
+@needs_histories
 def test_the_strongest_levels_of_histories_that_others_test_with(name: str) -> None:
-    if not DATA.exists():
-        pytest.skip(f"no histories of known verdict in {DATA}")
     assert check_transactions(read_history(DATA / name)).figures["strongest"] == STRONGEST[name]
 
 
 @pytest.mark.long
 @pytest.mark.slow
+@needs_histories
 def test_one_stale_read_is_all_that_is_wrong_with_ten_thousand_transactions() -> None:
-    if not DATA.exists():
-        pytest.skip(f"no histories of known verdict in {DATA}")
     verdict = check_transactions(read_history(DATA / "elle/huge-scc.edn"), parse_level("strict-serializable"))
     (anomaly,) = verdict.anomalies
     assert (anomaly.name, len(anomaly.operations), anomaly.key) == ("stale-read", 2, 7)

@@ -1,15 +1,11 @@
-"""Histories of others whose verdict is known, read and judged by every engine that applies.
-
-They are not part of the repository: CAPSIZE_SHARED, or a folder `shared` beside it, holds them.
-"""
+"""Histories of others whose verdict is known, read and judged by every engine that applies."""
 
 from __future__ import annotations
 
-import os
 import re
-from pathlib import Path
 
 import pytest
+from others import DATA, needs_histories
 
 from capsize.api.checking.path_result import analyze_path
 from capsize.checker.budget import Budget
@@ -18,9 +14,6 @@ from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Illegal
 from capsize.checker.models import infer_model, model_named
 from capsize.history.formats import read_history
-
-SHARED = Path(os.environ.get("CAPSIZE_SHARED", Path(__file__).resolve().parents[4] / "shared"))
-DATA = SHARED / "data"
 
 
 def known() -> dict[str, bool]:
@@ -41,7 +34,7 @@ def known() -> dict[str, bool]:
 
 
 KNOWN = known()
-pytestmark = pytest.mark.skipif(not KNOWN, reason=f"no histories of known verdict in {DATA}")
+pytestmark = needs_histories
 
 
 @pytest.mark.slow
@@ -78,8 +71,6 @@ NOT_JUDGED = {
 
 @pytest.mark.parametrize("name", NOT_JUDGED)
 def test_what_cannot_be_judged_is_refused_or_unknown_and_never_invalid(name: str) -> None:
-    if not (DATA / name).exists():
-        pytest.skip(f"no {name} in {DATA}")
     judged = analyze_path(DATA / name)
     assert re.search(NOT_JUDGED[name], judged.error), judged
     assert judged.word == ("ERROR" if NOT_JUDGED[name] else "UNKNOWN")
