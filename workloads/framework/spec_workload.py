@@ -145,6 +145,17 @@ class SpecWorkload(Workload):
         changes = self._first_changes(0, 0)
         return min(changes, key=lambda op: (op.f in self._unrepeatable, changes[op][1], not changes[op][0]))
 
+    def recordable_repetition(self, op: Invocation) -> Invocation:
+        """Return `op` with new values for its `unique()` arguments."""
+        generators, arguments = self.definition.methods[op.f].arguments, Arguments(thaw(op.value))
+        with self._lock:
+            seen = self._objects[op.key].seen if op.key in self._objects else {}
+            supply = Supply(stream(self.seed, "again", next(self._probe_numbers)), self._numbers, seen)
+            for name in arguments:
+                if generators[name].is_unique():
+                    arguments[name] = generators[name].generate(supply)
+        return Invocation(op.f, op.key, arguments)
+
     def probe_query(self, key: Value) -> Invocation | None:
         key = 0 if self.definition.one_state else self._spare(key)
         return next(

@@ -125,6 +125,10 @@ class Workload(ABC):
         """Return the change for probes that the history records; None to take the next one from `requests`."""
         return None
 
+    def recordable_repetition(self, op: Invocation) -> Invocation | None:
+        """Return a request like the earlier `op` that the checkers accept at any time; None if there is none."""
+        return None
+
     def probe_query(self, key: Value) -> Invocation | None:
         """Return a request that reads the object `key` and changes nothing; None if there is none."""
         return Invocation(self.reads[0], key) if self.reads else None
