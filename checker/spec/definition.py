@@ -72,7 +72,7 @@ def query(function: F, /) -> F: ...
 @overload
 def query(**keywords: Any) -> Callable[[F], F]: ...
 def query(function: Any = None, /, **keywords: Any) -> Any:
-    """Declare an operation that changes nothing. It takes the keywords of `command`, and `local` and `ordered`."""
+    """Declare an operation that changes nothing. Its further options are `local`, `ordered` and `compare`."""
     return _declare(function, keywords, is_query=True)
 
 
@@ -99,7 +99,9 @@ class Method:
     weight: float
     ignore: tuple[str, ...]
     is_local: bool
-    is_ordered: bool
+    is_ordered: bool | None
+    """None if the class does not say."""
+    compare: tuple[str, ...]
 
     def is_ready(self, supply: Supply) -> bool:
         """Return whether every required argument has a value."""
@@ -188,14 +190,14 @@ def _read_method(name: str, function: Callable[..., Any], is_query: bool, keywor
     optional = frozenset(each.name for each in parameters if each.default is not each.empty)
     options = dict(keywords)
     arguments = {each.name: as_generator(options.pop(each.name)) for each in parameters if each.name in keywords}
-    known = ("weight", "ignore", "local", "ordered") if is_query else ("weight", "ignore")
+    known = ("weight", "ignore", "local", "ordered", "compare") if is_query else ("weight", "ignore")
     if unknown := sorted(options.keys() - known):
         raise TypeError(f"{unknown[0]} is neither one of its parameters nor an option ({', '.join(known)})")
     for each in parameters:
         if each.name not in arguments and each.name not in optional:
             decorator = "query" if is_query else "command"
             raise TypeError(f"{each.name} has no values; name them, as in @{decorator}({each.name}=[1, 2])")
-    weight, ignore = options.get("weight", 1), options.get("ignore", ())
+    weight, ordered = options.get("weight", 1), options.get("ordered")
     if not isinstance(weight, int | float) or not 0 < weight < float("inf"):
         raise TypeError(f"weight is {weight!r}; expected a number above 0")
     return Method(
@@ -206,10 +208,15 @@ def _read_method(name: str, function: Callable[..., Any], is_query: bool, keywor
         arguments=arguments,
         optional=optional,
         weight=weight,
-        ignore=(ignore,) if isinstance(ignore, str) else tuple(map(str, ignore)),
+        ignore=_paths(options.get("ignore", ())),
         is_local=bool(options.get("local")),
-        is_ordered=bool(options.get("ordered")),
+        is_ordered=None if ordered is None else bool(ordered),
+        compare=_paths(options.get("compare", ())),
     )
+
+
+def _paths(given: Any) -> tuple[str, ...]:
+    return (given,) if isinstance(given, str) else tuple(map(str, given))
 
 
 def _has_body(function: Callable[..., Any]) -> bool:
