@@ -46,6 +46,7 @@ def check_stored_run(
     checker: str = "",
     budget: Budget | None = None,
     on_verdict: OnVerdict | None = None,
+    finds_causes: bool = True,
 ) -> Verdict:
     """Return the verdict on the run in `folder`, which needs at least run.json and history.jsonl.
 
@@ -63,12 +64,12 @@ def check_stored_run(
     run = read_json(folder / RUN)
     if not is_simulated(run):
         evidence = _load_evidence(folder, run, workload, checker, budget or Budget())
-        return conclude(run_checkers(evidence), on_verdict=on_verdict)
+        return conclude(run_checkers(evidence), on_verdict=on_verdict, finds_causes=finds_causes)
     user_checkers = loading.judges(checker, flag="--checker") if checker else []
     if (folder / FACTS).exists():
         simulated = read_simulated(folder, run)
         simulated = replace(simulated, user_checkers=user_checkers, budget=budget or simulated.budget)
-        return conclude(run_checkers(simulated), on_verdict=on_verdict)
+        return conclude(run_checkers(simulated), on_verdict=on_verdict, finds_causes=finds_causes)
     verdict = stored_verdict(folder, run, user_checkers, budget or Budget())
     if on_verdict is not None:
         on_verdict(verdict)
@@ -100,6 +101,7 @@ def analyze_history(
     *,
     budget: Budget | None = None,
     on_verdict: OnVerdict | None = None,
+    finds_causes: bool = True,
 ) -> Verdict:
     """Return the verdict on a history without a run, by the first of these consistency models.
 
@@ -132,7 +134,8 @@ def analyze_history(
             if all(verdict.valid is True for verdict in of_other) and not lack:
                 raise undecided(history, consistency_models)
             unknown.append(other)
-    verdict = conclude(CheckResults(verdicts, merge_with, history, consistency.model), on_verdict=on_verdict)
+    results = CheckResults(verdicts, merge_with, history, consistency.model)
+    verdict = conclude(results, on_verdict=on_verdict, finds_causes=finds_causes)
     if not unknown:
         return verdict
     return replace(verdict, figures={**verdict.figures, "also_possible": also_possible(history, consistency, unknown)})

@@ -39,8 +39,8 @@ class CheckResults:
         return self.merge_with(self.of_operations)
 
 
-def conclude(results: CheckResults, *, on_verdict: OnVerdict | None = None) -> Verdict:
-    """Return the final verdict, as verdict.json has it."""
+def conclude(results: CheckResults, *, on_verdict: OnVerdict | None = None, finds_causes: bool = True) -> Verdict:
+    """Return the final verdict, as verdict.json has it. The search for possible causes can take most of the time."""
     if on_verdict is not None:
         on_verdict(results.merged())
     verdict, evidence = explain(results), results.evidence
@@ -53,7 +53,9 @@ def conclude(results: CheckResults, *, on_verdict: OnVerdict | None = None) -> V
 
             anomalies = tuple(with_group_of_key(anomaly, results.history) for anomaly in verdict.anomalies)
             verdict = replace(verdict, anomalies=anomalies)
-    return _diagnose(_with_assumptions(verdict, results), results.history, evidence)
+    if finds_causes:
+        verdict = _with_assumptions(verdict, results)
+    return _diagnose(verdict, results.history, evidence)
 
 
 def explain(results: CheckResults) -> Verdict:

@@ -34,6 +34,8 @@ def check_and_print(paths: Sequence[Path], *, as_json: bool, quiet: bool, **opti
     else:
         if len(result.files) > 1:
             print(_tally(result.files))
+            if any(file.word == "INVALID" and file.report is None for file in result.files):
+                print("  note    to search for a possible cause, check one history alone, or add --report")
         _print([_last_line(result.files, result.repeat)])
     return result.exit_code
 

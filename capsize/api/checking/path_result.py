@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from contextlib import redirect_stdout
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -182,6 +183,7 @@ class Request:
     budget: Budget | None
     time_limit_s: float | None
     alone: bool
+    finds_causes: bool = True
 
     @property
     def reads_appends(self) -> bool:
@@ -209,8 +211,7 @@ class Request:
             return check(self.budget, confirm_and_take)
         from capsize.api.checking.time_limit import check_with_time_limit
 
-        take(verdict := check_with_time_limit(check, self.budget, self.time_limit_s, confirm))
-        return verdict
+        return check_with_time_limit(check, self.budget, self.time_limit_s, confirm, take)
 
 
 OnVerdict = Callable[[PathResult], None]
@@ -233,6 +234,7 @@ def analyze_path(
     time_limit_s: float | None = None,
     alone: bool = True,
     explains: bool = True,
+    finds_causes: bool = True,
     on_verdict: OnVerdict | None = None,
     progress: Progress | None = None,
 ) -> PathResult:
@@ -240,9 +242,10 @@ def analyze_path(
 
     The history of a run is checked as the whole run, unless `model`, `level` or `checker` ask for something else.
     If the file is checked `alone`, it must have the fields that `chosen` names.
-    Without `explains`, the result of an invalid history has only its verdict.
+    Without `explains`, the result of an invalid history has only its verdict; without `finds_causes`, it lacks
+    only the possible causes.
     """
-    request = Request(model, level, checker, format, chosen, budget, time_limit_s, alone)
+    request = Request(model, level, checker, format, chosen, budget, time_limit_s, alone, finds_causes)
     first: list[PathResult] = []  # it has the times when the verdict was first known
 
     def take(result: PathResult) -> None:
@@ -352,9 +355,8 @@ def _check_run(path: Path, run: Path, request: Request, on_verdict: OnVerdict) -
             )
         )
 
-    return request.run_check(
-        lambda budget, early: check_stored_run(run, checker=request.checker, budget=budget, on_verdict=early), take
-    )
+    check = partial(check_stored_run, run, checker=request.checker, finds_causes=request.finds_causes)
+    return request.run_check(lambda budget, early: check(budget=budget, on_verdict=early), take)
 
 
 @uncollected()
@@ -414,10 +416,9 @@ def _check_file(
             )
         )
 
+    check = partial(analyze_history, history, candidates, finds_causes=request.finds_causes)
     try:
-        verdict = request.run_check(
-            lambda budget, early: analyze_history(history, candidates, budget=budget, on_verdict=early), take, confirm
-        )
+        verdict = request.run_check(lambda budget, early: check(budget=budget, on_verdict=early), take, confirm)
     except UsageError:
         if len(candidates) > 1:  # perhaps the user need not choose, because the file has another problem
             refuse_other_shapes(history, consistency)

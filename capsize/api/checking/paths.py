@@ -61,7 +61,7 @@ class CheckListener(Listener):
     """Follows a check from file to file. The command line prints each result, and goes on after an error."""
 
     wants_summary = False
-    """Whether `checked` needs the summary of a failure."""
+    """Whether `checked` needs the summary of a failure. Of several histories, it then shows no possible causes."""
 
     def checking(self, path: Path, number: int, total: int) -> AbstractContextManager[object]:
         """Return a context that lasts while one history is read and checked."""
@@ -158,10 +158,16 @@ def check(
                 inputs = joiner.inputs(histories, join=join)
         _refuse_reports([each.path for each in inputs], report, write=write)
         alone = len(inputs) == 1
+        is_stored = report is not None or write or ci_output.wanted(junit, summary)
+        finds_causes = alone or is_stored or not observer.wants_summary
         for number, each in enumerate(inputs, 1):
             with observer.checking(each.path, number, len(inputs)):
                 result = analyzer.result_of(
-                    each, alone=alone, on_verdict=observer.decided, progress=observer.keys_checked
+                    each,
+                    alone=alone,
+                    finds_causes=finds_causes,
+                    on_verdict=observer.decided,
+                    progress=observer.keys_checked,
                 )
             if observer.wants_summary:
                 result = result.summarized()

@@ -37,12 +37,33 @@ UNCONFIRMED = "unconfirmed"
 
 
 def check_with_time_limit(
-    check: Check, budget: Budget | None, limit_s: float, confirm: Confirm | None = None
+    check: Check,
+    budget: Budget | None,
+    limit_s: float,
+    confirm: Confirm | None = None,
+    take: Callable[[Verdict], None] = lambda verdict: None,
 ) -> Verdict:
     """Return the verdict of `check`, or what is known after `limit_s` seconds. Raises CapsizeError.
 
     Without a `budget`, only the time and the default for memory limit the search. `confirm` shares the time.
+    `take` gets the verdict once; an invalid one before it is explained.
     """
+    is_taken = False
+
+    def take_once(verdict: Verdict) -> None:
+        nonlocal is_taken
+        if not is_taken:
+            is_taken = True
+            take(verdict)
+
+    verdict = _follow_child(check, budget, limit_s, confirm, take_once)
+    take_once(verdict)
+    return verdict
+
+
+def _follow_child(
+    check: Check, budget: Budget | None, limit_s: float, confirm: Confirm | None, on_invalid: Callable[[Verdict], None]
+) -> Verdict:
     for stream in (sys.stdout, sys.stderr):
         stream.flush()
     reading, writing = os.pipe()
@@ -62,6 +83,8 @@ def check_with_time_limit(
                 if is_final:
                     return report
                 last = report
+                if report.valid is False:
+                    on_invalid(report)
     finally:
         os.kill(child, signal.SIGKILL)
         ended_by = -os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
