@@ -31,6 +31,7 @@ from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.cluster.readmission import check_readmission
 from capsize.checker.cluster.replaced_leaders import was_asked
 from capsize.checker.cluster.replica_digests import ReplicaDigests
+from capsize.checker.cluster.self_reports import check_self_reports
 from capsize.checker.cluster.trouble import list_troubles
 from capsize.checker.cluster.unsynced_files import check_synced_files
 from capsize.checker.linearizability import Linearizability
@@ -42,6 +43,7 @@ from capsize.errors import StoreError
 from capsize.history.edits import with_cells
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict, merge
+from capsize.trace.logs.self_reports import find_reports, find_uncaught
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 WORKLOAD = "workload"
@@ -68,6 +70,15 @@ def _check_health(evidence: Evidence) -> list[Verdict]:
     nodes = client_names(evidence.system.roles, evidence.nodes)
     health = Health(kinds, nodes, rate=config.rate, model=evidence.model, reads=evidence.reads)
     return [health.check(evidence.history, evidence.budget)]
+
+
+def _check_processes(evidence: Evidence) -> list[Verdict]:
+    """Check what the servers reported about their own bugs, and the crashes that these reports do not explain."""
+    logs = evidence.log_files()
+    reported = check_self_reports(find_reports(logs), find_uncaught(logs), evidence.history)
+    explained = {report for anomaly in reported.anomalies for report in anomaly.details["reports"]}
+    crashes = check_crashes(evidence.history, explained)
+    return [reported, crashes] if reported.anomalies or reported.figures else [crashes]
 
 
 def _check_observations(evidence: Evidence) -> list[Verdict]:
@@ -172,7 +183,7 @@ CHECKERS: Mapping[str, Row] = {
     "core-rules": Row(simulated=check_core_rules),
     "health": Row(_check_health),
     "trouble": Row(lambda evidence: list_troubles(evidence.timeline)),
-    "crashes": Row(lambda evidence: [check_crashes(evidence.history)]),
+    "crashes": Row(_check_processes),
     "polled-state": Row(lambda evidence: [PolledState().check(evidence.history, evidence.budget)]),
     "observations": Row(_check_observations),
     "replicas": Row(lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)]),

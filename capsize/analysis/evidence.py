@@ -30,7 +30,7 @@ from capsize.trace.clocks.log_time import logged_at_ns
 from capsize.trace.clocks.offsets import ClockOffset, on_one_clock, one_way_delays
 from capsize.trace.clocks.origin import one_clock, recorded_origin_ns
 from capsize.trace.events import TraceEvent, parse_trace
-from capsize.trace.logs.reader import wall_offset_ns
+from capsize.trace.logs.reader import NodeLog, open_logs, wall_offset_ns
 from capsize.workloads import Workload
 
 DISK_LOG = "disk.jsonl"
@@ -198,6 +198,10 @@ class Evidence:
             for line in _json_lines(path, containing=b'"unsynced_ns"')
             if "unsynced_ns" in line
         ]
+
+    def log_files(self) -> list[NodeLog]:
+        """Return the logs of all nodes, whose lines have times of the run."""
+        return open_logs(self.folder, self.run, self.history)
 
     def logs(self) -> Iterator[str]:
         """Yield the lines that the system wrote on all nodes."""

@@ -109,6 +109,9 @@ ROWS = (
     Row("reported-corruption", DIVERGED, "A server logged that its own data does not fit its log.", stage=Stage.DATA),
     Row("crashed", "crash", stage=Stage.DATA,
         meaning="A server exited with an error of its own, while it ran or at its start."),
+    Row("data-race", "data race", "A race detector saw two threads use the same memory at once, and one wrote."),
+    Row("memory-error", "memory error", "A sanitizer saw a use of freed, uninitialised or out-of-bounds memory."),
+    Row("undefined-behavior", "undefined behavior", "A sanitizer saw a server do what its language forbids."),
     Row("violation", "broken rule", "A simulated node reported that it broke one of its own rules."),
     Row("member-refused", "stuck membership",
         meaning="The system had a leader, but did not take back a member that had been removed."),
@@ -236,7 +239,8 @@ def meaning_of_finding(name: str) -> str:
     """
     if name.startswith("violation-"):
         return f'A node broke the rule "{name.removeprefix("violation-")}", which its driver checks.'
-    kind = next((kind for kind in ("crashed", "never-succeeded") if name.startswith(f"{kind}-")), anomaly_name(name))
+    kinds = ("crashed", "never-succeeded", "data-race", "memory-error", "undefined-behavior")
+    kind = next((kind for kind in kinds if name.startswith(f"{kind}-")), anomaly_name(name))
     return meaning_of(kind, {}).sentence
 
 

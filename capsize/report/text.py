@@ -146,12 +146,13 @@ def slow_probe_lines(verdict: Verdict) -> list[str]:
 def warnings(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
     """Return the remarks without which a valid verdict would promise too much."""
     notes = (low_rate(verdict, run), few_succeeded(verdict, below=FEW_SUCCEEDED), longest_stall(verdict, LONG_GAP_S))
-    return [note for note in notes if note]
+    return [*_logged_notes(verdict), *(note for note in notes if note)]
 
 
 def remarks(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
     """Return the notes on how the faults and the load went."""
     notes = (
+        *_logged_notes(verdict),
         *skip_reasons(verdict),
         *missed_faults(verdict),
         low_rate(verdict, run),
@@ -161,6 +162,11 @@ def remarks(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
         simulated(verdict),
     )
     return [note for note in notes if note]
+
+
+def _logged_notes(verdict: Verdict) -> list[str]:
+    """Return the notes on leaks and on survived panics in the servers' logs."""
+    return JsonObject.of(verdict.figures.get("self-reports")).texts("notes")
 
 
 def upgrade_text(verdict: Verdict) -> str:

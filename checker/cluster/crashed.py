@@ -13,7 +13,7 @@ machine and saw no shortage.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -50,14 +50,19 @@ MESSAGE = re.compile(r'"@?(?:msg|message|error|err)":\s*"((?:[^"\\]|\\.)*)')
 """The fields of a JSON log line that say what happened. No JSON parser: a long line is recorded without its end."""
 
 
-def check_crashes(history: History) -> Verdict:
-    """Check the `crash` lines of a recording; without any, the verdict has no axes."""
+def check_crashes(history: History, explained: Collection[str] = ()) -> Verdict:
+    """Check the `crash` lines of a recording; without any, the verdict has no axes.
+
+    `explained` are last errors that have an anomaly of their own: a sanitizer ends the process after its report.
+    """
     timeline = Timeline.of(history)
     crashes, faults = timeline.lines("crash"), timeline.intended()
     alike: dict[str, list[Line]] = {}
     unknown: dict[Axis, list[str]] = {}
     for line in crashes:
         doubt = _doubt(line, faults, timeline)
+        if doubt is None and _message(line) in explained:
+            continue
         if doubt is None:
             alike.setdefault(signature(_message(line)), []).append(line)
         elif doubt[1]:

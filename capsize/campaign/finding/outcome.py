@@ -13,6 +13,7 @@ from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.finding.suspicion import suspicion_of
 from capsize.campaign.trial import TrialResult
 from capsize.checker.assumptions.fit import FIGURE, Attempt
+from capsize.checker.cluster import self_reports
 from capsize.checker.cluster.trouble import troubles_of
 from capsize.checker.liveness.stall import STALLS
 from capsize.checker.survival.verdict import NAME as SURVIVAL
@@ -33,7 +34,17 @@ def are_related(name: str, other: str) -> bool:
     True
     >>> are_related("stale-read", "node-stalled"), are_related("crashed-nil-map", "crashed-bad-index")
     (False, False)
+
+    A race shows in changing pairs of functions, so reports of sanitizers are related if they have a word in common.
+
+    >>> are_related("data-race-apply-save", "data-race-put-save"), are_related("data-race-apply", "data-race-vote")
+    (True, False)
     """
+    for kind in self_reports.ANOMALIES:
+        if name.startswith(kind) or other.startswith(kind):
+            words, others = ({*each.removeprefix(kind).split("-")} - {""} for each in (name, other))
+            is_same_kind = name.startswith(kind) and other.startswith(kind)
+            return is_same_kind and (not words or not others or not words.isdisjoint(others))
     return _family(name) == _family(other)
 
 

@@ -264,5 +264,8 @@ KINDS: dict[str, Wording] = {
     "read-after-lease": Wording("served reads under a lease that had run out"),
     # processes
     "process-crashed": Wording("crashed"),
+    "data-race": Wording("had a data race"),
+    "memory-error": Wording("had a memory error"),
+    "undefined-behavior": Wording("had undefined behavior"),
     "process-ended": Wording("ended by itself"),
 }

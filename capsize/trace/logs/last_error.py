@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from capsize.trace.logs.levels import BELOW_ERROR_LEVEL, CRASH_LINE, ERROR_LEVEL, LEVEL_WITHIN
+from capsize.trace.logs.reader import COLOUR
+from capsize.trace.logs.sanitizer_reports import Report, begins_report, parse_report
 
 MAX_LINE = 300
 STACK_LINES = 40
@@ -15,6 +17,8 @@ SHUTDOWN_LINES = 30
 """How many lines of a lower level a server may log between its last error and its end."""
 FATAL_SIGNAL = re.compile(r"\bSIG(ABRT|SEGV|BUS|ILL|FPE)\b")
 """A handler of such a signal names it, and then prints the stack."""
+AFTER_REPORT = re.compile(r"=+\d+=+ABORTING|Exiting|SUMMARY: \w+Sanitizer: .*")
+"""The last line of a process that a sanitizer has ended."""
 
 
 def last_error(log: str) -> str:
@@ -40,6 +44,8 @@ def last_error(log: str) -> str:
     lines = [line for line in _lines(log) if line]
     if not lines:
         return ""
+    if report := _final_report(log):
+        return str(report)
     at = _find_error(lines)
     length = 2 if lines[at].endswith(":") else 1
     return " ".join(line.strip() for line in lines[at : at + length])
@@ -51,12 +57,24 @@ def from_last_error(log: str) -> str:
     >>> from_last_error("ready\npanic: log is empty\n\ngoroutine 1 [running]:\nmain.main()\n")
     'panic: log is empty\n\ngoroutine 1 [running]:\nmain.main()'
     """
+    if report := _final_report(log):
+        return "\n".join(report.lines[:STACK_LINES])
     lines = _lines(log)
     numbers = [number for number, line in enumerate(lines) if line]
     if not numbers:
         return ""
     first = numbers[_find_error([lines[number] for number in numbers])]
     return "\n".join(lines[first : first + STACK_LINES]).strip()
+
+
+def _final_report(log: str) -> Report | None:
+    """Return the sanitizer's report with which the log ends. A list of leaks comes after the reason for an exit."""
+    lines = [line.rstrip() for line in COLOUR.sub("", log).splitlines() if line.strip()]
+    first = max((at for at, line in enumerate(lines) if begins_report(line)), default=len(lines))
+    report = parse_report(lines[first:])
+    if report is None or "leak" in report.error:
+        return None
+    return report if first + len(report.lines) == len(lines) or AFTER_REPORT.fullmatch(lines[-1]) else None
 
 
 def _lines(log: str) -> list[str]:

@@ -1,17 +1,18 @@
 """Read the nodes' own logs: `nodes/NODE/*.log`, and any other file whose growth the node's agent recorded.
 
 A line gets its time from its own timestamp, from when it arrived (`cluster/agent/log_times.py`), or from both. Each
-call reads a bounded part of a file, found by bisection, so the size of a log hardly matters. A log that cannot be read
-has no lines.
+call but `containing` reads a bounded part of a file, found by bisection, so the size of a log hardly matters. A log
+that cannot be read has no lines.
 """
 
 from __future__ import annotations
 
 import codecs
 import heapq
+import mmap
 import re
 from bisect import bisect_left
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
@@ -116,6 +117,27 @@ class NodeLog:
             lines.append(LogLine(self.node, self.path.name, offset, text, time_ns, source))
             before_ns = time_ns
         return lines
+
+    def texts(self, start: int, end: int) -> list[str]:
+        """Return the same lines as `read`, faster and without their times."""
+        return [text for _, text in self._texts(start, end)]
+
+    def containing(self, markers: Iterable[str]) -> Iterator[tuple[int, str]]:
+        """Yield the offset and the text of each line that has one of these markers. This searches the whole log."""
+        with (
+            suppress(OSError, ValueError),
+            self.path.open("rb") as file,
+            mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data,
+        ):
+            for start, end in heapq.merge(*(self._spans(data, marker) for marker in markers)):
+                yield start, _decoded(data[start : min(end, start + 4 * MAX_LINE)], self._encoding)
+
+    def _spans(self, data: mmap.mmap, marker: str) -> Iterator[tuple[int, int]]:
+        wanted, end = marker.encode(self._encoding), 0
+        while (found := data.find(wanted, end)) >= 0:
+            before, after = data.rfind(self._newline, 0, found), data.find(self._newline, found)
+            end = len(data) if after < 0 else after
+            yield 0 if before < 0 else before + len(self._newline), end
 
     def _bytes(self, start: int, end: int) -> bytes:
         with suppress(OSError), self.path.open("rb") as file:
