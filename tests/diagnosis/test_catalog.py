@@ -83,7 +83,15 @@ def test_the_kinds_of_violations_and_their_sentences_agree() -> None:
     identifiers = set(filter(IDENTIFIER.fullmatch, texts))
     known = KINDS.keys() | AFTER.keys()
     assert identifiers - known - CATALOG.keys() == {"raft-invariants"}
-    assert known - identifiers == {"process-crashed", "process-ended", "vote-before-sync"}  # of checker/cluster
+    of_cluster = {
+        "process-crashed",
+        "process-ended",
+        "vote-before-sync",
+        "data-race",
+        "memory-error",
+        "undefined-behavior",
+    }
+    assert known - identifiers == of_cluster
 
 
 def test_every_kind_can_be_said_of_several_nodes() -> None:
