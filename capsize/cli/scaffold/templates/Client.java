@@ -1,14 +1,17 @@
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.io.PrintStream;
 import java.net.ConnectException;
 import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
-import java.net.http.HttpResponse.BodyHandlers;
+import java.net.http.HttpResponse;
+import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -48,14 +51,13 @@ public class Client {
 
     /** A request. Its keys always come in this order, so no JSON library is needed. */
     static final Pattern LINE = Pattern.compile("\\{\"id\": (\\d+), \"f\": \"([\\w-]+)\", \"key\": (.*?), \"value\": (.*)}");
-    static final Duration TIMEOUT = Duration.ofMillis((long) (1000 * Double.parseDouble(System.getenv("CAPSIZE_TIMEOUT_S"))));
+    static final Duration TIMEOUT = Duration.ofMillis((long) Math.ceil(1000 * Double.parseDouble(System.getenv("CAPSIZE_TIMEOUT_S"))));
     static { // Java reads it once, when the first client is made
         System.setProperty("jdk.httpclient.keepalive.timeout", "0"); // on a kept connection, Java may repeat a request by itself
     }
 
-    static final HttpClient http =
-            HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(TIMEOUT)
-                    .followRedirects(HttpClient.Redirect.NORMAL).build(); // a follower may name the leader
+    static final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(TIMEOUT).build();
+    static final Set<Integer> UNSURE = Set.of(303, 408, 429, 499); // some servers answer these although they apply the write
     static String server;
 
     /** Return the outcome. ok: it happened. fail: it did not and never will. info: unknown.
@@ -71,23 +73,33 @@ public class Client {
         }
         var request = requestFor(f, key, value);
         if (request == null) return error("fail", "unknown operation " + f);
-        var reply = http.send(request.timeout(TIMEOUT).build(), BodyHandlers.ofString());
+        if (request.build().bodyPublisher().isPresent()) request.header("Content-Type", "application/json");
+        var reply = exchange(request.timeout(TIMEOUT), 3);
         int status = reply.statusCode();
         // @IF SPEC@
         // If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
-        if (status < 300) return ok(reply.body().isBlank() ? "null" : reply.body().replaceAll("[\r\n]", " "));
+        if (status < 300) return ok(reply.body().isBlank() ? "null" : reply.body());
         // @ELSE@
         if (f.equals("read") && status == 404) return ok("null");
-        if (status < 300) return ok(reply.request().method().equals("GET") || f.equals("cas") ? reply.body().strip() : "null");
+        if (status < 300) return ok(reply.request().method().equals("GET") || f.equals("cas") ? reply.body() : "null");
         // @END@
-        // this node is not the leader; set not_leader for every refusal of that kind
-        if (status < 400 || status == 421) return error("fail", status + " " + reply.body()) + ", \"not_leader\": true";
-        boolean certain = status < 500 && status != 408 && status != 429 && status != 499; // some servers answer these although they apply the write
-        return error(certain ? "fail" : "info", status + " " + reply.body());
+        if (status >= 500 || UNSURE.contains(status)) return error("info", status + " " + reply.body());
+        boolean notLeader = status < 400 || status == 421; // set it for every refusal that means "this node is not the leader"
+        return error("fail", status + " " + reply.body()) + ", \"not_leader\": " + notLeader;
+    }
+
+    /** Send a request, and follow redirects: a follower may name the leader. Java itself would turn some into a GET. */
+    static HttpResponse<String> exchange(HttpRequest.Builder request, int redirects) throws IOException, InterruptedException {
+        var reply = http.send(request.build(), HttpResponse.BodyHandlers.ofString());
+        var leader = reply.headers().firstValue("Location");
+        if (Set.of(301, 302, 307, 308).contains(reply.statusCode()) && leader.isPresent() && redirects > 0) {
+            return exchange(request.uri(reply.uri().resolve(leader.get())), redirects - 1);
+        }
+        return reply;
     }
 
     static String ok(String result) {
-        return "\"type\": \"ok\", \"result\": " + result;
+        return "\"type\": \"ok\", \"result\": " + result.replaceAll("[\r\n]", " ");
     }
 
     static String error(String type, String why) {
@@ -97,6 +109,7 @@ public class Client {
     public static void main(String[] arguments) throws Exception {
         server = arguments[0];
         var lines = new BufferedReader(new InputStreamReader(System.in));
+        var answers = new PrintStream(System.out, true, StandardCharsets.UTF_8);
         for (String line; (line = lines.readLine()) != null; ) {
             Matcher request = LINE.matcher(line);
             if (!request.matches()) throw new IOException("not a request: " + line);
@@ -105,10 +118,10 @@ public class Client {
                 outcome = answer(request.group(2), request.group(3).replace("\"", ""), request.group(4));
             } catch (ConnectException refused) {
                 outcome = error("fail", refused.toString());
-            } catch (IOException lost) {
+            } catch (IOException | IllegalArgumentException lost) {
                 outcome = error("info", lost.toString());
             }
-            System.out.println("{\"id\": " + request.group(1) + ", " + outcome + "}");
+            answers.println("{\"id\": " + request.group(1) + ", " + outcome + "}");
         }
     }
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -65,6 +66,9 @@ type reply struct {
 	NotLeader bool `json:"not_leader,omitempty"`
 }
 
+var moved = map[int]bool{301: true, 302: true, 307: true, 308: true}
+var unsure = map[int]bool{303: true, 408: true, 429: true, 499: true} // some servers answer these although they apply the write
+
 var server = os.Args[1]
 var client http.Client // a new connection for each request: on a kept one, Go may repeat a request by itself
 
@@ -83,11 +87,7 @@ func answer(op operation) reply {
 	if method == "" {
 		return reply{Type: "fail", Error: "unknown operation " + op.F}
 	}
-	request, err := http.NewRequest(method, "http://"+server+path, strings.NewReader(body))
-	if err != nil {
-		return reply{Type: "fail", Error: err.Error()}
-	}
-	response, err := client.Do(request)
+	response, err := exchange(method, "http://"+server+path, body, 3)
 	if err != nil {
 		return lost(err)
 	}
@@ -108,13 +108,32 @@ func answer(op operation) reply {
 	// @END@
 	case response.StatusCode < 300:
 		return reply{Type: "ok"}
-	case response.StatusCode < 400 || response.StatusCode == 421: // this node is not the leader; set NotLeader for every refusal of that kind
-		return reply{Type: "fail", Error: response.Status + " " + string(text), NotLeader: true}
-	case response.StatusCode < 500 && response.StatusCode != 408 && response.StatusCode != 429 && response.StatusCode != 499:
-		// some servers answer these although they apply the write
-		return reply{Type: "fail", Error: response.Status + " " + string(text)}
+	case response.StatusCode >= 500 || unsure[response.StatusCode]:
+		return reply{Type: "info", Error: response.Status + " " + string(text)}
 	}
-	return reply{Type: "info", Error: response.Status + " " + string(text)}
+	// Set NotLeader for every refusal that means "this node is not the leader".
+	notLeader := response.StatusCode < 400 || response.StatusCode == 421
+	return reply{Type: "fail", Error: response.Status + " " + string(text), NotLeader: notLeader}
+}
+
+// Send a request, and follow redirects: a follower may name the leader.
+func exchange(method, url, body string, redirects int) (*http.Response, error) {
+	request, err := http.NewRequest(method, url, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	if body != "" {
+		request.Header.Set("Content-Type", "application/json")
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	if leader, err := response.Location(); err == nil && moved[response.StatusCode] && redirects > 0 {
+		response.Body.Close()
+		return exchange(method, leader.String(), body, redirects-1)
+	}
+	return response, nil
 }
 
 func lost(err error) reply {
@@ -126,13 +145,10 @@ func lost(err error) reply {
 
 func main() {
 	client.Transport = &http.Transport{DisableKeepAlives: true}
-	client.CheckRedirect = func(next *http.Request, before []*http.Request) error { // a follower may name the leader
-		if next.Method != before[0].Method || len(before) > 3 { // after a 301, Go would send a GET instead of the PUT
-			return http.ErrUseLastResponse
-		}
-		return nil
-	}
-	client.Timeout, _ = time.ParseDuration(os.Getenv("CAPSIZE_TIMEOUT_S") + "s")
+	// Go itself would follow some redirects with a GET instead of the PUT.
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	seconds, _ := strconv.ParseFloat(os.Getenv("CAPSIZE_TIMEOUT_S"), 64)
+	client.Timeout = time.Duration(seconds * float64(time.Second))
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, 1<<24)
 	for lines.Scan() {

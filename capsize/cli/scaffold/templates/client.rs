@@ -1,7 +1,7 @@
 //! A client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout.
 
-use std::io::{BufRead, Error, ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 /// (2) HOW TO ASK YOUR SERVER: return method, path and body.
@@ -31,7 +31,7 @@ fn request_for<'a>(f: &str, key: &str, value: &'a str) -> Option<(&'static str, 
 }
 
 struct Server {
-    address: SocketAddr,
+    address: String,
     timeout: Duration,
 }
 
@@ -40,60 +40,79 @@ impl Server {
     /// An error that you do not know is "info", with every server: after a wrong "fail", capsize blames your Raft.
     fn answer(&self, f: &str, key: &str, value: &str) -> Result<String, Error> {
         if f == "open" {
-            self.connect(self.address)?;
+            self.connect(&self.address)?;
             return Ok(ok("null"));
         }
         let Some((method, path, body)) = request_for(f, key, value) else {
             return Ok(error("fail", &format!("unknown operation {f}")));
         };
-        let (status, text) = self.exchange(self.address, method, &path, body, 3)?;
+        let (status, text) = self.exchange(&self.address, method, &path, body, 3)?;
         Ok(match (f, status) {
             // @IF SPEC@
             // If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
-            (_, 200..=299) if !text.trim().is_empty() => ok(&text.replace(['\r', '\n'], " ")),
+            (_, 200..=299) if !text.trim().is_empty() => ok(&text),
             // @ELSE@
             ("read", 404) => ok("null"),
-            ("read" | "status" | "members" | "replica" | "cas", 200..=299) => ok(text.trim()),
+            ("read" | "status" | "members" | "replica" | "cas", 200..=299) => ok(&text),
             // @END@
             (_, 200..=299) => ok("null"),
-            (_, 408 | 429 | 499) => error("info", &format!("{status} {text}")), // some servers answer these although they apply the write
-            // this node is not the leader; set not_leader for every refusal of that kind
+            (_, 303 | 408 | 429 | 499) => error("info", &format!("{status} {text}")), // some servers answer these although they apply the write
+            // Set not_leader for every refusal that means "this node is not the leader".
             (_, 300..=399 | 421) => error("fail", &format!("{status} {text}")) + r#", "not_leader": true"#,
             (_, 400..=499) => error("fail", &format!("{status} {text}")),
             _ => error("info", &format!("{status} {text}")),
         })
     }
 
-    fn connect(&self, address: SocketAddr) -> Result<TcpStream, Error> {
-        let stream = TcpStream::connect_timeout(&address, self.timeout)?;
+    fn connect(&self, host: &str) -> Result<TcpStream, Error> {
+        let mut stream = Err(Error::new(ErrorKind::NotFound, "the host has no address"));
+        for address in host.to_socket_addrs()? {
+            stream = stream.or_else(|_| TcpStream::connect_timeout(&address, self.timeout));
+        }
+        let stream = stream?;
         stream.set_read_timeout(Some(self.timeout))?;
         Ok(stream)
     }
 
-    /// Send one HTTP/1.0 request, after which the server closes the connection. For more, use an HTTP crate.
-    fn exchange(&self, host: SocketAddr, method: &str, path: &str, body: &str, redirects: u8) -> Result<(u16, String), Error> {
+    /// Send one HTTP/1.0 request, and follow redirects: a follower may name the leader. For more, use an HTTP crate.
+    fn exchange(&self, host: &str, method: &str, path: &str, body: &str, redirects: u8) -> Result<(u16, String), Error> {
         let mut stream = self.connect(host)?;
+        let json = if body.is_empty() { "" } else { "Content-Type: application/json\r\n" };
         let length = body.len();
-        write!(stream, "{method} {path} HTTP/1.0\r\nHost: {host}\r\nContent-Length: {length}\r\n\r\n{body}")?;
-        let mut reply = String::new();
-        stream.read_to_string(&mut reply)?;
-        let status = reply.split(' ').nth(1).and_then(|word| word.parse().ok());
-        let (head, text) = reply.split_once("\r\n\r\n").unwrap_or_default();
-        if let (Some(301 | 302 | 307 | 308), 1..) = (status, redirects) {
-            // a follower may name the leader
-            let mut headers = head.lines().filter_map(|line| line.split_once(": http://"));
-            let place = headers.find(|(name, _)| name.eq_ignore_ascii_case("location")).map_or("", |(_, place)| place);
-            let (leader, path) = place.split_once('/').unwrap_or_default();
-            if let Ok(leader) = leader.parse() {
-                return self.exchange(leader, method, &format!("/{path}"), body, redirects - 1);
+        let request = format!("{method} {path} HTTP/1.0\r\nHost: {host}\r\n{json}Content-Length: {length}\r\n\r\n{body}");
+        stream.write_all(request.as_bytes())?;
+        let (mut reply, mut head) = (BufReader::new(stream), String::new());
+        while !head.ends_with("\r\n\r\n") {
+            if reply.read_line(&mut head)? == 0 {
+                return Err(Error::new(ErrorKind::UnexpectedEof, "no answer"));
             }
         }
-        status.map(|status| (status, text.to_string())).ok_or(Error::new(ErrorKind::UnexpectedEof, "no answer"))
+        let header = |wanted: &str| {
+            let mut headers = head.lines().filter_map(|line| line.split_once(':'));
+            headers.find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value.trim())
+        };
+        let status = head.split_whitespace().nth(1).and_then(|word| word.parse().ok());
+        let status = status.ok_or(Error::new(ErrorKind::InvalidData, "the answer is not HTTP"))?;
+        if let (301 | 302 | 307 | 308, Some(location), 1..) = (status, header("location"), redirects) {
+            let (leader, path) = match location.strip_prefix("http://") {
+                Some(url) => url.split_at(url.find('/').unwrap_or(url.len())),
+                None => (host, location),
+            };
+            return self.exchange(leader, method, path, body, redirects - 1);
+        }
+        let mut text = Vec::new();
+        if let Some(length) = header("content-length").and_then(|word| word.parse().ok()) {
+            text.resize(length, 0);
+            reply.read_exact(&mut text)?;
+        } else {
+            reply.read_to_end(&mut text)?;
+        }
+        Ok((status, String::from_utf8_lossy(&text).into_owned()))
     }
 }
 
 fn ok(result: &str) -> String {
-    format!(r#""type": "ok", "result": {result}"#)
+    format!(r#""type": "ok", "result": {}"#, result.replace(['\r', '\n'], " "))
 }
 
 fn error(kind: &str, why: &str) -> String {
@@ -111,7 +130,7 @@ fn parts(line: &str) -> Option<(&str, &str, &str, &str)> {
 
 fn main() {
     let seconds = std::env::var("CAPSIZE_TIMEOUT_S").ok().and_then(|text| text.parse().ok()).unwrap_or(2.0);
-    let address = std::env::args().nth(1).expect("host:port").parse().expect("host:port");
+    let address = std::env::args().nth(1).expect("host:port");
     let server = Server { address, timeout: Duration::from_secs_f64(seconds) };
     for line in std::io::stdin().lock().lines() {
         let line = line.expect("a line");
