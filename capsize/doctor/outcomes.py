@@ -183,13 +183,12 @@ def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str, tries
         client.invoke(cluster.writing(key, cluster.number()))
         between.arm("pass")
         client.invoke(cluster.writing(key, cluster.number()))
-        usual = between.connections
         if not between.sent:
             return skipped(check, "the client does not connect to node.reach(port), so its answers cannot be withheld")
         between.arm(mode)
         value = cluster.number()
         write = outcome_of(client, cluster.writing(key, value))
-        retried = between.connections > usual or between.repeats()
+        retried = between.has_retried(succeeded=write.outcome == "ok")
     finally:
         client.close()
         between.close()

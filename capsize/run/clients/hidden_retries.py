@@ -44,11 +44,12 @@ def _repeats(cluster: Cluster, node: Node, write: Invocation) -> bool:
         client.invoke(write)
         between.arm("pass")
         client.invoke(write)
-        usual, connects = between.connections, between.sent > 0
+        connects, succeeded = between.sent > 0, False
         between.arm("silent")
         with contextlib.suppress(Exception):  # the answer cannot come
             client.invoke(write)
-        return connects and (between.connections > usual or between.repeats())
+            succeeded = True
+        return connects and between.has_retried(succeeded=succeeded)
     finally:
         client.close()
         between.close()

@@ -54,6 +54,25 @@ class Twice(Once):
             return super().invoke(op)
 
 
+class Reconnects(Once):
+    def invoke(self, op: Invocation) -> Reply:
+        try:
+            return super().invoke(op)
+        except TimeoutError:
+            with socket.create_connection(self.address, WAIT_S) as connection:
+                connection.sendall(b"hello\n")
+                assert Acknowledges.answered.acquire(timeout=WAIT_S)
+            raise
+
+
+class TwiceWithANewId(Reconnects):
+    def invoke(self, op: Invocation) -> Reply:
+        try:
+            return super().invoke(op)
+        except TimeoutError:
+            return Reply(None)
+
+
 class Refused(Once):
     def invoke(self, op: Invocation) -> Reply:
         raise ValueError("not the leader")
@@ -68,7 +87,10 @@ def address() -> Iterator[tuple[str, int]]:
         server.shutdown()
 
 
-@pytest.mark.parametrize(("client", "retries"), [(Once, False), (Twice, True), (Refused, False)])
+@pytest.mark.parametrize(
+    ("client", "retries"),
+    [(Once, False), (Twice, True), (Reconnects, False), (TwiceWithANewId, True), (Refused, False)],
+)
 def test_a_write_that_is_sent_again_without_an_answer_is_noticed(
     client: type[Once], retries: bool, address: tuple[str, int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
