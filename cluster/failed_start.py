@@ -9,10 +9,13 @@ from dataclasses import dataclass
 from capsize.cluster.agent.log_files import FOUND_SUFFIX
 from capsize.cluster.agent.results import Listener
 from capsize.cluster.node import Node
+from capsize.cluster.protocols.json_lines import is_answer
+from capsize.errors import NotLeader, in_words
 from capsize.trace.logs.last_error import last_error
 from capsize.trace.logs.levels import Level, level_of
 
 LONGER_START = "if it needs longer, set start_timeout_s"
+WRONG_REQUEST = f"if the server rejects the request itself, correct the client; {LONGER_START}"
 OTHER_ADDRESS = "make the server listen on the expected address, or on 0.0.0.0"
 OUT_OF_REACH = "if the command hands the server to a service manager or to Docker, run it in the foreground instead"
 MAX_ADDRESSES = 4
@@ -27,10 +30,43 @@ class StartState:
     """What to do, if a longer wait is unlikely to help."""
 
 
-def examine_start(node: Node, output: str, *, owns_host: bool) -> StartState:
+class FailedTries:
+    """Keeps the error that says most about why no node accepts a request: a server's answer, if there was one."""
+
+    def __init__(self) -> None:
+        self._latest: dict[str, tuple[int, Exception]] = {}
+        """For each node, the rank of its error and the error."""
+
+    def add(self, node: str, error: Exception, *, connected: bool, hurried: bool = False) -> None:
+        """Note a try. A `hurried` one had little time left, so it does not replace an earlier error."""
+        if isinstance(error, TimeoutError):
+            rank = 0
+        elif not connected or isinstance(error, OSError):
+            rank = 1
+        else:
+            rank = 2 if isinstance(error, NotLeader) else 3
+        if node not in self._latest or not (hurried or rank == 0):
+            self._latest[node] = rank, error
+
+    def describe(self) -> str:
+        """Return the node and its error."""
+        if not self._latest:
+            return "no node was asked"
+        node = max(self._latest, key=lambda name: self._latest[name][0])
+        return f"{node}: {in_words(self._latest[node][1])}"
+
+    @property
+    def advice(self) -> str:
+        """What to do, unless the state of a process says more."""
+        is_rejected = any(rank == 3 and is_answer(error) for rank, error in self._latest.values())
+        return WRONG_REQUEST if is_rejected else LONGER_START
+
+
+def examine_start(node: Node, output: str, *, owns_host: bool, quotes_any_line: bool = False) -> StartState:
     """Describe a node whose stdout and stderr end with `output`, and keep its other logs in its log directory.
 
-    With `owns_host`, any file of the host may be such a log.
+    With `owns_host`, any file of the host may be such a log. Of a server that listens, only errors are quoted, unless
+    `quotes_any_line` is set.
     """
     process = node.process()
     if process.pid is None:
@@ -45,7 +81,8 @@ def examine_start(node: Node, output: str, *, owns_host: bool) -> StartState:
         return StartState(text, OUT_OF_REACH if process.code == 0 else None)
     listeners = node.agent.listeners()
     where, advice = _where_it_listens(node, listeners)
-    return StartState(f"{node.name} is running{where}{_last_lines(output, logs, only_errors=bool(listeners))}", advice)
+    lines = _last_lines(output, logs, only_errors=bool(listeners) and not quotes_any_line)
+    return StartState(f"{node.name} is running{where}{lines}", advice)
 
 
 def _last_lines(output: str, logs: Mapping[str, str], *, only_errors: bool) -> str:

@@ -16,6 +16,7 @@ from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import Coverage, coverage
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.gains import gains
+from capsize.doctor.keys import mixed_up_keys
 from capsize.doctor.reading import COMPARE, misread
 from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import CapsizeError, Declined, in_words
@@ -236,7 +237,7 @@ def _lacking_operation(cluster: ExaminedCluster, check: str) -> str | None:
 
 def _misread(cluster: ExaminedCluster) -> str:
     try:
-        return misread(cluster)
+        return misread(cluster) or mixed_up_keys(cluster)
     except Exception:  # no answer: the checks themselves report it
         return ""
 

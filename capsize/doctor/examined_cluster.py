@@ -13,7 +13,7 @@ from capsize.cluster.agent.polling import attempts
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client
 from capsize.cluster.cluster import Cluster
-from capsize.cluster.failed_start import LONGER_START
+from capsize.cluster.failed_start import FailedTries, examine_start
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
 from capsize.errors import AdapterError, Declined, DefiniteError, in_words
@@ -196,16 +196,23 @@ class ExaminedCluster(Cluster):
         within_s += self.system.rejoin_s
         deadline = time.monotonic() + within_s
         others = itertools.cycle([each for each in self.client_nodes if each is not node] or [node])
-        asked = node
+        asked, own_error = node, ""
         while True:
             try:
                 return self.ask(asked, op).result
             except Exception as error:  # a client may raise anything; it means "not yet"
+                own_error = in_words(error) if asked is node else own_error
                 if time.monotonic() > deadline:
-                    problem = f"{op.f} on {node.name} was not answered within {within_s:g} s: {in_words(error)}"
-                    raise AdapterError(f"{problem}; {LONGER_READ}") from error
+                    problem = f"{op.f} on {node.name} was not answered within {within_s:g} s: {own_error}"
+                    raise AdapterError(f"{problem}; {self._state_and_advice(node)}") from error
                 asked = next(others) if asked is node and isinstance(error, DefiniteError) else node
                 time.sleep(0.1)
+
+    def _state_and_advice(self, node: Node) -> str:
+        """Quote the log of a node that does not answer. A longer wait is advised only if it can help."""
+        state = examine_start(node, self._end_of_log(node), owns_host=False, quotes_any_line=True)
+        advice = state.advice or (LONGER_READ if node.process().alive else None)
+        return f"{state.text}; {advice}" if advice else state.text
 
     def read_with(self, client: Client, op: Invocation, *, within_s: float = 20.0) -> Value:
         """Read with this client until it gets an answer: right after another check, a cluster may not be ready.
@@ -245,12 +252,15 @@ class ExaminedCluster(Cluster):
         """Try the nodes in turn until one accepts a request, and return it. Raises AdapterError if none does."""
         serving = [node for node in among or self.nodes if node in self.client_nodes]
         within_s = max(within_s + self.system.rejoin_s, self.system.start_timeout_s)
-        last = "no node was asked"
+        tries = FailedTries()
         for _, node in zip(attempts(within_s, 0.02), itertools.cycle(serving)):
-            op = next_request()
+            op, connected = next_request(), False
             try:
-                self.ask(node, op)
+                with self.client(node) as client:
+                    connected = True
+                    client.invoke(op)
                 return node
             except Exception as error:  # a client may raise anything; it means "not here, not yet"
-                last = f"{node.name}: {in_words(error)}"
-        raise AdapterError(f"no node accepted a write within {within_s:g} s; last error: {last}; {LONGER_START}")
+                tries.add(node.name, error, connected=connected)
+        problem = f"no node accepted a write within {within_s:g} s ({tries.describe()})"
+        raise AdapterError(f"{problem}; {self._processes(tries.advice)}")

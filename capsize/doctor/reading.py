@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 from capsize.checker.spec.text import json_text
 from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.keys import MIXED_UP
 from capsize.history.operation import Value
 
 COMPARE = frozenset(
@@ -36,6 +37,8 @@ def misread(cluster: ExaminedCluster, now: Callable[[], float] = time.monotonic)
             return f"your client returns {json_text(answer)} for a read; return only {value}"
         return f"wrote {value!r}, read {answer!r}: values must come back unchanged"
     absent = cluster.read(node, cluster.key())
+    if absent == value:
+        return f"a key that was never written has the value of {key!r}: {MIXED_UP}"
     if absent is not None:
         return f"your client returns {json_text(absent)} for a key that was never written; return null"
     return ""

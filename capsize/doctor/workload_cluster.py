@@ -148,6 +148,24 @@ class WorkloadCluster(ExaminedCluster):
     def has_itself(self, node: Node, key: str, value: Value) -> bool:
         return any(each.shows_in(thaw(freeze(self.ask(node, each.query).result))) for each in self.effects[key])
 
+    def has_one_object(self, node: Node) -> bool:
+        """Return whether each command through `node` changes another object just like the one that it names."""
+        key, other = self.key(), self.object_key(self.key())
+        queries = self._queries(key)
+
+        def answers(name: Value) -> list[Any]:
+            return [self._answer(node, replace(query, key=name)) for query in queries]
+
+        empty, has_changed = answers(other), False
+        for _ in range(COMMANDS[-1]):
+            if not self._is_accepted(node, self._next_command(key, None)):
+                return False
+            own = answers(self.object_key(key))
+            if answers(other) != own:
+                return False
+            has_changed = has_changed or own != empty
+        return has_changed
+
     def _create(self, key: str, among: tuple[Node, ...] | None = None) -> Effect:
         """For a workload whose queries all need an id: send commands until one gives an id, and query that."""
         node, workload, first_key = self.write(key, None, among=among), self.new_workload(), self._sample[0].key

@@ -10,8 +10,17 @@ import pytest
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import LocalBackend
-from capsize.cluster.failed_start import OTHER_ADDRESS, OUT_OF_REACH, examine_start
+from capsize.cluster.failed_start import (
+    LONGER_START,
+    OTHER_ADDRESS,
+    OUT_OF_REACH,
+    WRONG_REQUEST,
+    FailedTries,
+    examine_start,
+)
 from capsize.cluster.node import Command
+from capsize.cluster.protocols.json_lines import NotKnown
+from capsize.errors import DefiniteError, NotLeader
 
 pytestmark = [pytest.mark.realtime, pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")]
 
@@ -58,3 +67,15 @@ def test_a_running_server_says_where_it_listens_instead(node, address, words, ad
     state = examine_start(node, "INFO started", owns_host=False)
     assert state.text.endswith(words.format(port=port))
     assert state.advice == advice
+
+
+def test_the_answer_of_a_server_outlasts_the_errors_of_other_tries():
+    tries = FailedTries()
+    tries.add("n1", DefiniteError("connection refused"), connected=False)
+    tries.add("n2", NotLeader("ask n1"), connected=True)
+    assert ("ask n1" in tries.describe(), tries.advice) == (True, LONGER_START)
+    tries.add("n1", DefiniteError("415"), connected=True)
+    tries.add("n1", TimeoutError(), connected=True)
+    tries.add("n1", NotKnown("RangeError"), connected=True, hurried=True)
+    tries.add("n3", DefiniteError("connection refused"), connected=False)
+    assert (tries.describe().startswith("n1"), "415" in tries.describe(), tries.advice) == (True, True, WRONG_REQUEST)

@@ -48,6 +48,7 @@ def found(returned: Callable[[Any], object]) -> str:
         (lambda value: [value], "your client returns [1000002] for a read; return only 1000002"),
         (lambda value: value and str(value), "wrote 1000002, read '1000002': values must come back unchanged"),
         (lambda value: None, "your client returns null for a read of a key that it has just written"),
+        (lambda value: 1_000_002, "a key that was never written has the value of 'doctor-1000001'"),
         (lambda value: value or "", 'your client returns "" for a key that was never written; return null'),
     ],
 )

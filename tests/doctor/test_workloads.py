@@ -172,6 +172,19 @@ def test_an_operation_that_the_client_lacks_is_named():
     assert "no such operation: refund" in bad(examined(Booth, Refunds, "model", nodes=1))["model"]
 
 
+class IgnoresKeys(Booth):
+    class around(Booth.around):  # noqa: N801
+        def invoke(self, op):
+            return super().invoke(Invocation(op.f, 0, op.value))
+
+
+@SLOW
+@pytest.mark.realtime
+@pytest.mark.parametrize(("adapter", "mixes_up"), [(IgnoresKeys, True), pytest.param(Booth, False, marks=LONG)])
+def test_a_client_that_sends_all_objects_to_one_is_named(adapter, mixes_up):
+    assert ("mixes up keys" in bad(examined(adapter, Tickets, "answers", nodes=1)).get("answers", "")) is mixes_up
+
+
 def test_operations_that_undo_each_other_are_dropped_together():
     def replay(operations):
         return operations if sum(op.value for op in operations) == 7 else []
