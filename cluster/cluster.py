@@ -21,7 +21,7 @@ from capsize.cluster.agent.process_table import boot_id
 from capsize.cluster.agent.startable import NOEXEC, is_noexec
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import BoundedClient, Client, in_background
-from capsize.cluster.failed_start import LONGER_START, StartState, examine_start
+from capsize.cluster.failed_start import LONGER_START, FailedTries, StartState, examine_start
 from capsize.cluster.first_starts import FirstStarts
 from capsize.cluster.groups import KnownGroups, in_group
 from capsize.cluster.node import SIGTERM, Command, Node
@@ -41,6 +41,8 @@ T = TypeVar("T")
 READY_PROCESS = 10**9
 FOUNDING_S = 30.0
 """How long a single founder may take to accept a write."""
+TRY_S = 2.0
+"""The timeout of a request that tries whether a node is ready."""
 PORTS_S = 5.0
 """How long nodes may take to open their client ports after the first write. A slower start gives them as long again."""
 JOIN_S = 15.0
@@ -266,6 +268,12 @@ class Cluster:
         has_status = "status" in self.system.capabilities()
         last = "no attempt was made"
         attempt = polls = 0
+        tries, connected = FailedTries(), set[int]()
+
+        def send(client: Client) -> None:
+            connected.add(attempt)
+            (write or self.probe_requests.check_ready)(client)
+
         while time.monotonic() < deadline:
             if self.backend.failure is not None:
                 raise self.backend.failure
@@ -276,7 +284,8 @@ class Cluster:
             else:
                 node = self.client_nodes[attempt % len(self.client_nodes)]
                 attempt += 1
-                error = self._try_write(node, write or self.probe_requests.check_ready, deadline)
+                hurried = deadline - time.monotonic() < TRY_S
+                error = self._try_write(node, send, deadline)
                 if error is None:
                     ports_s = max(PORTS_S, time.monotonic() - began)
                     absent = self._wait_for_joins(self.nodes, time.monotonic() + JOIN_S)
@@ -285,9 +294,8 @@ class Cluster:
                     self._finish_first_starts(absent)
                     self._note_ready()
                     return time.monotonic() - began
-                # The last tries have little time and just time out: an earlier error says more.
-                if not isinstance(error, TimeoutError) or not last.startswith("a write"):
-                    last = f"a write on {node.name} was not accepted: {in_words(error)}"
+                tries.add(node.name, error, connected=attempt in connected, hurried=hurried)
+                last = f"a write was not accepted on {tries.describe()}"
             polls += 1
             if polls % PROCESSES_EVERY == 0:
                 self._raise_if_all_dead()
@@ -295,7 +303,7 @@ class Cluster:
         if problem := self.backend.address_problem():
             last += f" ({problem})"
         raise NotReady(
-            f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes(LONGER_START)}"
+            f"{self.system.name} was not ready within {timeout_s:g} s: {last}; {self._processes(tries.advice)}"
         )
 
     def _note_ready(self) -> None:
@@ -357,7 +365,8 @@ class Cluster:
                 log.warning("%s does not accept clients yet: %s", name, in_words(error))
 
     def _try_write(self, node: Node, write: Callable[[Client], object], deadline: float) -> Exception | None:
-        client = BoundedClient(self.system.client(node, READY_PROCESS), max(0.1, min(2.0, deadline - time.monotonic())))
+        timeout_s = max(0.1, min(TRY_S, deadline - time.monotonic()))
+        client = BoundedClient(self.system.client(node, READY_PROCESS), timeout_s)
 
         def attempt() -> None:
             client.open()

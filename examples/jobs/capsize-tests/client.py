@@ -9,7 +9,7 @@ from urllib.parse import urljoin, urlsplit
 
 HOST, _, PORT = sys.argv[1].rpartition(":")
 TIMEOUT_S = float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))
-UNSURE = (408, 429, 499)  # some servers answer these although they apply the write
+UNSURE = (303, 408, 429, 499)  # some servers answer these although they apply the write
 
 
 def request_for(f, key, value):
@@ -32,12 +32,13 @@ def request_for(f, key, value):
 def exchange(server, method, path, body, redirects=3):
     """Send a request, and follow redirects: a follower may name the leader."""
     connection = http.client.HTTPConnection(server, timeout=TIMEOUT_S)
-    connection.request(method, path, body)
+    connection.request(method, path, body, {"Content-Type": "application/json"} if body else {})
     reply = connection.getresponse()
-    if reply.status in (301, 302, 307, 308) and redirects:
-        leader = urlsplit(urljoin(f"http://{server}", reply.headers["Location"]))
-        return exchange(leader.netloc, method, leader.path, body, redirects - 1)
-    return reply.status, reply.read().decode()
+    if reply.status in (301, 302, 307, 308) and reply.headers["Location"] and redirects:
+        leader = urlsplit(urljoin(f"http://{server}{path}", reply.headers["Location"]))
+        path = f"{leader.path}?{leader.query}" if leader.query else leader.path
+        return exchange(leader.netloc, method, path, body, redirects - 1)
+    return reply.status, reply.read().decode(errors="replace")
 
 
 def answer(f, key, value):
@@ -52,10 +53,10 @@ def answer(f, key, value):
     # If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
     if status < 300:
         return {"type": "ok", "result": json.loads(body.strip() or "null")}
-    if status < 400 or status == 421:  # this node is not the leader; set not_leader for every refusal of that kind
-        return {"type": "fail", "error": f"{status} {body.strip()}", "not_leader": True}
-    certain = status < 500 and status not in UNSURE
-    return {"type": "fail" if certain else "info", "error": f"{status} {body.strip()}"}
+    if status >= 500 or status in UNSURE:
+        return {"type": "info", "error": f"{status} {body.strip()}"}
+    not_leader = status < 400 or status == 421  # set it for every refusal that means "this node is not the leader"
+    return {"type": "fail", "error": f"{status} {body.strip()}", "not_leader": not_leader}
 
 
 for line in sys.stdin:
