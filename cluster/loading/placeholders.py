@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import re
 from collections.abc import Collection, Iterable, Mapping
+from functools import cache
 
 log = logging.getLogger(__name__)
 
@@ -60,12 +61,17 @@ def placeholder_problems(where: str, texts: Iterable[object], known: Collection[
             if _is_misspelled(match["name"], text.replace(match[0], "")):
                 unknown.add(match[0][1:-1])
             elif " " not in match[0]:
-                log.warning("%s: unknown placeholder %s; the program gets it as it is", where, match[0])
+                _warn_once(where, match[0])
     problems: list[str] = []
     for name in sorted(unknown):
         hint = " (it needs a role of that name with each_peer)" if name.startswith(("members.", "peers.")) else ""
         problems.append(f"{where}: unknown placeholder {{{name}}}{hint}; known: {', '.join(sorted(known))}")
     return problems
+
+
+@cache
+def _warn_once(where: str, braces: str) -> None:
+    log.warning("%s: unknown placeholder %s; the program gets it as it is", where, braces)
 
 
 def _is_misspelled(name: str, around: str) -> bool:

@@ -11,7 +11,11 @@ from capsize.cluster.loading.builtin_client import PORTS
 
 FALLBACK_PORT = 8080
 FOR_CLIENTS = re.compile(r"client|http|api|rest|sql|^port$", re.IGNORECASE)
-FOR_OTHERS = re.compile(r"raft|peer|cluster|join|gossip|quorum|metric|monitor|admin|debug|dns|jmx|proxy", re.IGNORECASE)
+FOR_PEERS = re.compile(r"raft|peer|cluster|join|gossip|quorum", re.IGNORECASE)
+OWN_PORT = re.compile(r"listen|bind|(?<![a-z])(port|addr)", re.IGNORECASE)
+FOR_TOOLS = re.compile(r"metric|monitor|admin|debug|dns|jmx|proxy|ssh|prof|prometheus|health|exporter", re.IGNORECASE)
+TOOL_PORTS = frozenset({22, 53, 2222, 2345, 5005, 6060, 9100, 9229, 40000})
+"""The usual ports of ssh, DNS, debuggers, profilers and exporters."""
 NEAR = 10
 """Nodes with ports of their own count up from the usual one."""
 
@@ -21,14 +25,19 @@ def likely_ports(container: Facts) -> list[int]:
     named = _named_ports(container)
     of_clients = _named_for_clients(container)
     exposed, published = container["Config"].get("ExposedPorts"), published_ports(container)
-    of_others = {port for name, port in named if FOR_OTHERS.search(name)} | _numbers(exposed, "udp")
-    ports = _numbers(exposed, "tcp") | published | of_clients
-    return sorted(ports, key=lambda port: (port not in of_clients, port in of_others, port not in published, port))
+    of_peers = {port for name, port in named if FOR_PEERS.search(name)} | _numbers(exposed, "udp")
+    of_tools = {port for name, port in named if FOR_TOOLS.search(name)} | (TOOL_PORTS - {port for _, port in named})
+    own = {port for name, port in named if OWN_PORT.search(name)}
+
+    def unlikelihood(port: int) -> tuple[int, ...]:
+        return port not in of_clients, port in of_tools, port in of_peers, port not in published, port not in own, port
+
+    return sorted(_numbers(exposed, "tcp") | published | of_clients | (own - of_tools), key=unlikelihood)
 
 
 def states_port(container: Facts) -> bool:
     """Return whether the container itself, and not only its image, has a port that may be for clients."""
-    return bool(published_ports(container) or _named_for_clients(container))
+    return bool(published_ports(container) - TOOL_PORTS or _named_for_clients(container))
 
 
 def known_ports(system: str, container: Facts) -> dict[str, int]:
@@ -63,7 +72,8 @@ def _named_ports(container: Facts) -> list[tuple[str, int]]:
 
 
 def _named_for_clients(container: Facts) -> set[int]:
-    return {port for name, port in _named_ports(container) if FOR_CLIENTS.search(name) and not FOR_OTHERS.search(name)}
+    named = [(name, port) for name, port in _named_ports(container) if FOR_CLIENTS.search(name)]
+    return {port for name, port in named if not FOR_PEERS.search(name) and not FOR_TOOLS.search(name)}
 
 
 def published_ports(container: Facts) -> set[int]:

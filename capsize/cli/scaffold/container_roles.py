@@ -4,18 +4,26 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from itertools import islice
+from pathlib import Path
 
 from capsize.cli.scaffold.container_ports import published_ports
+from capsize.cli.scaffold.project import reachable, read_text
 from capsize.cluster.containers.facts import (
     Facts,
     addresses,
+    command_of,
     dependencies,
+    fixed_addresses,
+    host_names,
     label,
     program_of,
     service_of,
     stem_of,
     uses,
 )
+
+MAX_MOUNTED_FILES = 20
 
 
 def replica_sets(containers: Sequence[Facts]) -> list[list[Facts]]:
@@ -46,6 +54,54 @@ def _belongs(others: Sequence[Facts], tiers: Sequence[Sequence[Facts]]) -> bool:
     is_front = addresses(others, cluster) and sum(uses(others, tier) for tier in tiers) > 1
     has_data = len(others) > 1 and any(mount["RW"] for mount in others[0].get("Mounts", ()))
     return is_front or ((is_related or has_data) and uses(others, cluster))
+
+
+def without_outsiders(servers: Sequence[Facts], jobs: Sequence[Facts]) -> list[Facts]:
+    """Return the largest group of servers that name each other. A single server or a second cluster has its own data.
+
+    Servers may also find each other in ways that cannot be seen here. So the replicas of a program stay unless some
+    of them name each other.
+    """
+    named = [_named_by(each, servers) for each in servers]
+    linked = [
+        each
+        for each, others in zip(servers, named, strict=True)
+        if any(servers[other] is not each and _are_twins(each, servers[other]) for other in others)
+    ]
+    if not linked:
+        return list(servers)
+    links = [{index, *others} for index, others in enumerate(named)] + [_named_by(job, servers) for job in jobs]
+    for each in (*servers, *jobs):
+        services = {service_of(each), *dependencies(each)}
+        links.append({index for index, other in enumerate(servers) if service_of(other) in services})
+    groups = [
+        reachable([index], lambda member: (other for link in links if member in link for other in link))
+        for index in range(len(servers))
+    ]
+    cluster = [servers[index] for index in max(groups, key=len)]
+
+    def is_tier(server: Facts) -> bool:
+        is_replicated = sum(stem_of(each) == stem_of(server) for each in servers) > 1
+        return is_replicated and not any(_are_twins(server, each) for each in linked)
+
+    return [each for each in servers if each in cluster or is_tier(each)]
+
+
+def _named_by(sender: Facts, servers: Sequence[Facts]) -> set[int]:
+    """Return the indexes of the servers whose hosts are in the settings of `sender`, or in files that it mounts."""
+    command = command_of(sender)
+    texts = [*(word for word in command.argv if word not in program_of(sender).split()), *command.env.values()]
+    for mount in sender.get("Mounts", ()):
+        if mount.get("Type") == "bind" and "Source" in mount:
+            source = Path(mount["Source"])
+            texts += map(read_text, [source, *islice(source.glob("*"), MAX_MOUNTED_FILES)])
+        texts.append(mount.get("Content", ""))
+    words = set(re.findall(r"(?:(?<=//)|(?<![\w./-]))[\w.-]+", " ".join(texts)))  # no part of a path
+    return {
+        index
+        for index, each in enumerate(servers)
+        if words & {host.partition("/")[0] for host in (service_of(each), *host_names(each), *fixed_addresses(each))}
+    }
 
 
 def split_roles(containers: Sequence[Facts]) -> dict[str, list[Facts]]:

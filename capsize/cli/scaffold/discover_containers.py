@@ -18,7 +18,14 @@ from capsize.cli.scaffold.container_ports import (
     likely_ports,
     states_port,
 )
-from capsize.cli.scaffold.container_roles import client_roles, image_of, replica_sets, split_roles, with_partners
+from capsize.cli.scaffold.container_roles import (
+    client_roles,
+    image_of,
+    replica_sets,
+    split_roles,
+    with_partners,
+    without_outsiders,
+)
 from capsize.cluster.containers.compose import USUAL_FILES
 from capsize.cluster.containers.facts import (
     Facts,
@@ -80,13 +87,22 @@ class MadeContainers:
     """The files that Compose made them from."""
     is_readable: bool = False
     """Whether Compose finds them in these files now. Then the containers themselves are not needed."""
+    source: Path | None = None
+    """The compose file, from the project's root."""
+    is_built: bool = False
+    """Whether Compose builds their image."""
+
+    @property
+    def is_replicated(self) -> bool:
+        """Whether they are several nodes of one cluster."""
+        return self.alike and len(self.names) > 1
 
     @property
     def description(self) -> str:
         """One line for the user."""
         return f"{count(len(self.names), 'container')}{f' of {self.known}' * bool(self.known)}: {', '.join(self.names)}"
 
-    def words(self, compose: Path | None, folder: Path) -> dict[str, str]:
+    def words(self, folder: Path) -> dict[str, str]:
         """Return the words for the templates that `capsize init` writes to `folder`."""
         lines: list[str] = []
         if self.is_readable:
@@ -106,8 +122,8 @@ class MadeContainers:
             "WHICH": "The containers below" if self.alike else "(1) WHICH CONTAINERS",
             "SYSTEM": f'system = "{self.known}"    # {FINDS}\n# {WHOSE}\n' if self.known else "",
             "STATUS": "" if self.known else f"# status = true    # {THEN}\n",
-            "COMPOSE": f"      - run: {create_command(compose)}   # capsize copies these containers\n"
-            if compose and not self.is_readable
+            "COMPOSE": f"      - run: {create_command(self.source)}   # capsize copies these containers\n"
+            if self.source and not self.is_readable
             else "",
         }
 
@@ -121,11 +137,9 @@ def create_command(compose: Path) -> str:
     return shlex.join(["docker", "compose", *flags, "create"])
 
 
-def find_composed(files: Sequence[Path]) -> tuple[Path, MadeContainers]:
-    """Return the compose file whose containers exist, else the first that has a cluster, with its containers.
-
-    Raises AdapterError if there are no containers, and Compose can read no file.
-    """
+def find_composed(files: Sequence[Path]) -> tuple[list[MadeContainers], dict[Path, AdapterError]]:
+    """Return the containers of each compose file, those that exist first; and why other files cannot be read."""
+    found: dict[Path, MadeContainers] = {}
     for folder in dict.fromkeys(path.parent for path in files):
         made = made_containers(folder.absolute())
         if made is not None and made.names:
@@ -133,20 +147,20 @@ def find_composed(files: Sequence[Path]) -> tuple[Path, MadeContainers]:
                 project = services_of(made.compose_files) if made.compose_files else []
                 made = replace(made, is_readable=all(find_named(name, project) for name in (*made.names, *made.jobs)))
             own = [path for path in files if path.parent == folder]
-            return next((path for path in own if path.absolute() in made.compose_files), own[0]), made
-    found: dict[Path, MadeContainers] = {}
-    errors: list[AdapterError] = []
+            file = next((path for path in own if path.absolute() in made.compose_files), own[0])
+            found[file] = replace(made, source=file)
+    errors: dict[Path, AdapterError] = {}
     for file in files:
+        if file in found:
+            continue
         try:
             project = services_of([file])
         except AdapterError as error:
-            errors.append(error)
+            errors[file] = error
         else:
             cluster = _cluster_among([{**each, "Name": short_name(each, project)} for each in project])
-            found[file] = replace(cluster, compose_files=(file,), is_readable=True)
-    if not found:
-        raise errors[0]
-    return max(found.items(), key=lambda pair: pair[1].alike and len(pair[1].names) > 1)
+            found[file] = replace(cluster, compose_files=(file,), is_readable=True, source=file)
+    return [cluster for cluster in found.values() if cluster.names], errors
 
 
 def made_containers(composed: Path | None) -> MadeContainers | None:
@@ -178,6 +192,7 @@ def _cluster_among(project: Sequence[Facts]) -> MadeContainers:
     chosen = max(sets, key=_rank)
     if not _known(chosen):
         chosen = with_partners(chosen, sets)
+    chosen = without_outsiders(chosen, [each for each in project if each not in servers])
     alike = len(chosen) > 1 or len(sets) == 1 or bool(_known(chosen))
     nodes = chosen if alike else servers
     jobs, cluster = jobs_of(nodes, project), _described(nodes)
@@ -222,6 +237,7 @@ def _described(containers: Sequence[Facts]) -> MadeContainers:
         own_ports=own_ports,
         roles=roles,
         compose_files=tuple(map(Path, files)),
+        is_built=any(container.get("IsBuilt") for container in containers),
     )
 
 

@@ -1,90 +1,111 @@
-"""Find the programs of a project, and put the likely server before its benchmarks, shells and other tools."""
+"""Finds the programs of a project, and puts the likely server before its benchmarks, shells and other tools."""
 
 from __future__ import annotations
 
 import os
 import re
-import tomllib
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Sequence
+from functools import cache
 from pathlib import Path
 
+from capsize.cli.scaffold.dockerfiles import Dockerfile, find_dockerfiles
+from capsize.cli.scaffold.programs.cargo import cargo_programs
+from capsize.cli.scaffold.programs.cmake import cmake_programs
+from capsize.cli.scaffold.programs.go import go_programs
+from capsize.cli.scaffold.programs.jvm import jvm_programs
+from capsize.cli.scaffold.programs.node import node_programs
+from capsize.cli.scaffold.programs.program import Program, installed
+from capsize.cli.scaffold.programs.python import python_programs
+from capsize.cli.scaffold.project import Project
+
 BUILT = ("target/release/*", "target/debug/*", "target/*.jar", "build/libs/*.jar", "build/*", "bin/*", "dist/*", "*")
-"""Where to look for programs that need no build."""
+"""Where to look for programs whose build is unknown."""
 EXECUTABLE_HEADS = (b"\x7fELF", b"\xcf\xfa\xed\xfe")
 """The first bytes of a program on Linux and on macOS."""
-TOOL_NAME = re.compile(r"bench|stress|fuzz|workload|client|(cli|ctl|tests?|tools?|dump|perf|shell)\b|\btest")
+STARTED_BY = {".py": ("{python}",), ".js": ("node",), ".mjs": ("node",), ".jar": ("java", "-jar")}
+TOOL_NAME = re.compile(
+    r"bench|stress|fuzz|workload|client|dashboard|simulat|visuali[sz]|jepsen|maelstrom"
+    r"|(cli|ctl|tests?|tools?|dump|perf|shell|console|admin|proxy|gateway)\b|\b(test|(scripts?|docs?|ui|gen|sim)\b)"
+)
 SERVER_NAME = re.compile(r"server|daemon|node|agent")
-LISTENS = re.compile(r"\bListen(AndServe)?(TLS)?\(|Listener::bind\(|\.serve\(")
+EXAMPLE_FOLDER = re.compile(r"example|sample|demo|contrib")
+LISTENS = re.compile(
+    r"\b([Ll]isten(AndServe|TCP|UDP|Packet)?(TLS)?|bind|serve|serve_forever|(create|start)_server|createServer)\("
+    r"|ServerSocket|Server(Builder|Bootstrap)|(Http|HTTP|TCP|Rpc|RPC)Server|add_insecure_port|\bacceptor\b|brpc::Server"
+    r"|SpringApplication|\b(app|uvicorn)\.run\(|\bgin\.(New|Default)\("
+)
+RAFT = re.compile(r"(?<![cdg])raft|request_?vote|append_?entries|dragonboat|syncobj|\bratis\b", re.IGNORECASE)
 
 
-@dataclass(frozen=True, slots=True)
-class Program:
-    """A program of the project. `path` and `build` are meant for the folder of the TOML file."""
+def find_programs(project: Project, dockerfiles: Sequence[Dockerfile] | None = None) -> list[Program]:
+    """Return the programs of the project, the likely server first."""
+    dockerfiles = find_dockerfiles(project) if dockerfiles is None else dockerfiles
+    modules = [re.search(r"^module\s+(\S+)", project.text(file), re.MULTILINE) for file in project.named("go.mod")]
 
-    name: str
-    path: str
-    build: str | None = None
-    listens: bool = False
-    """Whether its own source opens a port."""
+    @cache
+    def has(pattern: re.Pattern[str], file: Path) -> bool:
+        text = "" if re.search(r"\.pb\.|_pb2", file.name) else project.text(file)
+        for module in filter(None, modules):  # every program of example.org/raftkv imports that name
+            text = text.replace(module[1], "")
+        return pattern.search(text) is not None
 
+    def shows(pattern: re.Pattern[str], program: Program) -> bool:
+        return any(has(pattern, file) for file in program.code)
 
-def find_programs(project: Path, back: str) -> list[Program]:
-    """Return the programs of `project`, the likely server first; `back` leads from the TOML file to `project`."""
-    programs = [*_cargo_programs(project, back)] or [*_go_programs(project, back)] or _built_programs(project, back)
-    names = {project.name.lower(), *(program.name.lower() for program in programs)}
+    compiled = [*go_programs(project), *cargo_programs(project), *cmake_programs(project), *jvm_programs(project)]
+    compiled = compiled or _built_programs(project)
+    scripts = [*python_programs(project), *node_programs(project)]
+    programs = compiled + [each for each in scripts if not compiled or (shows(RAFT, each) and shows(LISTENS, each))]
+    names = {project.root.name.lower(), *(program.name.lower() for program in programs)}
+    usual = [dockerfile for dockerfile in dockerfiles if dockerfile.is_usual]
 
-    def likelihood(program: Program) -> tuple[bool, ...]:
+    def likelihood(program: Program) -> tuple[int, ...]:
+        """Return what speaks for a server, the strongest evidence first."""
         name = program.name.lower()
-        is_tool = TOOL_NAME.search(name.replace("_", "-")) is not None
         is_daemon = name.endswith("d") and name[:-1] in names  # as sshd beside ssh
-        is_server = is_daemon or SERVER_NAME.search(name) is not None
-        return not is_tool, is_server, program.listens, name == project.name.lower()
+        return (
+            any(dockerfile.starts(program) for dockerfile in usual),
+            shows(RAFT, program) and not (program.is_script and is_tool(program)),
+            not is_tool(program),
+            not program.is_script,
+            any(dockerfile.builds(program) for dockerfile in usual),
+            shows(LISTENS, program),
+            not EXAMPLE_FOLDER.search(_folders(program)),
+            program.is_declared,
+            is_daemon or SERVER_NAME.search(name) is not None,
+            name == project.root.name.lower(),
+            len(program.code),
+        )
 
     return sorted(programs, key=likelihood, reverse=True)
 
 
-def _cargo_programs(project: Path, back: str) -> Iterator[Program]:
-    if not (project / "Cargo.toml").exists():
-        return
-    manifest = tomllib.loads((project / "Cargo.toml").read_text())
-    package = manifest.get("package", {}).get("name")
-    if not package:
-        return
-    main = project / "src" / "main.rs"
-    names = {main: package} if main.exists() else {}
-    names |= {source: source.stem for source in sorted(project.glob("src/bin/*.rs"))}
-    names |= {source: source.parent.name for source in sorted(project.glob("src/bin/*/main.rs"))}
-    names |= {project / target["path"]: target["name"] for target in manifest.get("bin", ()) if "path" in target}
-    for source, name in (names or {main: package}).items():
-        build = f"(cd {back} && cargo build --release)"
-        yield Program(name, f"{back}/target/release/{name}", build, bool(LISTENS.search(_text([source]))))
+def is_tool(program: Program) -> bool:
+    """Return whether its name or its folder is that of a test, a client or another tool."""
+    name = re.sub(r"(?<=[a-z])(?=[A-Z])|_", "-", program.name).lower()
+    return TOOL_NAME.search(f"{name} {_folders(program)}") is not None
 
 
-def _go_programs(project: Path, back: str) -> Iterator[Program]:
-    if not (project / "go.mod").exists():
-        return
-    for folder in (project, *sorted(project.glob("cmd/*"))):
-        source = _text(file for file in folder.glob("*.go") if not file.name.endswith("_test.go"))
-        if re.search(r"^package main\b", source, re.MULTILINE):
-            path = os.path.normpath(f"{back}/{folder.relative_to(project)}")
-            yield Program(folder.name, "server", f"go build -o server {path}", bool(LISTENS.search(source)))
+def _folders(program: Program) -> str:
+    """Return the folders above a program, without a Java package such as com.example."""
+    return f"/{program.source.parent}/".partition("/src/main/")[0].lower().replace("_", "-")
 
 
-def _built_programs(project: Path, back: str) -> list[Program]:
+def program_in_file(project: Project, file: Path) -> Program:
+    """Return the program that a file is, without a build."""
+    path = project.path(file)
+    return Program(file.stem, file, "file", (path,), (*STARTED_BY.get(file.suffix, ()), installed(path)))
+
+
+def _built_programs(project: Project) -> list[Program]:
     """Return the programs that can run as they are, the newest first."""
-    paths = [path for pattern in BUILT for path in project.glob(pattern) if path.is_file() and _runs(path)]
+    paths = [path for pattern in BUILT for path in project.root.glob(pattern) if path.is_file() and _runs(path)]
     paths.sort(key=lambda path: path.stat().st_mtime, reverse=True)
-    return [Program(path.stem, f"{back}/{path.relative_to(project)}") for path in paths]
-
-
-def _text(files: Iterable[Path]) -> str:
-    return "\n".join(file.read_text(errors="replace") for file in files if file.is_file())
+    return [program_in_file(project, path.relative_to(project.root)) for path in paths]
 
 
 def _runs(path: Path) -> bool:
-    if path.suffix in (".jar", ".js", ".mjs"):
-        return path.suffix == ".jar" or path.name.startswith(("server", "index", "main"))
+    if path.suffix in (".o", ".so", ".dylib") or not os.access(path, os.R_OK):
+        return False
     with path.open("rb") as file:
-        head = file.read(1 << 20)
-    return head.startswith(EXECUTABLE_HEADS) if path.suffix != ".py" else b"__main__" in head
+        return path.suffix == ".jar" or file.read(4) in EXECUTABLE_HEADS

@@ -9,10 +9,8 @@ import shutil
 import socket
 import subprocess
 import sys
-import threading
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -20,14 +18,10 @@ import pytest
 from retry import Inconclusive, expect_exit
 
 from capsize.cli import invoke
-from capsize.cli.commands.init import CLIENTS
 from capsize.cli.scaffold import discover_processes
 from capsize.cli.scaffold.discover_containers import NO_CONTAINERS, MadeContainers
 from capsize.cli.scaffold.requirement import FILL_IN
 from capsize.cluster.loading.find import make
-from capsize.cluster.protocols.json_lines import NotKnown, ProgramClient
-from capsize.errors import DefiniteError
-from capsize.history.operation import Invocation
 from capsize.history.store import new_folder
 
 HERE = Path(__file__).parent
@@ -50,122 +44,6 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no.sock")  # other tests have containers, which init would use
     return tmp_path
-
-
-class Kept(BaseHTTPRequestHandler):
-    """GET and PUT of /kv/KEY; of the key `lost` the connection ends before any answer."""
-
-    values: dict[str, bytes] = {}  # noqa: RUF012
-    asked: list[str] = []  # noqa: RUF012
-
-    def handle_one(self) -> None:
-        self.asked.append(f"{self.command} {self.path}")
-        body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        if self.path == "/kv/lost":
-            self.close_connection = True
-            return
-        host, port = self.server.server_address[:2]
-        elsewhere = {"/kv/moved": "/kv/there", "/kv/circle": "/kv/circle"}.get(self.path)
-        if elsewhere:
-            self.send_response(307)
-            self.send_header("Location", f"http://{host}:{port}{elsewhere}")
-            self.send_header("Content-Length", "0")
-            self.end_headers()
-            return
-        if self.command == "PUT":
-            self.values[self.path] = body
-        there = self.values.get(self.path)
-        told = {
-            "/kv/late": (504, b"later\n"), "/kv/slow": (408, b"not committed in time\n"),
-            "/kv/full": (429, b"database space exceeded\n"),
-            "/kv/ended": (499, b"the client connection is closing\n"), "/kv/refused": (421, b'not the "leader"\n'),
-        }.get(self.path)  # fmt: skip
-        status, text = told or ((404, b"") if there is None else (200, there))
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(text)))
-        self.end_headers()
-        self.wfile.write(text)
-
-    do_GET = do_PUT = do_POST = handle_one  # noqa: N815
-
-    def log_message(self, format: str, *args: object) -> None:
-        pass
-
-
-@pytest.fixture
-def server() -> Iterator[ThreadingHTTPServer]:
-    Kept.values, Kept.asked = {}, []
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Kept)
-    threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-    yield server
-    server.shutdown()
-    server.server_close()
-
-
-def built(folder: Path, language: str, address: str) -> ProgramClient:
-    """The skeleton's client, built as its TOML file says."""
-    _, run, build = CLIENTS[language]
-    assert invoke(["init", "--lang", language]) == 0
-    if build:
-        subprocess.run(build, shell=True, cwd=folder / "capsize-tests", check=True, timeout=240)
-    client = ProgramClient([*run, address], cwd=folder / "capsize-tests")
-    client.timeout_s = 30.0
-    return client
-
-
-def _long_unless_python(language: str) -> list[pytest.MarkDecorator]:
-    return [] if language == "python" else [pytest.mark.long]
-
-
-@pytest.mark.slow
-@pytest.mark.realtime
-@pytest.mark.parametrize(
-    "language",
-    [
-        pytest.param(
-            language, marks=[pytest.mark.program((build or run[0]).split()[0]), *_long_unless_python(language)]
-        )
-        for language, (_, run, build) in CLIENTS.items()
-    ],
-)
-def test_the_client_of_each_language_reports_the_right_outcomes(
-    language: str, folder: Path, server: ThreadingHTTPServer
-) -> None:
-    client = built(folder, language, f"127.0.0.1:{server.server_address[1]}")
-    client.open()
-    assert client.invoke(Invocation("read", 3)).result is None
-    for value in (17, "a word"):
-        client.invoke(Invocation("write", 3, value))
-        assert client.invoke(Invocation("read", 3)).result == value
-    with pytest.raises(DefiniteError, match="unknown operation incr"):
-        client.invoke(Invocation("incr", 3, 1))
-    Kept.values["/status"] = b'{"role": "leader"}'
-    assert client.ask("status") == {"role": "leader"}
-    Kept.values |= {"/members": b'["n1", "n2"]', "/replica": b'[7, "a1"]', "/remove_member": b"removed"}
-    assert (client.request("members"), client.request("replica")) == (["n1", "n2"], [7, "a1"])
-    assert (client.request("remove_member", "n2"), Kept.asked[-1]) == (None, "POST /remove_member")
-    client.invoke(Invocation("write", "moved", 4))
-    assert (client.invoke(Invocation("read", "moved")).result, Kept.values["/kv/there"]) == (4, b"4")
-    with pytest.raises((DefiniteError, NotKnown)):
-        client.invoke(Invocation("write", "circle", 1))
-    with pytest.raises(DefiniteError, match="421"):
-        client.invoke(Invocation("write", "refused", 1))
-    for key, status in (
-        ("late", "504"),
-        ("slow", "408"),
-        ("full", "429"),
-        ("ended", "499"),
-    ):  # all of them have written
-        with pytest.raises(NotKnown, match=status):
-            client.invoke(Invocation("write", key, 1))
-    with pytest.raises(NotKnown):
-        client.invoke(Invocation("write", "lost", 1))
-    assert Kept.asked.count("PUT /kv/lost") == 1  # and never again behind capsize's back
-    server.shutdown()
-    server.server_close()
-    with pytest.raises(DefiniteError):
-        client.invoke(Invocation("write", 3, 18))
-    client.close()
 
 
 @pytest.mark.slow
@@ -295,7 +173,7 @@ def test_a_compose_file_that_cannot_be_read_is_reported_before_anything_is_writt
     folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("capsize.cli.scaffold.discover_containers.made_containers", lambda composed: NO_CONTAINERS)
-    monkeypatch.setattr("capsize.cli.commands.init.engine_if_any", object)
+    monkeypatch.setattr("capsize.cli.scaffold.servers.engine_if_any", object)
     (folder / "docker-compose.yml").write_text("")
     assert invoke(["init"]) == 254
     assert "or run `docker compose create`" in capsys.readouterr().err

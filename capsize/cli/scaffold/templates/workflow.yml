@@ -14,4 +14,8 @@ jobs:
         if: ${{ !cancelled() && hashFiles('@FOLDER@/findings/**/*.json') != '' }}
       - uses: actions/upload-artifact@v7
         if: always()
-        with: {name: "capsize-${{ github.job }}-${{ strategy.job-index }}", path: store}   # unique for each job of a matrix
+        with:
+          name: capsize-${{ github.job }}-${{ strategy.job-index }}   # unique for each job of a matrix
+          path: |
+            store
+            !store/**/latest
