@@ -10,11 +10,12 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from client_outcome import outcome
 
 from capsize.cli.scaffold.clients import CLIENTS, http_client
-from capsize.cluster.protocols.json_lines import NotKnown, ProgramClient
-from capsize.errors import DefiniteError, NotLeader
-from capsize.history.operation import Invocation, thaw
+from capsize.cluster.protocols.json_lines import ProgramClient
+from capsize.errors import DefiniteError
+from capsize.history.operation import Invocation
 
 WRITE = Invocation("write", 3, 17)
 
@@ -89,17 +90,6 @@ def connect(programs, stack):
         return client
 
     return start
-
-
-def outcome(client, op):
-    try:
-        return "ok", thaw(client.invoke(op).result)
-    except NotLeader as error:
-        return "not leader", str(error)
-    except DefiniteError as error:
-        return "fail", str(error)
-    except NotKnown as error:
-        return "info", str(error)
 
 
 def test_values_come_back_unchanged(serve, connect):

@@ -23,6 +23,7 @@ except ImportError as missing:
 
 SERVER = sys.argv[1]
 TIMEOUT_S = 0.9 * float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))  # the rest is left to report the error
+WRAPPERS = "google/protobuf/wrappers.proto"
 METHODS = {
     # @METHODS@
 }
@@ -61,7 +62,7 @@ def reports_error(reply):
 ABOUT_THE_STATE = {"NOT_FOUND", "ALREADY_EXISTS", "OUT_OF_RANGE"}
 REJECTED = {"INVALID_ARGUMENT", "FAILED_PRECONDITION", "PERMISSION_DENIED", "UNAUTHENTICATED", "UNIMPLEMENTED"}
 ABOUT_THE_CLUSTER = re.compile(r"leader|follower|redirect|quorum|time.?out|timed.?out|unavailable", re.IGNORECASE)
-LIKE_NOT_LEADER = re.compile(r"(not|wrong|n't).{0,12}leader|leader.?(is|hint|addr|id)|follower|redirect", re.IGNORECASE)
+LIKE_NOT_LEADER = re.compile(r"(?i)(not|wrong|n't).?(\w+ ){0,2}leader|leader.?(is|hint|addr|id)|follower|redirect")
 
 
 def answer(f, key, value):
@@ -95,7 +96,7 @@ def outcome_of_error(f, code, text, reply=None):
     """Return the outcome of an error status, or of a `reply` that reports an error."""
     if any(part in text for part in NOT_LEADER):
         return {"type": "fail", "error": text, "not_leader": True}
-    words = re.sub(r'"\w+": false' if reply else "^$", "", text)  # "wrong_leader": false says nothing of a leader
+    words = re.sub(r'"(is_?)?(wrong|not|redirect)\w*": false', "", text, flags=re.IGNORECASE)  # they deny it
     # @IF SPEC@
     if (code == "OK" or code in ABOUT_THE_STATE) and not ABOUT_THE_CLUSTER.search(words):
         return {"type": "ok", "result": reply or {"error": code}}  # the application's refusal is an answer
@@ -158,9 +159,9 @@ class Connection:
 
 def as_proto_json(message_type, fields):
     """Return the fields of a request in protobuf's JSON. The name of a oneof stands for the one field in its value."""
-    if message_type.full_name.startswith("google.protobuf."):  # Duration, StringValue and others have short forms
-        if message_type.name == "BytesValue":
-            return field_as_proto_json(message_type.fields[0], fields)
+    if message_type.file.name == WRAPPERS:  # a StringValue is "a", or as a whole request {"value": "a"}
+        return field_as_proto_json(message_type.fields[0], fields["value"] if isinstance(fields, dict) else fields)
+    if message_type.full_name.startswith("google.protobuf."):  # these have short forms, such as "60s"
         return fields
     converted = {}
     for name, value in fields.items():
@@ -191,7 +192,7 @@ def plain(value, field=None):
     """Return a reply as JSON. Numbers of 64 bits stay numbers, enums become names, and each byte one character."""
     if isinstance(value, Message):
         fields = value.DESCRIPTOR.fields
-        if value.DESCRIPTOR.file.name == "google/protobuf/wrappers.proto":
+        if value.DESCRIPTOR.file.name == WRAPPERS:
             return plain(value.value)
         is_set = {each.name for each in fields if not each.has_presence or value.HasField(each.name)}
         return {each.name: plain(getattr(value, each.name), each) if each.name in is_set else None for each in fields}

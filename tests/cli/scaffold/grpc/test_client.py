@@ -1,0 +1,195 @@
+"""The generated gRPC client reports the right outcomes, and keeps every kind of value."""
+
+import subprocess
+import sys
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+from client_outcome import outcome
+
+from capsize.cli.scaffold.grpc.files import grpc_client
+from capsize.cluster.protocols.json_lines import ProgramClient
+from capsize.errors import DefiniteError
+from capsize.history.operation import Invocation
+
+pytestmark = pytest.mark.slow
+SERVER = Path(__file__).parents[3] / "fakes" / "grpc_server.py"
+PROTO = """
+syntax = "proto3";
+package shop;
+import "google/protobuf/wrappers.proto";
+import "google/protobuf/duration.proto";
+service Shelf {
+  rpc Put(Item) returns (Item);
+  rpc Get(Item) returns (Item);
+  rpc Mirror(All) returns (All);
+}
+message Item { string key = 1; string value = 2; string error = 3; }
+message All {
+  enum Colour { NONE = 0; RED = 1; }
+  uint64 big = 1;
+  sint64 small = 2;
+  bytes raw = 3;
+  repeated Colour colours = 4;
+  map<int32, bytes> by_number = 5;
+  oneof choice { bool flag = 6; All inner = 7; }
+  optional string from = 8;
+  google.protobuf.BytesValue wrapped = 9;
+  google.protobuf.Duration lifetime = 10;
+  double ratio = 11;
+}
+"""
+REJECTED = ("INVALID_ARGUMENT", "FAILED_PRECONDITION", "PERMISSION_DENIED", "UNAUTHENTICATED", "UNIMPLEMENTED")
+ABOUT_THE_STATE = ("NOT_FOUND", "ALREADY_EXISTS", "OUT_OF_RANGE")
+UNSURE = (
+    "UNAVAILABLE",
+    "DEADLINE_EXCEEDED",
+    "CANCELLED",
+    "UNKNOWN",
+    "INTERNAL",
+    "RESOURCE_EXHAUSTED",
+    "ABORTED",
+    "DATA_LOSS",
+)
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    """It has both clients: keys.py and spec.py."""
+    folder = tmp_path_factory.mktemp("grpc")
+    (folder / "shelf.proto").write_text(PROTO)
+    for name in ("keys", "spec"):
+        files = grpc_client(folder, folder, None, spec=name == "spec")
+        (folder / f"{name}.py").write_text(files.texts["client.py"])
+    (folder / "api.binpb").write_bytes(files.generated["api.binpb"])
+    return folder
+
+
+def serve(stack, folder, port=0):
+    argv = [sys.executable, SERVER, str(port)]
+    server = stack.enter_context(subprocess.Popen(argv, cwd=folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+    return server, int(server.stdout.readline())
+
+
+def connect(stack, folder, name, port, timeout_s=30.0):
+    client = ProgramClient([sys.executable, f"{name}.py", f"127.0.0.1:{port}"], cwd=folder)
+    client.timeout_s, client.start_s = timeout_s, 60.0
+    stack.enter_context(closing(client)).open()
+    client.timeout_s = 60.0  # the program keeps its own
+    return client
+
+
+@pytest.fixture(scope="module")
+def port(folder):
+    with ExitStack() as stack:
+        yield serve(stack, folder)[1]
+
+
+@pytest.fixture(scope="module")
+def keys(folder, port):
+    with ExitStack() as stack:
+        yield connect(stack, folder, "keys", port)
+
+
+@pytest.fixture(scope="module")
+def spec(folder, port):
+    with ExitStack() as stack:
+        yield connect(stack, folder, "spec", port)
+
+
+def write(client, key):
+    return outcome(client, Invocation("write", key, 1))
+
+
+def read(client, key):
+    return outcome(client, Invocation("read", key))
+
+
+def put(client, key):
+    return outcome(client, Invocation("put", 0, {"key": key}))
+
+
+def test_keys_are_read_and_written(keys):
+    assert read(keys, 3) == ("ok", None)
+    for value in (0, 17, "ä word"):
+        assert outcome(keys, Invocation("write", 3, value)) == ("ok", None)
+        assert read(keys, 3) == ("ok", value)
+    assert outcome(keys, Invocation("incr", 3, 1)) == ("fail", "unknown operation incr")
+
+
+def test_only_a_rejection_is_fail_and_no_request_is_repeated(keys):
+    expected = dict.fromkeys((*REJECTED, *ABOUT_THE_STATE), "fail") | dict.fromkeys(UNSURE, "info")
+    before = read(keys, "calls")[1]
+    for code, kind in expected.items():
+        assert write(keys, f"{code} because") == (kind, f"{code}: because")
+    assert read(keys, "calls")[1] == before + len(expected) + 1
+
+
+def test_a_read_that_finds_no_key_is_null_but_not_one_that_finds_no_leader(keys):
+    assert {read(keys, key) for key in ("NOT_FOUND", "UNKNOWN key not found", "error ErrNoKey")} == {("ok", None)}
+    assert {read(keys, key)[0] for key in ("NOT_FOUND leader not found", "error disk", "INTERNAL")} == {"fail"}
+
+
+def test_words_about_a_leader_prove_nothing_until_the_user_lists_them(folder, port, keys):
+    assert write(keys, "FAILED_PRECONDITION node is not the leader")[0] == "not leader"
+    assert read(keys, "UNAVAILABLE not leader")[0] == "not leader"
+    unsure = ("UNAVAILABLE not leader", "error not leader")
+    for key in unsure:
+        kind, error = write(keys, key)
+        assert (kind, "NOT_LEADER" in error) == ("info", True)
+    edited = (folder / "keys.py").read_text().replace("NOT_LEADER = []", 'NOT_LEADER = ["not leader"]')
+    (folder / "edited.py").write_text(edited)
+    with ExitStack() as stack:
+        client = connect(stack, folder, "edited", port)
+        assert [write(client, key)[0] for key in (*unsure, "UNAVAILABLE lost")] == ["not leader", "not leader", "info"]
+
+
+def test_for_a_class_a_refusal_about_the_state_is_an_answer(spec):
+    for code in ABOUT_THE_STATE:
+        assert put(spec, f"{code} on n2") == ("ok", {"error": code})
+    assert {put(spec, code)[0] for code in (*REJECTED, "NOT_FOUND leader")} == {"fail"}
+    assert {put(spec, code)[0] for code in (*UNSURE, "error wrong leader", "error timed out")} == {"info"}
+    assert put(spec, "error sold out") == ("ok", {"key": "", "value": "", "error": "sold out"})
+
+
+def test_every_kind_of_field_comes_back_as_it_was_sent(spec):
+    def mirror(**arguments):
+        return outcome(spec, Invocation("mirror", 0, arguments))
+
+    empty = {"big": 0, "small": 0, "raw": "", "colours": [], "by_number": {}, "ratio": 0.0}
+    empty |= dict.fromkeys(("flag", "inner", "from", "wrapped", "lifetime"))
+    assert mirror() == ("ok", empty)
+    fields = {"big": 2**64 - 1, "small": -(2**63), "raw": "a\x00\xff", "colours": ["RED", "NONE"], "ratio": 0.5}
+    fields |= {"by_number": {"7": "x"}, "wrapped": "y"}
+    assert mirror(**fields) == ("ok", empty | fields)
+    assert mirror(choice={"inner": {"raw": "z"}}, from_="") == (
+        "ok",
+        empty | {"inner": empty | {"raw": "z"}, "from": ""},
+    )
+    assert mirror(lifetime="60s", ratio="NaN") == (
+        "ok",
+        empty | {"lifetime": {"seconds": 60, "nanos": 0}, "ratio": "nan"},
+    )
+    for wrong in ({"bug": 1}, {"big": -1}, {"colours": ["BLUE"]}):
+        assert mirror(**wrong)[0] == "fail"
+
+
+def test_a_lost_answer_is_info_a_refused_connection_is_fail_and_a_new_server_is_asked_at_once(folder):
+    with ExitStack() as stack:
+        server, port = serve(stack, folder)
+        client = connect(stack, folder, "keys", port)
+        kind, error = write(client, "exit")
+        assert (kind, error.partition(":")[0]) == ("info", "UNAVAILABLE")
+        server.wait(60)
+        assert {write(client, 1)[0] for _ in range(5)} == {"fail"}
+        with pytest.raises(DefiniteError):
+            client.open()
+        serve(stack, folder, port)
+        assert write(client, 1) == ("ok", None)
+
+
+def test_a_timeout_with_a_fraction_of_a_millisecond_ends_the_wait(folder, port):
+    with ExitStack() as stack:
+        kind, error = write(connect(stack, folder, "keys", port, timeout_s=0.300123), "silent")
+    assert (kind, error.partition(":")[0]) == ("info", "DEADLINE_EXCEEDED")

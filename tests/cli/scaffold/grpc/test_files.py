@@ -1,0 +1,223 @@
+"""What `init` makes of the .proto files of a project."""
+
+import ast
+import importlib.util
+import itertools
+import re
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+
+from capsize.cli.scaffold.grpc.files import grpc_client
+from capsize.history.operation import thaw
+from capsize.workloads.framework.spec_workload import workload_of
+
+HEAD = 'syntax = "proto3";\npackage shop;\n'
+SHELF = """
+service Shelf { rpc Put(Item) returns (Item); rpc Get(Item) returns (Item); }
+message Item { string key = 1; string value = 2; }
+"""
+RAFT = """
+service Raft { rpc RequestVote(Ballot) returns (Ballot); rpc AppendEntries(Ballot) returns (Ballot); }
+message Ballot { uint64 term = 1; string candidate_id = 2; }
+"""
+
+
+@pytest.fixture
+def generate(tmp_path):
+    def generate(protos, *, spec=True, lang=None):
+        for name, content in protos.items():
+            (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+            (tmp_path / name).write_bytes(content if isinstance(content, bytes) else content.encode())
+        return grpc_client(tmp_path, Path("tests"), lang, spec=spec)
+
+    return generate
+
+
+def active(files):
+    return re.findall(r"^    def (\w+)", files.texts["spec.py"], re.MULTILINE)
+
+
+def switched_off(files):
+    return re.findall(r"^    # def (\w+)", files.texts["spec.py"], re.MULTILINE)
+
+
+def client_of(files):
+    """Return the client's functions and constants, without its connection and its loop."""
+    body = ast.parse(files.texts["client.py"].replace("sys.argv[1]", '""')).body[:-2]
+    names = {}
+    exec(compile(ast.Module([each for each in body if not isinstance(each, ast.Try)], []), "client", "exec"), names)
+    return SimpleNamespace(**names)
+
+
+def test_a_project_without_a_service_for_clients_gets_no_grpc_client(generate):
+    assert generate({}) is None
+    assert generate({"log.proto": HEAD + "message Entry {} // service Old { rpc Put(Entry) returns (Entry); }"}) is None
+    assert generate({"raft.proto": HEAD + RAFT, "vendor/other/shelf.proto": HEAD + SHELF}) is None
+
+
+def test_another_language_gets_its_http_client_and_a_way_on(generate):
+    files = generate({"shelf.proto": HEAD + SHELF}, lang="go", spec=False)
+    assert list(files.texts) == ["client.go"]
+    assert re.search(r"gRPC.*--lang.*test-a-grpc-server", files.notes[0])
+
+
+def test_without_the_extra_the_note_says_what_to_install(generate, monkeypatch):
+    monkeypatch.setattr(importlib.util, "find_spec", lambda name: None)
+    files = generate({"shelf.proto": HEAD + SHELF})
+    assert (files.texts, files.protocol) == ({}, "grpc")
+    assert "pip install grpcio grpcio-tools" in files.notes[-1]
+
+
+def test_the_error_of_protoc_is_shown_with_its_line(generate):
+    files = generate({"shelf.proto": HEAD + "/* two\nlines */\nservice S { rpc Put(Missing) returns (Missing); }"})
+    assert files.texts == {}
+    assert re.search(r'shelf.proto:5:\d+: "Missing" is not defined', files.notes[1])
+
+
+@pytest.mark.slow
+def test_imports_and_annotations_need_no_build(generate):
+    service = """
+    import "google/api/annotations.proto";
+    import "google/rpc/status.proto";
+    import public "github.com/acme/shop/types/item.proto";
+    import 'google/protobuf/empty.proto';
+    option (gogoproto.marshaler_all) = true;
+    service Shelf {
+      option (acme.owner) = { team: "a;}" };
+      rpc Put(Item) returns (Outcome) { option (google.api.http) = { post: "/v1//get" body: "*" }; }
+      rpc Fetch(Item) returns (Item) { option (google.api.http) = { get: "/v1/{key}" }; }
+      rpc Total(google.protobuf.Empty) returns (Item) { option idempotency_level = NO_SIDE_EFFECTS; }
+      rpc GetNextId(google.protobuf.Empty) returns (Item);
+    }
+    message Outcome { google.rpc.Status detail = 1; }
+    """
+    item = """
+    import "validate/validate.proto";
+    message Item { // größer
+      string key = 1 [(validate.rules).string = {in: ["a", "b"], min_len: 1}, json_name = "k"];
+      map<string, string> labels = 2 [(gogoproto.nullable) = false];
+    }
+    """
+    files = generate(
+        {
+            "proto/v1/shelf.proto": (HEAD + service).replace("\n", "\r\n").encode("utf-8-sig"),
+            "types/item.proto": (HEAD + item).encode("utf-16"),
+            "old/item.proto": "broken",
+            "status.proto": "broken",
+            "web/copy/of/shelf.proto": HEAD + service,
+            "examples/shelf.proto": HEAD + SHELF,
+        }
+    )
+    assert active(files) == ["put", "fetch", "total", "get_next_id"]
+    assert re.findall(r"@query.*\n    def (\w+)", files.texts["spec.py"]) == ["fetch", "total"]
+    notes = "\n".join(files.notes)
+    assert re.search(r"google/rpc/status.proto.*skips google.rpc.Status", notes)
+    assert "web/copy/of/shelf.proto is left out" in notes
+
+
+def test_methods_for_peers_are_left_out_and_dangerous_ones_switched_off(generate):
+    services = """
+    import "raftpb/raft.proto";
+    service Node {
+      rpc Sync(Ballot) returns (Item);
+      rpc Deliver(raftpb.Message) returns (Item);
+      rpc Vote(Item) returns (Item);
+      rpc JoinRoom(Item) returns (Item);
+      rpc GetJobStatus(Item) returns (Item);
+      rpc Put(Item) returns (Item);
+      rpc Watch(Item) returns (stream Item);
+      rpc Notify(Hook) returns (Item);
+      rpc Join(Item) returns (Item);
+      rpc TransferLeadership(Item) returns (Item);
+      rpc GetStatus(Item) returns (Item);
+    }
+    service Admin { rpc Wipe(Item) returns (Item); }
+    message Hook { message Target { repeated string callbackURLs = 1; } Target target = 1; }
+    """
+    files = generate({"api.proto": HEAD + SHELF + RAFT + services})
+    assert active(files) == ["shelf_put", "get", "vote", "join_room", "get_job_status", "node_put"]
+    assert switched_off(files) == ["notify", "join", "transfer_leadership", "get_status", "wipe"]
+    assert set(client_of(files).METHODS) == {*active(files), *switched_off(files)}
+
+
+def test_each_request_of_the_class_is_a_valid_message(generate):
+    services = """
+    import "google/protobuf/any.proto";
+    import "google/protobuf/duration.proto";
+    import "google/protobuf/struct.proto";
+    import "google/protobuf/timestamp.proto";
+    import "google/protobuf/wrappers.proto";
+    service Jobs {
+      rpc Open(Job) returns (Created);
+      rpc Import(Job) returns (Created);
+      rpc Command(Ref) returns (Job);
+      rpc Query(Ref) returns (Job);
+      rpc Count(google.protobuf.StringValue) returns (Job);
+    }
+    enum Kind { KIND_UNSPECIFIED = 0; FAST = 1; }
+    message Created { fixed64 job_id = 1; }
+    message Ref { fixed64 job_id = 1; }
+    message Step { repeated Step next = 1; oneof does { bytes run = 2; Kind wait_for = 3; } }
+    message Job {
+      bytes from = 1; Kind kind = 2; repeated Step steps = 3; map<bool, Step> branches = 4; float self = 5;
+      oneof target { string queue = 6; Step first = 7; }
+      google.protobuf.Duration ttl = 8; google.protobuf.Timestamp start = 9; google.protobuf.Any extra = 10;
+      google.protobuf.Struct labels = 11; google.protobuf.Int64Value weight = 12; optional bool local = 13;
+      int32 request_id = 14; bytes payload = 15; uint32 lifetime_ms = 16;
+    }
+    """
+    files = generate({"jobs.proto": HEAD + services})
+    text = files.texts["spec.py"]
+    assert active(files) == ["jobs_open", "jobs_import", "jobs_command", "jobs_query", "count"]
+    assert all(words in text for words in ('seen("jobs_open.job_id")', "lifetime_ms=[3600000]", "request_id=unique()"))
+    names = {}
+    exec(re.sub(r"@command(.*# a query\?)", r"@query\1", text), names)
+    types, client, workload = descriptor_pool.DescriptorPool(), client_of(files), workload_of(names["Api"])(1, 1)
+    for file in descriptor_pb2.FileDescriptorSet.FromString(files.generated["api.binpb"]).file:
+        types.Add(file)
+    sent = set()
+    for op in itertools.islice(workload.requests(0), 500):
+        request = types.FindMethodByName(client.METHODS[op.f].replace("/", ".")).input_type
+        fields = client.as_proto_json(request, thaw(op.value))
+        message = json_format.ParseDict(fields, message_factory.GetMessageClass(request)())
+        sent |= {op.f, *(field.name for field, _ in message.ListFields())}
+        workload.on_answer(0, op, "ok", {"job_id": 2**63})
+    job = {field.name for field in types.FindMessageTypeByName("shop.Job").fields}
+    assert sent >= {*active(files), "job_id", "value", *job} - {"start", "extra"}
+
+
+@pytest.mark.parametrize(
+    ("messages", "write", "replies"),
+    [
+        (
+            "message W { Pair pair = 1; } message R { repeated Pair kvs = 1; bool success = 2; }",
+            {"pair": {"key": "3", "value": "17"}},
+            [({"kvs": [{"value": "17"}], "success": True}, 17), ({"kvs": [], "success": False}, "error")],
+        ),
+        (
+            "message W { string key = 1; int64 value = 2; } enum Err { OK = 0; WrongLeader = 1; }"
+            "message R { int64 value = 1; Err err = 2; }",
+            {"key": "3", "value": 18},
+            [({"value": 18, "err": "OK"}, 17), ({"value": 0, "err": "OK"}, None), ({"err": "WrongLeader"}, "error")],
+        ),
+    ],
+)
+def test_keys_and_values_are_found_in_the_messages(generate, messages, write, replies):
+    service = "service KV { rpc SetValue(W) returns (R); rpc GetValue(Pair) returns (R); }"
+    proto = f"{HEAD}{service} message Pair {{ bytes key = 1; bytes value = 2; }} {messages}"
+    client = client_of(generate({"kv.proto": proto}, spec=False))
+    assert client.request_for("write", 3, 17) == ("set_value", write)
+    assert client.request_for("read", 3, None) == ("get_value", {"key": "3"})
+    for reply, result in replies:
+        assert ("error" if client.reports_error(reply) else client.result_of("read", reply)) == result
+
+
+def test_each_write_has_a_new_id_if_the_server_drops_repeated_ones(generate):
+    proto = HEAD + SHELF.replace("string key = 1;", "int32 key = 1; string client_id = 3; int64 seq_num = 4;")
+    client = client_of(generate({"kv.proto": proto}, spec=False))
+    first, second = (client.request_for("write", key, 1)[1] for key in (1, "doctor-1"))
+    assert first["client_id"] == second["client_id"] != ""
+    assert (first["seq_num"] < second["seq_num"], first["key"] != second["key"]) == (True, True)

@@ -1,0 +1,50 @@
+"""A gRPC server for the file api.binpb in its folder. Its argument is its port, which it prints once it serves.
+
+Mirror answers its request. The other methods keep values, unless the key asks for something else:
+`calls` counts the requests, `silent` never answers, `exit` ends the process, `CODE text` answers that status, and
+`error text` reports an error in the reply.
+"""
+
+import itertools
+import os
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import grpc
+from google.protobuf import descriptor_pb2, message_factory
+
+TYPES = message_factory.GetMessages(descriptor_pb2.FileDescriptorSet.FromString(Path("api.binpb").read_bytes()).file)
+calls, values = itertools.count(), {}
+
+
+def answer(method, content, context):
+    if method == "Mirror":
+        return content
+    item, number = TYPES["shop.Item"].FromString(content), next(calls)
+    word, _, text = item.key.partition(" ")
+    if word == "exit":
+        os._exit(0)
+    if word == "silent":
+        threading.Event().wait(120)
+    if word in grpc.StatusCode.__members__:
+        context.abort(grpc.StatusCode[word], text)
+    if method == "Put":
+        values[item.key] = item.value
+    value = str(number) if word == "calls" else values.get(item.key)
+    return TYPES["shop.Item"](value=value, error=text if word == "error" else "").SerializeToString()
+
+
+class Handler(grpc.GenericRpcHandler):
+    def service(self, details):
+        method = details.method.removeprefix("/shop.Shelf/")
+        return grpc.unary_unary_rpc_method_handler(lambda content, context: answer(method, content, context))
+
+
+server = grpc.server(ThreadPoolExecutor(4), [Handler()])
+port = server.add_insecure_port(f"127.0.0.1:{sys.argv[1]}")
+server.start()
+os.write(1, b"%d\n" % port)
+sys.stdin.read()
+os._exit(0)
