@@ -113,11 +113,11 @@ class History(Recording, Sequence[Operation]):
             process=process,
             f=self.words[f],
             key=table[key],
-            value=table[value],
+            value=self.extras.value(table, row, "value", value) if table.inexact else table[value],
             call_ns=call_ns,
             return_ns=None if ret < 0 else return_ns,
             outcome=OUTCOMES[outcome],
-            result=table[result],
+            result=self.extras.value(table, row, "result", result) if table.inexact else table[result],
             call=call,
             ret=None if ret < 0 else ret,
             node=None if node < 0 else self.nodes[node],
@@ -223,4 +223,7 @@ def _of_operations(operations: Sequence[Operation]) -> History:
         return_ns=[-1 if op.return_ns is None else op.return_ns for op in operations],
         node=[-1 if op.node is None else nodes.setdefault(op.node, len(nodes)) for op in operations],
     )
+    if table.inexact:
+        extras.keep_exact(table, "value", range(len(operations)), [op.value for op in operations])
+        extras.keep_exact(table, "result", range(len(operations)), [op.result for op in operations])
     return History(columns, tuple(words), tuple(nodes), table, extras, tied=tied)

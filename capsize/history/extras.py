@@ -1,10 +1,10 @@
-"""Errors and meta data of operations, stored as JSON and parsed on access."""
+"""What only some operations have: errors, meta data, and values that the table has in another form."""
 
 from __future__ import annotations
 
 import json
 from array import array
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from copy import copy
 from typing import Any
 
@@ -12,7 +12,8 @@ import numpy as np
 import numpy.typing as npt
 import orjson
 
-from capsize.history.operation import Unordered, thaw
+from capsize.history.operation import Unordered, Value, freeze, thaw
+from capsize.history.value_table import ValueTable
 
 
 class Extras:
@@ -29,6 +30,20 @@ class Extras:
         self._rows, self._bounds = array("q"), array("q", [0])
         self._numbers: npt.NDArray[np.int64] | None = None
         """For each row the number of its latest object, or -1; made when it is first needed."""
+        self.exact: dict[tuple[int, str], tuple[int, Value]] = {}
+        """By row and "value" or "result": the code in the table, and what the operation really had."""
+
+    def keep_exact(self, table: ValueTable, column: str, rows: Sequence[int], values: Sequence[Any]) -> None:
+        """Keep the values that the table has in another form, such as `{}` as `[]`, or `{"n": 1.0}` as `{"n": 1}`."""
+        for row, value in zip(rows, values, strict=True):
+            inexact, code = table.inexact, table.code(value)
+            if table.inexact != inexact:
+                self.exact[row, column] = code, freeze(value)
+
+    def value(self, table: ValueTable, row: int, column: str, code: int) -> Value:
+        """Return the value or the result of a row, given its present code."""
+        kept = self.exact.get((row, column))
+        return kept[1] if kept is not None and kept[0] == code else table[code]
 
     def set(self, row: int, error: str | None, meta: Mapping[str, Any]) -> None:
         """Set the error and the meta data of `row`."""
@@ -65,6 +80,7 @@ class Extras:
         """Return the same objects for rows with other numbers."""
         extras = copy(self)
         extras._rows, extras._numbers = array("q", new_row[np.array(self._rows)].tolist()), None
+        extras.exact = {(new_row.item(row), column): kept for (row, column), kept in self.exact.items()}
         return extras
 
 

@@ -114,7 +114,11 @@ class Unordered(tuple[Any, ...]):
     def of_set(cls, elements: Iterable[Any]) -> Unordered:
         """Return the elements of a set, sorted."""
         listed = list(elements)
-        return cls(sorted(listed) if _sortable(listed) else sorted(listed, key=repr))
+        return cls(sorted(listed) if _sortable(listed) else sorted(listed, key=repr)) or _EMPTY_SET
+
+
+_EMPTY_SET = Unordered()
+"""Any other empty `Unordered` is an object."""
 
 
 def _sortable(items: Sequence[Any]) -> bool:
@@ -133,7 +137,7 @@ def freeze(value: object) -> Value:
     if value is None or isinstance(value, bool | int | float | str):
         return value
     if isinstance(value, Unordered):
-        return Unordered(map(freeze, value))
+        return Unordered(map(freeze, value)) or value
     if isinstance(value, list | tuple):
         return tuple(freeze(item) for item in value)
     if isinstance(value, Mapping):
@@ -143,7 +147,7 @@ def freeze(value: object) -> Value:
 
 def is_object(value: object) -> bool:
     """Return whether a frozen value is a JSON object, and no array, set, or map with other keys than texts."""
-    if not isinstance(value, Unordered):
+    if not isinstance(value, Unordered) or value is _EMPTY_SET:
         return False
     names = {entry[0] for entry in value if isinstance(entry, tuple) and len(entry) == 2 and isinstance(entry[0], str)}
     return len(names) == len(value)

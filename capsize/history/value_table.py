@@ -1,7 +1,8 @@
 """A table of the values in a history: each value is kept once (transactions may repeat), under a small integer code.
 
 Code 0 is always None. True and 1 are different values; 1.0 and 1 are the same (JSON has one kind of number).
-Maps are kept as sorted pairs, so the order of their keys does not matter.
+Maps are kept as sorted pairs, so the order of their keys does not matter. An object and the array of its pairs have one
+code, and so have `{}` and `[]`. Where that changes a value, its operation keeps the original: see `Extras.keep_exact`.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from capsize.history.operation import Unordered, Value, freeze, is_object
+from capsize.history.operation import Unordered, Value, is_object
 
 NONE = 0
 """The code of None in every table."""
@@ -41,6 +42,8 @@ class ValueTable:
         """The code of each single value by its `_identity`, and of each array by the codes of its items."""
         self._pairs: dict[int, tuple[int, ...]] = {}
         self._has_transactions = False
+        self._whole_floats = self.inexact = 0
+        """Grows whenever a value gets the code of another form of it."""
 
     def __len__(self) -> int:
         return len(self._values)
@@ -61,6 +64,7 @@ class ValueTable:
         if isinstance(value, Mapping):
             return self._array(Unordered.of_map(value.items()), level)
         identity = _identity(value)
+        self._whole_floats += type(identity) is int and isinstance(value, float)
         code = self._codes.get(identity)
         return code if code is not None else self._add(identity, value if type(identity) is tuple else identity)
 
@@ -140,6 +144,7 @@ class ValueTable:
             raise TypeError(f"an array nested deeper than {MAX_DEPTH} is no operation value")
         known: dict[Any, Any] = self._codes
         codes: tuple[Any, ...]
+        whole_floats = self._whole_floats
         if len(items) == 2:  # the argument of each compare-and-set: worth a way without loops
             codes = self.code(items[0], level + 1), self.code(items[1], level + 1)
         elif not _PLAIN.issuperset(map(type, items)) or None in (codes := tuple(map(known.get, items))):
@@ -148,9 +153,14 @@ class ValueTable:
         if code is None:
             code = self._add(codes, tuple(map(self._values.__getitem__, codes)))
             if type(items) is Unordered and items and is_object(items):  # equal to its pairs, but printed as an object
-                self._values[code] = freeze(dict(items))
+                self._values[code] = Unordered(map(self._values.__getitem__, codes))
             if len(codes) == 2:
                 self._pairs[code] = codes
+        is_kept_as_object = type(self._values[code]) is Unordered
+        if type(items) is not Unordered:
+            self.inexact += is_kept_as_object
+        elif not is_kept_as_object or self._whole_floats != whole_floats:
+            self.inexact += is_object(items)
         return code
 
 
