@@ -12,10 +12,28 @@ import threading
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from types import ModuleType
+from typing import Any, TypeVar
 
 from capsize.errors import AdapterError, UsageError, in_words, line_of, no_such
 
+K = TypeVar("K")
+V = TypeVar("V")
+
 _importing = threading.RLock()
+_results: dict[tuple[object, object], Any] = {}
+
+
+def once_per_call(function: Callable[[K], V], argument: K) -> V:
+    """Return `function(argument)`, which is computed once in a call of the API."""
+    result: V | None = _results.get((function, argument))
+    if result is None:
+        result = _results[function, argument] = function(argument)
+    return result
+
+
+def is_installed(file: str) -> bool:
+    """Return whether a file belongs to an installed library."""
+    return not {"site-packages", "dist-packages"}.isdisjoint(Path(file).parts)
 
 
 def unknown_name(kind: str, name: str, known: Iterable[str], *, flag: str, listing: str) -> UsageError:

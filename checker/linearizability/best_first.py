@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome, Suspect
-from capsize.checker.linearizability.transitions import Transitions, transitions_of
+from capsize.checker.linearizability.transitions import SpecTransitions, Transitions, transitions_of
 from capsize.checker.models.model import Model, TooManyStates
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.state import OrderMatters
@@ -55,7 +55,8 @@ STRATEGIES = (Strategy(2, 16, 0.05), Strategy(2, 1000, 0.25), Strategy(60, 60, 1
 class _Configuration(NamedTuple):
     """All operations before `first` in the order of returns took effect, and so did those in the bitsets.
 
-    `done` counts from `first`, and `used` has the unknown operations. `order` is a linked list, last row first.
+    `done` counts from `first`, and `used` has the unknown operations. `order` is a linked list, last operation
+    first, of its index and the state after it.
     `prompt` affects only penalties: it has the unknown operations whose recent call has already justified a use.
     """
 
@@ -69,28 +70,30 @@ class _Configuration(NamedTuple):
 
 
 def decide_best_first(history: History, model: Model[Any], budget: Budget) -> Outcome:
-    """Decide the history of one object. A legal outcome has its order, and an undecided one its suspect answer."""
-    unordered = model.unordered if isinstance(model, SpecModel) else set[str]()
+    """Decide the history of one object. A legal outcome has its order, and an undecided one its suspect answer.
+
+    The outcome for a `Spec` is not yet confirmed: see `confirmation`.
+    """
+    return searched(history, model, budget)[1]
+
+
+def searched(history: History, model: Model[Any], budget: Budget) -> tuple[Search, Outcome]:
+    """Return the finished search with its outcome."""
     while True:
+        if isinstance(model, SpecModel):
+            search = Search(history, SpecTransitions(model, model.new_machine(ignores_order=True)), budget)
+        else:
+            search = Search(history, transitions_of(model), budget)
         try:
-            return _decide(history, transitions_of(model, frozenset(unordered)), budget)
+            return search, search.decide()
         except OrderMatters as seen:
-            unordered.discard(seen.args[0])
+            assert isinstance(model, SpecModel)
+            model.unordered.discard(seen.args[0])
 
 
-def _decide(history: History, transitions: Transitions, budget: Budget) -> Outcome:
-    with uncollected():
-        search = _Search(history, transitions, budget)
-        try:
-            for strategy in STRATEGIES:
-                if (outcome := search.run(strategy)) is not None:
-                    return outcome
-            return search.exhausted(search.suspect())
-        except TooManyStates:
-            return search.exhausted(None)
+class Search:
+    """One search. `furthest` is the configuration that has explained the most answers."""
 
-
-class _Search:
     def __init__(self, history: History, transitions: Transitions, budget: Budget) -> None:
         self.transitions, self.budget = transitions, budget
         rows: list[int] = history.columns.row.tolist()
@@ -142,6 +145,17 @@ class _Search:
     def bytes(self) -> int:
         return self.transitions.bytes + BYTES_PER_CONFIGURATION * len(self.visited)
 
+    def decide(self) -> Outcome:
+        """Try one strategy after the other."""
+        with uncollected():
+            try:
+                for strategy in STRATEGIES:
+                    if (outcome := self.run(strategy)) is not None:
+                        return outcome
+                return self.exhausted(self.suspect())
+            except TooManyStates:
+                return self.exhausted(None)
+
     def run(self, strategy: Strategy) -> Legal | Illegal | None:
         """Search from the start; return None if the strategy's share of the budget brings no progress."""
         transitions, most, most_bytes = self.transitions, self.budget.steps_in_python, self.budget.bytes_or_all
@@ -180,9 +194,10 @@ class _Search:
             if self._can_start(index, first, done) and (states := self.transitions.follow(state, self.kinds[index])):
                 if number < len(candidates):
                     self._push(configuration, number)
-                done, order = done | 1 << (index - first), (self.rows[index], order)
+                done |= 1 << (index - first)
                 for after in reversed(states):
-                    self._visit(_Configuration(first, done, after, used, prompt, penalty, order), strategy)
+                    longer = index, after, order
+                    self._visit(_Configuration(first, done, after, used, prompt, penalty, longer), strategy)
                 return
 
     def _try_unknown(self, configuration: _Configuration, move: int, strategy: Strategy) -> None:
@@ -201,9 +216,10 @@ class _Search:
             recent = [each for each in called if each >= oldest and not prompt >> (each - self.answered) & 1]
             if bool(recent) == (move == _SOON):
                 now_prompt = prompt | 1 << (recent[0] - self.answered) if recent else prompt
-                now_used, longer = used | 1 << (left[0] - self.answered), (self.rows[left[0]], order)
+                now_used = used | 1 << (left[0] - self.answered)
                 for after in self.transitions.follow(state, self.kinds[left[0]]):
                     if after != state:
+                        longer = left[0], after, order
                         self._visit(_Configuration(first, done, after, now_used, now_prompt, penalty, longer), strategy)
 
     def _visit(self, configuration: _Configuration, strategy: Strategy) -> None:
@@ -231,29 +247,38 @@ class _Search:
                 tried += 1
                 is_ready = self.is_query[index] and self._can_start(index, first, done)
                 if is_ready and state in self.transitions.follow(state, self.kinds[index]):
-                    done, order = done | 1 << (index - first), (self.rows[index], order)
+                    done, order = done | 1 << (index - first), (index, state, order)
             if not done & 1:
                 break
             first, done = first + 1, done >> 1
         self.transitions.steps += tried // 8
         return _Configuration(first, done, state, used, prompt, penalty, order)
 
-    def _legal(self) -> Legal:
-        rows: list[int] = []
+    def best_order(self) -> list[tuple[int, int]]:
+        """Return the way to the furthest configuration: the index of each operation, and the state after it."""
+        steps: list[tuple[int, int]] = []
         order = self.furthest.order
         while order is not None:
-            row, order = order
-            rows.append(row)
-        return Legal(tuple(reversed(rows)), self.transitions.steps, self.bytes)
+            index, state, order = order
+            steps.append((index, state))
+        return steps[::-1]
+
+    def refused(self) -> list[int]:
+        """Return the operations whose answers are impossible in the furthest configuration."""
+        first, done, state = self.furthest[:3]
+        ready = [index for index in self.open[first] if self._can_start(index, first, done)]
+        return [index for index in ready if not self.transitions.follow(state, self.kinds[index])]
+
+    def _legal(self) -> Legal:
+        return Legal(tuple(self.rows[index] for index, _ in self.best_order()), self.transitions.steps, self.bytes)
 
     def suspect(self) -> Suspect | None:
         """Return the answer at which the search is stuck.
 
         A wrong command may return after an answer that has seen its effect. Then the command is the suspect.
         """
-        first, done, state = self.furthest[:3]
-        follow = self.transitions.follow
-        refused = [i for i in self.open[first] if self._can_start(i, first, done) and not follow(state, self.kinds[i])]
+        first, state = self.furthest.first, self.furthest.state
+        follow, refused = self.transitions.follow, self.refused()
         if first not in refused:
             return None
         wrong = first

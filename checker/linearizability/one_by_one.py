@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from capsize.checker.budget import STEPS_DEFAULT, STEPS_DEFAULT_IN_PYTHON, Budget
 from capsize.checker.linearizability.general import decide_general
@@ -13,6 +13,9 @@ from capsize.checker.models import CasRegister, Counter, KeyValue, Model, Regist
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 from capsize.history.operation import Value
+
+if TYPE_CHECKING:
+    from capsize.checker.spec.model import SpecModel
 
 REGISTERS: tuple[type[Model[Any]], ...] = (Register, CasRegister, KeyValue)
 """The models built into the fast engines. A subclass may behave differently, so the general engine checks it."""
@@ -77,20 +80,20 @@ def check_apart(
 
 
 def _check_spec(
-    parts: list[tuple[Value, History]], model: Model[Any], budget: Budget, progress: Callable[[int, int], None] | None
+    parts: list[tuple[Value, History]], model: SpecModel, budget: Budget, progress: Callable[[int, int], None] | None
 ) -> list[KeyOutcome]:
     """Check the objects of a `Spec`. With the default budget, hard ones get it only if no easy one is illegal."""
-    from capsize.checker.linearizability.best_first import decide_best_first
+    from capsize.checker.linearizability.confirmation import decide_confirmed
 
     is_shared = budget.steps == STEPS_DEFAULT and len(parts) > 1
     outcomes: list[Outcome] = []
     for _, part in parts:
-        outcomes.append(decide_best_first(part, model, replace(budget, steps=MIN_STEPS) if is_shared else budget))
+        outcomes.append(decide_confirmed(part, model, replace(budget, steps=MIN_STEPS) if is_shared else budget))
         if progress is not None:
             progress(len(outcomes), len(parts))
     undecided = 0
     for index, (_, part) in enumerate(parts if is_shared else ()):
         if isinstance(outcomes[index], Exhausted) and undecided < HARD_KEYS and Illegal not in map(type, outcomes):
-            outcomes[index] = decide_best_first(part, model, budget)
+            outcomes[index] = decide_confirmed(part, model, budget)
             undecided += isinstance(outcomes[index], Exhausted)
     return [KeyOutcome(key, BEST_FIRST, outcome) for (key, _), outcome in zip(parts, outcomes, strict=True)]

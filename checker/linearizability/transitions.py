@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Hashable, Sequence
+from collections.abc import Collection, Hashable, Iterable, Sequence
 from typing import Any
 
 from capsize.checker.models.model import Inconsistent, Model, typed
-from capsize.checker.spec.machine import Machine, Request, State
+from capsize.checker.spec.call import Request, Step
+from capsize.checker.spec.machine import Machine, State
 from capsize.checker.spec.model import SpecModel
-from capsize.history.operation import Operation
+from capsize.history.operation import Operation, thaw
 
 LEAVES_PER_STEP = 28
 """A step of the budget stands for copying this many values of a state."""
-BYTES_PER_LEAF, BYTES_PER_STATE, BYTES_PER_TRANSITION = 30, 700, 150
+BYTES_PER_LEAF, BYTES_PER_STATE, BYTES_PER_TRANSITION, BYTES_PER_STEP = 30, 700, 150, 350
 
 
 class Transitions(ABC):
@@ -43,6 +44,7 @@ class Transitions(ABC):
             before = self._states[state]
             numbers = [state if after is before else self._number(after) for after in self._compute(before, kind)]
             known = self._known[kind][state] = tuple(dict.fromkeys(numbers))
+            self._note(state, kind, numbers)
             self.bytes += BYTES_PER_TRANSITION
         return known
 
@@ -52,6 +54,9 @@ class Transitions(ABC):
             self._states.append(state)
             self.bytes += BYTES_PER_STATE + (BYTES_PER_LEAF * state.size if isinstance(state, State) else 0)
         return number
+
+    def _note(self, state: int, kind: int, numbers: Sequence[int]) -> None:  # noqa: B027 (optional)
+        """Receive the numbers of the states that `_compute` has just returned."""
 
     def _owner(self, op: Operation) -> Hashable:
         """Return what distinguishes `op` from an operation with the same request and answer."""
@@ -106,16 +111,39 @@ class SpecTransitions(Transitions):
 
     def __init__(self, model: SpecModel, machine: Machine) -> None:
         super().__init__(machine.start())
-        self._model, self._machine = model, machine
+        self._model, self.machine = model, machine
         self._calls: dict[int, tuple[Request, Any]] = {}
+        self._latest: list[Step] = []
+        self._steps: dict[tuple[int, int, int], Step] = {}
 
-    def _compute(self, state: State, kind: int) -> Sequence[State]:
+    def call(self, kind: int) -> tuple[Request, Any]:
+        """Return the request and the answer of the operations of a kind."""
         if kind not in self._calls:
             self._calls[kind] = self._model.request(self._examples[kind]), self._model.actual(self._examples[kind])
-        cost = self._machine.cost
-        states = self._machine.successors(state, *self._calls[kind])
-        self.steps += (self._machine.cost - cost) // LEAVES_PER_STEP
-        return states
+        return self._calls[kind]
+
+    def steps_along(self, path: Iterable[tuple[int, int]]) -> list[Step]:
+        """Return the steps from `__init__` on, given the kind of each operation and the state after it."""
+        steps, before = [self._states[0].step], 0
+        for kind, after in path:
+            steps.append(self._steps[before, kind, after])
+            before = after
+        return steps
+
+    def _owner(self, op: Operation) -> Hashable:
+        return repr(thaw((op.value, op.result)))  # a class tells {} from [], and 1.0 from 1
+
+    def _compute(self, state: State, kind: int) -> Sequence[State]:
+        cost = self.machine.cost
+        moves = self.machine.moves(state, *self.call(kind))
+        self.steps += (self.machine.cost - cost) // LEAVES_PER_STEP
+        self._latest = [step for step, _ in moves]
+        return [after for _, after in moves]
+
+    def _note(self, state: int, kind: int, numbers: Sequence[int]) -> None:
+        for after, step in zip(numbers, self._latest, strict=True):
+            self._steps.setdefault((state, kind, after), step)
+        self.bytes += BYTES_PER_STEP * len(numbers)
 
     def checks(self, op: Operation) -> bool:
         return self._model.checks(op)
@@ -125,11 +153,9 @@ class SpecTransitions(Transitions):
 
     def refusal(self, states: Collection[int], op: Operation) -> tuple[str, str]:
         model, possible = self._model, frozenset(self._states[state] for state in states)
-        return model.describe_state(possible), f"expected {model.expected(self._machine, possible, op)}"
+        return model.describe_state(possible), f"expected {model.expected(self.machine, possible, op)}"
 
 
-def transitions_of(model: Model[Any], unordered: Collection[str] = ()) -> Transitions:
-    """Return the transitions of a model; `unordered` is for the `Machine` of a `Spec`."""
-    if isinstance(model, SpecModel):
-        return SpecTransitions(model, Machine(model.definition, unordered))
-    return ModelTransitions(model)
+def transitions_of(model: Model[Any]) -> Transitions:
+    """Return the transitions of a model."""
+    return SpecTransitions(model, model.new_machine()) if isinstance(model, SpecModel) else ModelTransitions(model)

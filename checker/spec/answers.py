@@ -9,7 +9,7 @@ from dataclasses import fields, is_dataclass
 from enum import Enum
 from typing import Any
 
-from capsize.checker.spec.ids import Id, KnownId, UnknownId
+from capsize.checker.spec.ids import Guarded, unguarded
 
 SCALARS = frozenset({type(None), bool, int, float, str})
 EACH = "*"
@@ -25,7 +25,7 @@ class _Any(Enum):
 
 ANY: Any = _Any.ANY
 """An answer, or a part of one, that may be any value."""
-_LEAVES = SCALARS | {KnownId, UnknownId, _Any}
+_LEAVES = SCALARS | {_Any}
 
 
 class AnyOrder(list[Any]):
@@ -50,6 +50,8 @@ def as_answer(value: Any) -> Any:
     """Return a copy of what a method returned, made of lists, dicts and single values. Raises TypeError."""
     if type(value) in _LEAVES:
         return value
+    if isinstance(value, Guarded):
+        return unguarded(value)
     if isinstance(value, dict):
         items = getattr(value, "unordered_items", value.items)()  # see `state.Watched`
         entries = {_as_name(name): as_answer(item) for name, item in items}
@@ -65,9 +67,9 @@ def as_answer(value: Any) -> Any:
     raise TypeError(f"its answer has a {type(value).__name__}; expected JSON values")
 
 
-def _as_name(name: Any) -> str | Id:
+def _as_name(name: Any) -> str:
     name = as_answer(name)
-    if isinstance(name, str | Id):
+    if isinstance(name, str):
         return name
     if type(name) in SCALARS:
         return json.dumps(name)

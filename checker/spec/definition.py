@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-import dis
+import decimal
 import inspect
 from collections.abc import Callable, Iterable, Mapping
+from contextvars import Context, copy_context
 from dataclasses import dataclass
-from functools import cache
 from pathlib import Path
+from types import MemberDescriptorType
 from typing import Any, ClassVar, Protocol, TypeVar, overload
 
 from capsize.checker.models.model import SpecError
 from capsize.checker.spec.answers import without_ignored
 from capsize.checker.spec.arguments import Arguments, Generator, Supply, as_generator
+from capsize.checker.spec.source import Constants, constants_of, has_body
+from capsize.class_loader import once_per_call
 from capsize.errors import in_words, line_of
 
 T = TypeVar("T")
@@ -26,7 +29,7 @@ RESERVED = {"new_id": "a method of Spec", "choose": "a method of Spec", "open": 
 class Server(Protocol):
     """Makes the decisions that a class leaves to the server."""
 
-    def new_id(self, kind: str) -> Any: ...
+    def new_id(self, kind: str, *, increasing: bool) -> Any: ...
 
     def choose(self, options: Iterable[T]) -> T: ...
 
@@ -41,14 +44,22 @@ class Spec:
     __slots__ = ("__dict__", "__server__")
     __server__: Server
     __one_state__: ClassVar[bool] = False
+    __import_context__: ClassVar[Context] = Context()
+    """The context variables of the module, such as the rounding of `Decimal`. Methods get them in every thread."""
 
-    def __init_subclass__(cls, *, one_state: bool | None = None) -> None:
+    def __init_subclass__(cls, *, one_state: bool | None = None, **options: Any) -> None:
+        super().__init_subclass__(**options)
+        decimal.getcontext()  # creates the variable, so that later lines of the module change the one in the copy
+        cls.__import_context__ = copy_context()
         if one_state is not None:
             cls.__one_state__ = one_state
 
-    def new_id(self, kind: str = "id") -> Any:
-        """Return an id that the server chooses. It must differ from all earlier ids of this kind in this object."""
-        return self.__server__.new_id(kind)
+    def new_id(self, kind: str = "id", *, increasing: bool = False) -> Any:
+        """Return an id that the server chooses. It must differ from all earlier ids of this kind in this object.
+
+        An `increasing` id is a whole number that is greater than all of them, such as a revision or a fencing token.
+        """
+        return self.__server__.new_id(kind, increasing=increasing)
 
     def choose(self, options: Iterable[T]) -> T:
         """Return the option that the server chooses. Each of them is correct."""
@@ -94,6 +105,7 @@ class Method:
     function: Callable[..., Any]
     is_query: bool
     has_body: bool
+    constants: Constants
     arguments: Mapping[str, Generator]
     optional: frozenset[str]
     weight: float
@@ -132,8 +144,20 @@ class Definition:
 
     @staticmethod
     def of(spec: type[Spec]) -> Definition:
-        """Return the definition of a class. Raises SpecError."""
-        return _read_class(spec)  # type: ignore[arg-type]  # mypy takes the class for unhashable
+        """Return the definition of a class, the same one throughout a call of the API. Raises SpecError."""
+        return once_per_call(_read_class, spec)
+
+    @property
+    def context(self) -> Context:
+        """The context variables with which methods run."""
+        return self.cls.__import_context__
+
+    def new_instance(self) -> Spec:
+        """Return an instance whose `__init__` has not run. Raises SpecError."""
+        try:
+            return object.__new__(self.cls)
+        except TypeError as error:  # an abstract method, or a base class such as dict
+            raise SpecError(f"{self.cls.__name__}: {error}") from None
 
     @property
     def one_state(self) -> bool:
@@ -159,7 +183,6 @@ def raised_in(function: Callable[..., Any], call: str, error: BaseException) -> 
     return SpecError(f"{line.strip(' ()')}: {problem.removesuffix(line)}") if line else error_in(function, problem)
 
 
-@cache
 def _read_class(cls: type[Spec]) -> Definition:
     methods: dict[str, Method] = {}
     declared = {
@@ -170,7 +193,7 @@ def _read_class(cls: type[Spec]) -> Definition:
     }
     for name, member in declared.items():  # an overriding method without a decorator keeps the declaration
         try:
-            methods[name] = _read_method(name, getattr(cls, name), *member.__operation__)
+            methods[name] = _read_method(cls, name, *member.__operation__)
         except TypeError as error:
             raise error_in(member, f"{name}: {error}") from None
     for is_query, decorator in ((False, "@command"), (True, "@query")):
@@ -178,12 +201,18 @@ def _read_class(cls: type[Spec]) -> Definition:
             raise SpecError(f"{cls.__name__} needs at least one {decorator} (docs/reference/spec.md)")
     if hasattr(cls, "one_state"):
         raise SpecError(f"{cls.__name__}: one_state is no attribute; write class {cls.__name__}(Spec, one_state=True)")
-    if cls.__slots__ is not Spec.__slots__:
+    if any(
+        isinstance(member, MemberDescriptorType)
+        for base in cls.__mro__
+        if base is not Spec
+        for member in vars(base).values()
+    ):
         raise SpecError(f"{cls.__name__} has __slots__; keep its state in ordinary attributes")
     return Definition(cls, methods)
 
 
-def _read_method(name: str, function: Callable[..., Any], is_query: bool, keywords: Mapping[str, Any]) -> Method:
+def _read_method(cls: type[Spec], name: str, is_query: bool, keywords: Mapping[str, Any]) -> Method:
+    function = getattr(cls, name)
     if name in RESERVED:
         raise TypeError(f"this is the name of {RESERVED[name]}; choose another")
     parameters = list(inspect.signature(function).parameters.values())[1:]
@@ -204,7 +233,8 @@ def _read_method(name: str, function: Callable[..., Any], is_query: bool, keywor
         name,
         function,
         is_query=is_query,
-        has_body=_has_body(inspect.unwrap(function)),
+        has_body=has_body(function),
+        constants=constants_of(function, cls),
         arguments=arguments,
         optional=optional,
         weight=weight,
@@ -217,11 +247,3 @@ def _read_method(name: str, function: Callable[..., Any], is_query: bool, keywor
 
 def _paths(given: Any) -> tuple[str, ...]:
     return (given,) if isinstance(given, str) else tuple(map(str, given))
-
-
-def _has_body(function: Callable[..., Any]) -> bool:
-    """Return whether a function does more than return None, as one with `...` or only a docstring does."""
-    return any(
-        each.opname not in ("RESUME", "NOP", "RETURN_VALUE") and not ("CONST" in each.opname and each.argval is None)
-        for each in dis.get_instructions(function)
-    )

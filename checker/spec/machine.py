@@ -1,220 +1,202 @@
 """Run the methods of a `Spec` on copies of its state, once for each choice that the server has.
 
-`new_id` returns an unknown id. It becomes known when an answer or an argument shows it: usually at once, but much later
-if the first answer was lost.
+`new_id` returns a stand-in. The id becomes known when an answer or an argument shows it: usually at once, but much
+later if the first answer was lost. Then the state gets the server's value in place of the stand-in.
 """
 
 from __future__ import annotations
 
-import itertools
-from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Set
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
-from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
-from capsize.checker.spec.answers import ANY, as_answer
-from capsize.checker.spec.definition import Definition, Method, Spec, error_in, raised_in
-from capsize.checker.spec.ids import Bindings, KnownId, UnknownId, can_be_id
+from capsize.checker.spec.answers import ANY, leaves
+from capsize.checker.spec.call import MAX_CHOICES, Call, Choice, Request, Step
+from capsize.checker.spec.definition import Definition, Spec, error_in, raised_in
+from capsize.checker.spec.ids import Bindings, IdTable, IdValue, Substitution, as_id
+from capsize.checker.spec.ledger import Ledger
 from capsize.checker.spec.matching import Matcher
+from capsize.checker.spec.shared import SharedState
+from capsize.checker.spec.source import constants_at_ids
 from capsize.checker.spec.state import Saver, Snapshot, restore
-from capsize.checker.spec.text import call_text
-from capsize.history.operation import Invocation, thaw
 
-T = TypeVar("T")
-
-MAX_CHOICES = 10_000
-"""The most ways through one call of a method."""
 CALL_COST, COMPARISON_COST = 80, 6
 """The time to call a method and to compare two values, in copied leaves."""
 
-Distinct = frozenset[tuple[UnknownId, KnownId]]
-"""Unknown ids, each with a value that it does not have."""
+Meaning = tuple[Bindings, Ledger]
+"""The unknown ids that the arguments of a request are, and the ledger that knows this."""
 
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """The attributes of an instance, and what is known about its ids. `taken` has the bits of all known ids so far."""
+    """The attributes of an instance, and what is known about its ids. `step` is one that leads to this state."""
 
     snapshot: Snapshot
-    taken: int
-    distinct: Distinct
-    unknown: frozenset[UnknownId] = field(compare=False)
+    ledger: Ledger
     size: int = field(compare=False)
-
-
-@dataclass(frozen=True, slots=True)
-class Request:
-    """A method with JSON arguments. `id_kinds` has, for each argument that may be an id, the kinds of that id."""
-
-    method: Method
-    arguments: Any
-    id_kinds: Mapping[str, Collection[str]]
-
-    def __str__(self) -> str:
-        return call_text(Invocation(self.method.name, None, self.arguments))
+    step: Step = field(compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
 class Branch:
-    """One way through a method: its answer, the instance afterwards, and what was assumed about the arguments."""
+    """One way through a method: its answer, the instance afterwards, and the ids whose values it was given."""
 
     answer: Any
     instance: Spec
     bindings: Bindings
-    distinct: Distinct
+    call: Call
 
 
 class Machine:
-    """Runs one class. It ignores the order of the dicts named in `unordered`, and may then raise OrderMatters.
+    """Runs one class. Its methods raise SpecError if the class raises an exception.
 
-    Its methods raise SpecError if the class raises an exception. `cost` counts their work in copied leaves.
+    It has two shortcuts. It ignores the order of the dicts named in `unordered`, and may then raise OrderMatters. And
+    unless `any_argument_may_be_id`, it looks for unknown ids only where a request's `id_kinds` say.
+    `cost` counts its work in copied leaves.
     """
 
-    def __init__(self, definition: Definition, unordered: Collection[str] = ()) -> None:
-        self.definition, self._unordered = definition, unordered
+    is_guarded = True
+
+    def __init__(
+        self,
+        definition: Definition,
+        shared: SharedState,
+        table: IdTable,
+        unordered: Collection[str] = (),
+        *,
+        any_argument_may_be_id: bool = False,
+    ) -> None:
+        self.definition, self.shared, self.table = definition, shared, table
         self.cost = 0
-        self._known: dict[tuple[str, str], KnownId] = {}
-        self._unknown: dict[Hashable, UnknownId] = {}
+        self._unordered, self._any_argument_may_be_id = unordered, any_argument_may_be_id
 
     def start(self) -> State:
         """Return the state of a new object."""
-        cls = self.definition.cls
-        try:
-            instance = object.__new__(cls)
-            instance.__server__ = _Server(self, None, (), [])
-            cls.__init__(instance)
-            return self._save(instance, {}, 0, frozenset())
-        except Exception as error:  # the user's code
-            raise raised_in(cls.__init__, f"{cls.__name__}()", error) from error
+        self.shared.reset()
+        instance = self.definition.new_instance()
+        call = Call(None, Ledger(self.table), (), {}, is_guarded=self.is_guarded)
+        call.run(self.definition, instance)
+        return self._save(instance, Step(None, ANY, (), call.new_ids, {}, call.ledger, None))
 
     def successors(self, state: State, request: Request, actual: Any) -> list[State]:
         """Return the states after a request that got the answer `actual`, which is `ANY` if it was lost."""
-        states: list[State] = []
-        for branch in self.branches(state, request):
-            ways = [branch.bindings]
-            if actual is not ANY:
-                matcher = self.matcher(state, branch)
-                ways = matcher.match(branch.answer, actual, branch.bindings)
-                self.cost += COMPARISON_COST * matcher.comparisons
-            states += [self.after(state, request, branch, bindings) for bindings in ways]
-        return states
+        return [after for _, after in self.moves(state, request, actual)]
+
+    def moves(self, state: State, request: Request, actual: Any) -> list[tuple[Step, State]]:
+        """Return the successors, each with the step that leads there."""
+        return self._matching(state, self.branches(state, request), actual)
 
     def branches(self, state: State, request: Request) -> Iterator[Branch]:
-        """Call the method once for each meaning of its ids, and for each sequence of choices."""
-        method = request.method
-        for arguments, bindings, distinct in self._meanings(state, request):
-            snapshot = state.snapshot
-            if bindings:
-                snapshot = self._save(restore(self.definition.cls, snapshot), bindings, 0, distinct).snapshot
-            scripts: list[list[int]] = [[]]
-            for script in scripts:
-                self.cost += CALL_COST + state.size
-                server = _Server(self, request, state.unknown, script)
-                try:
-                    instance = restore(self.definition.cls, snapshot)
-                    instance.__server__ = server
-                    answer = as_answer(method.function(instance, **thaw(arguments)))
-                except (Exception, SystemExit) as error:  # the user's code
-                    raise raised_in(method.function, str(request), error) from error
-                scripts += server.other_scripts
-                if len(scripts) > MAX_CHOICES:
-                    raise error_in(method.function, f"{request} has more than {MAX_CHOICES:,} choices; use ANY")
-                yield Branch(method.without_ignored(answer), instance, bindings, distinct)
+        """Call the method once for each meaning of its arguments, and for each sequence of choices."""
+        for bindings, ledger in self._meanings(state.ledger, request):
+            yield from self._branches(state, request, bindings, ledger)
 
-    def after(self, state: State, request: Request, branch: Branch, bindings: Bindings) -> State:
-        """Return the state at the end of a branch. A query changes only what is known about ids."""
-        instance = branch.instance
-        if request.method.is_query:
-            if not bindings and branch.distinct == state.distinct:
-                return state
-            instance = restore(self.definition.cls, state.snapshot)
-        try:
-            return self._save(instance, bindings, state.taken, branch.distinct)
-        except Exception as error:  # the user's objects
-            raise raised_in(request.method.function, f"copying the state after {request}", error) from error
+    def move(self, state: State, branch: Branch, bindings: Bindings, actual: Any = ANY) -> tuple[Step, State] | None:
+        """End a branch in which these ids are known; return None if they cannot have these values.
 
-    def matcher(self, state: State, branch: Branch) -> Matcher:
+        A query changes only what is known about ids.
+        """
+        call = branch.call
+        assert call.request is not None
+        new = {each: value for each, value in bindings.items() if each not in branch.bindings or each in call.new_ids}
+        ledger = call.ledger.with_values(new)
+        if ledger is None:
+            return None
+        step = Step(call.request, actual, call.choices, call.new_ids, bindings, ledger, self._previous(state))
+        if call.request.method.is_query and ledger == state.ledger:
+            return step, state
+        return step, self._save(self._instance_after(state, branch, step), step)
+
+    def _matching(self, state: State, branches: Iterable[Branch], actual: Any) -> list[tuple[Step, State]]:
+        moves: list[tuple[Step, State] | None] = []
+        for branch in branches:
+            ways = [branch.bindings]
+            if actual is not ANY:
+                matcher = self.matcher(branch)
+                ways = matcher.match(branch.answer, actual, branch.bindings)
+                self.cost += COMPARISON_COST * matcher.comparisons
+            moves += [self.move(state, branch, bindings, actual) for bindings in ways]
+        return [move for move in moves if move is not None]
+
+    def matcher(self, branch: Branch) -> Matcher:
         """Return the matcher for the answer of a branch."""
-        return Matcher(partial(self._candidate, state.taken, branch.distinct))
+        ledger, request = branch.call.ledger, branch.call.request
+        assert request is not None
+        return Matcher(ledger, constants_at_ids(request.method.constants, branch.answer) if ledger.unknown else ())
 
-    def known_id(self, kind: str, value: int | str) -> KnownId:
-        """Return the one object for this id."""
-        name = kind, str(value)
-        return self._known.get(name) or self._known.setdefault(name, KnownId(kind, value, 1 << len(self._known)))
+    def _branches(self, state: State, request: Request, bindings: Bindings, ledger: Ledger) -> Iterator[Branch]:
+        scripts: list[list[Choice]] = [[]]
+        for script in scripts:
+            self.cost += CALL_COST + state.size
+            instance = self._instance(state, bindings)
+            call = Call(request, ledger, script, bindings, is_guarded=self.is_guarded)
+            answer = call.run(self.definition, instance)
+            scripts += call.other_scripts
+            if len(scripts) > MAX_CHOICES:
+                raise error_in(request.method.function, f"{request} has more than {MAX_CHOICES:,} choices; use ANY")
+            yield Branch(self.table.marked(answer) if call.ledger.unknown else answer, instance, bindings, call)
 
-    def unknown_ids(self, kind: str, request: Request | None) -> Iterator[UnknownId]:
-        """Yield the ids that equal requests create. So different requests get the same ids in any order."""
-        origin = None if request is None else (request.method.name, repr(request.arguments))
-        for number in itertools.count():
-            yield self._unknown.setdefault((kind, origin, number), UnknownId(kind, len(self._unknown)))
+    def _previous(self, state: State) -> Step | None:
+        """Return what a step remembers of the way to `state`."""
+        return None
 
-    def _candidate(self, taken: int, distinct: Distinct, unknown: UnknownId, value: int | str) -> KnownId | None:
-        known = self.known_id(unknown.kind, value)
-        return None if taken & known.bit or (unknown, known) in distinct else known
+    def _instance(self, state: State, bindings: Bindings) -> Spec:
+        """Return an instance in a state, with the values of these ids."""
+        instance = restore(self.definition.cls, state.snapshot)
+        if not bindings:
+            return instance
+        self.cost += CALL_COST + 3 * state.size
+        saver = Saver(self._unordered, self.shared.constants, Substitution(self.table, bindings))
+        return restore(self.definition.cls, saver.save(instance))
 
-    def _save(self, instance: Spec, bindings: Bindings, taken: int, distinct: Distinct) -> State:
-        saver = Saver(bindings, self._unordered)
-        snapshot = saver.save(instance)
+    def _instance_after(self, state: State, branch: Branch, step: Step) -> Spec:
+        assert step.request is not None
+        return restore(self.definition.cls, state.snapshot) if step.request.method.is_query else branch.instance
+
+    def _save(self, instance: Spec, step: Step) -> State:
+        substitution = Substitution(self.table, step.bindings) if step.ledger.unknown else None
+        saver = Saver(self._unordered, self.shared.constants, substitution)
+        try:
+            snapshot = saver.save(instance)
+        except Exception as error:  # the user's objects
+            cls = self.definition.cls
+            function = cls.__init__ if step.request is None else step.request.method.function
+            raise raised_in(
+                function, f"copying the state after {step.request or f'{cls.__name__}()'}", error
+            ) from error
         self.cost += CALL_COST + 2 * saver.size
-        for known in bindings.values():
-            taken |= known.bit
-        distinct = frozenset(pair for pair in distinct if pair[0] in saver.unknown)
-        return State(snapshot, taken, distinct, frozenset(saver.unknown), saver.size)
+        ledger = (
+            step.ledger if substitution is None else step.ledger.only(step.ledger.unknown & {*substitution.unknown})
+        )
+        return State(snapshot, ledger, saver.size, step)
 
-    def _meanings(self, state: State, request: Request) -> list[tuple[dict[str, Any], Bindings, Distinct]]:
-        """Return the arguments with ids in place of their values. A new value may be any unknown id, or no id."""
-        meanings: list[tuple[dict[str, Any], Bindings, Distinct]] = [(request.arguments, {}, state.distinct)]
-        for name, kinds in request.id_kinds.items():
-            if can_be_id(value := request.arguments.get(name)):
-                meanings = [
-                    ({**arguments, name: meant}, bound, apart)
-                    for arguments, bindings, distinct in meanings
-                    for meant, bound, apart in self._meanings_of(value, kinds, state, bindings, distinct)
-                ]
+    def _meanings(self, ledger: Ledger, request: Request) -> list[Meaning]:
+        """Return what the arguments may be. A value that is no known id may be any unknown one, or no id."""
+        meanings: list[Meaning] = [({}, ledger)]
+        if not ledger.unknown:
+            return meanings
+        for name, argument in request.arguments.items():
+            kinds = {each.kind for each in ledger.unknown}
+            usual = request.id_kinds.get(name, ())
+            for kind in sorted(kinds if self._any_argument_may_be_id else kinds.intersection(usual)):
+                for value in map(as_id, leaves(argument)):
+                    if value is not None and (kind in usual or self._has_type(ledger, kind, value)):
+                        meanings = [each for meaning in meanings for each in _meanings_of(value, kind, *meaning)]
         return meanings
 
-    def _meanings_of(
-        self, value: int | str, kinds: Collection[str], state: State, bindings: Bindings, distinct: Distinct
-    ) -> list[tuple[Any, Bindings, Distinct]]:
-        ids = {kind: self.known_id(kind, value) for kind in kinds}
-        certain = [known for known in ids.values() if state.taken & known.bit or known in bindings.values()]
-        if certain:
-            return [(each, bindings, distinct) for each in certain]
-        unbound = sorted(state.unknown - bindings.keys(), key=lambda unknown: unknown.number)
-        pairs = [(unknown, ids[unknown.kind]) for unknown in unbound if unknown.kind in ids]
-        return [
-            (value, bindings, distinct.union(pairs)),
-            *((known, {**bindings, each: known}, distinct) for each, known in pairs if (each, known) not in distinct),
-        ]
+    def _has_type(self, ledger: Ledger, kind: str, value: IdValue) -> bool:
+        """Return whether a value has the type of the known ids of a kind, if there are any."""
+        return self.table.type_in(ledger.taken, kind) in (None, type(value))
 
 
-class _Server:
-    """Answers `new_id` and `choose` during one call. It follows `script`, and then takes each first option."""
-
-    def __init__(self, machine: Machine, request: Request | None, ids: Iterable[UnknownId], script: list[int]) -> None:
-        self.other_scripts: list[list[int]] = []
-        self._machine, self._request, self._script = machine, request, script
-        self._in_use = set(ids)
-        self._chosen: list[int] = []
-
-    def new_id(self, kind: str) -> UnknownId:
-        if self._request is not None and self._request.method.is_query:
-            raise TypeError("a query cannot create an id; make it a @command, or answer ANY")
-        new = next(each for each in self._machine.unknown_ids(kind, self._request) if each not in self._in_use)
-        self._in_use.add(new)
-        return new
-
-    def choose(self, options: Iterable[T]) -> T:
-        if self._request is None:
-            raise TypeError("only a command or a query can choose")
-        listed = list(itertools.islice(options, MAX_CHOICES + 1))
-        if not listed:
-            raise ValueError("there is nothing to choose from")
-        if isinstance(options, Set):
-            listed.sort(key=lambda option: (repr(option), option.number if isinstance(option, UnknownId) else 0))
-        if len(self._chosen) < len(self._script):
-            self._chosen.append(self._script[len(self._chosen)])
-        else:
-            self.other_scripts += [[*self._chosen, other] for other in range(1, len(listed))]
-            self._chosen.append(0)
-        return listed[self._chosen[-1]]
+def _meanings_of(value: IdValue, kind: str, bindings: Bindings, ledger: Ledger) -> Iterator[Meaning]:
+    unbound = sorted(
+        (each for each in ledger.unknown - bindings.keys() if each.kind == kind), key=lambda each: each.number
+    )
+    values = {each: each.as_value(value) for each in unbound}
+    possible = [each for each in unbound if ledger.objection(each, values[each]) is None]
+    if (as_no_id := ledger.without_value(possible, value)) is not None:
+        yield bindings, as_no_id
+    for unknown in possible:
+        if (as_this_id := ledger.with_values({unknown: values[unknown]})) is not None:
+            yield {**bindings, unknown: values[unknown]}, as_this_id

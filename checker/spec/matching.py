@@ -2,46 +2,80 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Container, Sequence
 from typing import Any
 
 from capsize.checker.models.model import TooManyStates
 from capsize.checker.spec.answers import ANY, AnyOrder, Including, leaves
-from capsize.checker.spec.ids import Bindings, KnownId, UnknownId, can_be_id
+from capsize.checker.spec.ids import Bindings, IdValue, TextWithIds, UnknownId, as_id
+from capsize.checker.spec.ledger import Ledger
 
 MAX_WAYS = 6000
 """The most ways to assign the items of one answer to unknown ids: enough for seven ids."""
+_WITH_IDS = frozenset({UnknownId, TextWithIds})
 
 
 class Matcher:
-    """`candidate` returns the id for a value if an unknown id may have that value. `comparisons` counts the work."""
+    """Compares answers in one state. `constants` has unknown ids, each with a value that is a refusal in its place.
 
-    def __init__(self, candidate: Callable[[UnknownId, int | str], KnownId | None]) -> None:
-        self._candidate = candidate
+    `comparisons` counts the work. `objections` says why values did not fit unknown ids.
+    """
+
+    def __init__(self, ledger: Ledger, constants: Container[tuple[UnknownId, IdValue]] = ()) -> None:
+        self._ledger, self._constants = ledger, constants
         self.comparisons = 0
+        self.objections: dict[IdValue, str] = {}
 
     def match(self, expected: Any, actual: Any, bound: Bindings) -> list[Bindings]:
         """Return every extension of `bound` under which `actual` is the expected answer. Raises TooManyStates."""
         self.comparisons += 1
         if isinstance(expected, dict):
-            fields = as_object(actual)
-            return [] if fields is None else self._match_object(expected, fields, bound)
+            return self._match_object(expected, actual, bound) if isinstance(actual, dict) else []
         if isinstance(expected, list):
-            items = list(map(list, actual.items())) if isinstance(actual, dict) else actual
-            if not isinstance(items, list) or len(items) != len(expected):
+            if not isinstance(actual, list) or len(actual) != len(expected):
                 return []
             if isinstance(expected, AnyOrder):
-                return self._match_unordered(expected, items, bound)
-            return self._match_each(expected, items, bound)
+                return self._match_unordered(expected, actual, bound)
+            return self._match_each(expected, actual, bound)
         if isinstance(expected, UnknownId):
-            if expected in bound:
-                return self.match(bound[expected], actual, bound)
-            known = self._candidate(expected, actual) if can_be_id(actual) else None
-            return [] if known is None or known in bound.values() else [{**bound, expected: known}]
-        if isinstance(expected, KnownId):  # as the key of an object, a number is a text
-            return [bound] if can_be_id(actual) and str(actual) == str(expected.value) else []
+            value = as_id(actual)
+            return [] if value is None else self._match_id(expected, expected.as_value(value), bound)
+        if isinstance(expected, TextWithIds):
+            return self._match_text(expected.parts, actual, bound) if isinstance(actual, str) else []
         is_equal = expected == actual and isinstance(expected, bool) == isinstance(actual, bool)
-        return [bound] if is_equal or expected is ANY else []
+        return [bound] if is_equal or expected is ANY or self._is_same_id(expected, actual) else []
+
+    def _is_same_id(self, expected: Any, actual: Any) -> bool:
+        """Return whether one is an id as a number, and the other the same id as a text."""
+        if {type(expected), type(actual)} != {int, str} or str(expected) != str(actual):
+            return False
+        return bool(self._ledger.known(expected))
+
+    def _match_id(self, unknown: UnknownId, value: IdValue, bound: Bindings) -> list[Bindings]:
+        if unknown in bound:
+            return [bound] if str(bound[unknown]) == str(value) else []
+        if (unknown, value) in self._constants:
+            return []
+        if any(other.kind == unknown.kind and str(known) == str(value) for other, known in bound.items()):
+            return []
+        if (objection := self._ledger.objection(unknown, value)) is not None:
+            self.objections[value] = objection
+            return []
+        return [{**bound, unknown: value}]
+
+    def _match_text(self, parts: Sequence[str | UnknownId], text: str, bound: Bindings) -> list[Bindings]:
+        if not parts:
+            return [] if text else [bound]
+        first, rest = parts[0], parts[1:]
+        if isinstance(first, str):
+            return self._match_text(rest, text.removeprefix(first), bound) if text.startswith(first) else []
+        self.comparisons += len(text)
+        return [
+            extended
+            for end in range(1, len(text) + 1)
+            for way in self._match_text(rest, text[end:], bound)
+            for extended in self._match_id(first, first.as_value(text[:end], within_text=True), way)
+        ]
 
     def _match_each(self, expected: Sequence[Any], actual: Sequence[Any], bound: Bindings) -> list[Bindings]:
         ways = [bound]
@@ -56,13 +90,13 @@ class Matcher:
     def _match_object(self, expected: dict[Any, Any], actual: dict[str, Any], bound: Bindings) -> list[Bindings]:
         if len(actual) != len(expected) and not isinstance(expected, Including):
             return []
-        named = {str(name): item for name, item in expected.items() if not isinstance(name, UnknownId)}
+        named = {name: item for name, item in expected.items() if isinstance(name, str)}
         if not named.keys() <= actual.keys():
             return []
         ways = self._match_each(list(named.values()), [actual[name] for name in named], bound)
         if len(named) == len(expected):
             return ways
-        unnamed = [[name, item] for name, item in expected.items() if isinstance(name, UnknownId)]
+        unnamed = [[name, item] for name, item in expected.items() if name not in named]
         others = [[name, item] for name, item in actual.items() if name not in named]
         return [extended for way in ways for extended in self._match_unordered(unnamed, others, way)]
 
@@ -71,7 +105,7 @@ class Matcher:
         ways = [(bound, sorted(actual, key=_likeness))]
         known: list[Any] = []
         for wanted in sorted(expected, key=_likeness):
-            if UnknownId not in map(type, leaves(wanted)):
+            if _WITH_IDS.isdisjoint(map(type, leaves(wanted))):
                 known.append(wanted)
                 continue
             ways = [
@@ -114,13 +148,3 @@ def _likeness(item: Any) -> str:
     if isinstance(item, list):
         return " ".join(sorted(map(_likeness, item)))
     return str(item.number if isinstance(item, UnknownId) else item)
-
-
-def as_object(value: Any) -> dict[str, Any] | None:
-    """Return `value` as a dict, if it is an object. In a history, an object equals the array of its sorted pairs."""
-    if isinstance(value, dict):
-        return value
-    if not isinstance(value, list):
-        return None
-    fields = dict(pair for pair in value if isinstance(pair, list) and len(pair) == 2 and isinstance(pair[0], str))
-    return fields if len(fields) == len(value) else None

@@ -7,10 +7,13 @@ from typing import Any, ClassVar
 
 from capsize.checker.models.model import Inconsistent, Model, TooManyStates, Whole
 from capsize.checker.spec.answers import ANY, as_answer
+from capsize.checker.spec.call import Request
 from capsize.checker.spec.definition import Definition, Spec, error_in
-from capsize.checker.spec.machine import Machine, Request, State
-from capsize.checker.spec.matching import as_object
+from capsize.checker.spec.ids import IdTable, can_be_id
+from capsize.checker.spec.machine import Machine, State
+from capsize.checker.spec.ordinary import OrdinaryMachine
 from capsize.checker.spec.rehearsal import rehearse
+from capsize.checker.spec.shared import SharedState
 from capsize.checker.spec.state import restore
 from capsize.checker.spec.text import brief, call_text, expectation
 from capsize.history.operation import Operation, thaw
@@ -26,11 +29,37 @@ class SpecModel(Model[frozenset[State]]):
     step_cost = 20
 
     def __init__(self) -> None:
-        self.machine = Machine(self.definition)
-        self.unordered = {name for name, _ in self.machine.start().snapshot}
-        """The attributes whose dicts the class has never iterated over, as far as the search has seen."""
         rehearsal = rehearse(self.definition)
         self._id_kinds = {name: rehearsal.id_kinds(method) for name, method in self.definition.methods.items()}
+        self._text_ids: dict[str, bool] = {}
+        self._text_ids_by_default = rehearsal.has_text_ids
+        self.shared = SharedState(self.definition.cls, rehearsal.shared.changed)
+        self.machine = Machine(self.definition, self.shared, self.new_table())
+        self.unordered = {name for name, _ in self.machine.start().snapshot}
+        """The attributes whose dicts the class has never iterated over, as far as the search has seen."""
+        self.takes_shortcuts = True
+
+    def new_table(self) -> IdTable:
+        """Return a table for the ids of one search."""
+        return IdTable(lambda kind: self._text_ids.get(kind, self._text_ids_by_default))
+
+    def new_machine(self, *, ignores_order: bool = False) -> Machine:
+        """Return a machine for one search. If it `ignores_order`, it may raise OrderMatters."""
+        unordered = frozenset(self.unordered if ignores_order and self.takes_shortcuts else ())
+        is_thorough = not self.takes_shortcuts
+        return Machine(self.definition, self.shared, self.new_table(), unordered, any_argument_may_be_id=is_thorough)
+
+    def ordinary_machine(self, table: IdTable) -> OrdinaryMachine:
+        """Return a machine without copies and shortcuts."""
+        return OrdinaryMachine(self.definition, self.shared, table)
+
+    def note_id_types(self, operations: Iterable[Operation]) -> None:
+        """Learn from `seen` arguments whether the server's ids are numbers or texts, so that stand-ins are the same."""
+        for op in operations:
+            for name, kinds in self._id_kinds[op.f].items():
+                is_open = len(kinds) == 1 and kinds[0] not in self._text_ids
+                if is_open and can_be_id(value := self.request(op).arguments.get(name)):
+                    self._text_ids[kinds[0]] = isinstance(value, str)
 
     def init(self) -> frozenset[State]:
         return frozenset({self.machine.start()})
@@ -62,7 +91,7 @@ class SpecModel(Model[frozenset[State]]):
     def request(self, op: Operation) -> Request:
         """Return the call for `op`. In a history from another tool, a single argument needs no name."""
         method, value = self.definition.methods[op.f], thaw(op.value)
-        arguments = {} if value is None else as_object(value)
+        arguments = _as_arguments(value)
         if arguments is None and len(method.arguments) == 1:
             arguments = dict.fromkeys(method.arguments, value)
         if arguments is None:
@@ -76,11 +105,12 @@ class SpecModel(Model[frozenset[State]]):
     def expected(self, machine: Machine, states: Iterable[State], op: Operation) -> str:
         """Return the answers that the class gives to `op` in these states, as text."""
         request, actual = self.request(op), self.actual(op)
-        texts = {
-            expectation(branch.answer, actual, machine.matcher(state, branch))
-            for state in states
-            for branch in machine.branches(state, request)
-        }
+        texts: set[str] = set()
+        for branch in (branch for state in states for branch in machine.branches(state, request)):
+            matcher = machine.matcher(branch)
+            matcher.match(branch.answer, actual, branch.bindings)
+            reasons = [f" ({brief(value)} {words})" for value, words in matcher.objections.items()]
+            texts.add(expectation(branch.answer, actual, matcher) + "".join(reasons[:1]))
         more = [f"{len(texts) - MAX_ALTERNATIVES} more"] if len(texts) > MAX_ALTERNATIVES else []
         return " or ".join([*sorted(texts)[:MAX_ALTERNATIVES], *more])
 
@@ -88,14 +118,26 @@ class SpecModel(Model[frozenset[State]]):
         return f"{call_text(op)} -> {brief(op.result) if op.outcome == 'ok' else '?'}"
 
     def describe_state(self, state: frozenset[State]) -> str:
-        instances = [restore(self.definition.cls, one.snapshot) for one in state]
-        texts = [", ".join(f"{name}={_shown(value)}" for name, value in vars(each).items()) for each in instances]
-        return " or ".join(sorted(texts)[:MAX_ALTERNATIVES])
+        return " or ".join(sorted(set(map(self._attributes_text, state)))[:MAX_ALTERNATIVES])
+
+    def _attributes_text(self, state: State) -> str:
+        attributes = vars(restore(self.definition.cls, state.snapshot))
+        return ", ".join(f"{name}={_shown(value, state.ledger.table)}" for name, value in attributes.items())
 
 
-def _shown(value: Any) -> str:
+def _as_arguments(value: Any) -> dict[str, Any] | None:
+    """Return the arguments of a request by their names. Some formats write an object as the array of its pairs."""
+    if value is None or isinstance(value, dict):
+        return value or {}
+    if not isinstance(value, list):
+        return None
+    fields = dict(pair for pair in value if isinstance(pair, list) and len(pair) == 2 and isinstance(pair[0], str))
+    return fields if len(fields) == len(value) else None
+
+
+def _shown(value: Any, table: IdTable) -> str:
     try:
-        return brief(as_answer(value))
+        return brief(table.marked(as_answer(value)))
     except (TypeError, RecursionError):
         return f"<{type(value).__name__}>"
 

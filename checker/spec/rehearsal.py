@@ -1,7 +1,7 @@
 """Run a `Spec` by itself on random requests, before there is a server.
 
-This finds most errors of the class in a moment. It also shows what the class does not declare: where its answers have
-ids, and which commands make its state grow.
+This finds most errors of the class in a moment. It also shows what the load needs and the class does not declare: where
+its answers have ids, and which commands make its state grow. It may miss some of that, so no verdict rests on it.
 """
 
 from __future__ import annotations
@@ -9,22 +9,36 @@ from __future__ import annotations
 import itertools
 from collections import defaultdict
 from collections.abc import Collection, Iterator
-from functools import cache
+from dataclasses import dataclass
 from typing import Any
 
 from capsize.checker.models.model import SpecError
 from capsize.checker.spec.answers import ANY, EACH
 from capsize.checker.spec.arguments import Supply
+from capsize.checker.spec.call import Request
 from capsize.checker.spec.definition import Definition, Method, error_in
-from capsize.checker.spec.ids import Id, KnownId, UnknownId
-from capsize.checker.spec.machine import Branch, Machine, Request, State
+from capsize.checker.spec.ids import Id, IdTable, IdValue, TextWithIds, UnknownId, can_be_id
+from capsize.checker.spec.machine import Branch, Machine, State
 from capsize.checker.spec.paths import Path, paths_in, values_at
+from capsize.checker.spec.shared import CLASS_ATTRIBUTE, SharedState
 from capsize.checker.spec.text import json_text
+from capsize.class_loader import once_per_call
 from capsize.seed import stream
 
 WALKS, STEPS = 6, 100
 REPEATS, GROWTHS = 24, 7
 """A command accumulates if the state grows this often while the command is repeated."""
+LOST_SHARE = 0.1
+FIRST_NUMBER = 900_000_000
+"""Ids that are numbers start here, so that they differ from the other numbers in an answer."""
+
+
+@dataclass(frozen=True)
+class _MadeUpId(Id):
+    """The value that the rehearsal gives an id."""
+
+    kind: str
+    value: IdValue
 
 
 class Rehearsal:
@@ -33,9 +47,16 @@ class Rehearsal:
     `accumulating` are the commands that make the state grow again and again, such as `submit`.
     """
 
-    def __init__(self, definition: Definition) -> None:
+    def __init__(self, definition: Definition, *, has_text_ids: bool) -> None:
         self.accumulating: set[str] = set()
-        self._definition, self._machine = definition, Machine(definition)
+        self.has_text_ids = has_text_ids
+        self.shared = SharedState(definition.cls)
+        self._definition = definition
+        self._machine = Machine(definition, self.shared, IdTable(lambda _: has_text_ids))
+        self._planned: dict[UnknownId, IdValue] = {}
+        """The values that unknown ids will turn out to have."""
+        self._ids: dict[str, _MadeUpId] = {}
+        """By the text of their values."""
         self._rng, self._numbers = stream(0, "rehearsal"), itertools.count(1)
         self._modelled = [method for method in definition.methods.values() if method.has_body]
         self._sources = {
@@ -53,14 +74,10 @@ class Rehearsal:
         self._is_free: dict[tuple[str, Path], bool] = {}
         self._answers: list[tuple[str, Any]] = []
 
-        self._start = self._machine.start()
-        shared = _class_attributes(definition.cls)
-        for _ in range(WALKS):
-            self._walk()
-        if changed := [name for name, text in _class_attributes(definition.cls).items() if text != shared.get(name)]:
-            raise SpecError(
-                f"{definition.cls.__name__} changes the class attribute {changed[0]}; create it in __init__"
-            )
+        with self.shared.watched():
+            self._start = self._machine.start()
+            for _ in range(WALKS):
+                self._walk()
         self._check_sources()
         self._places = {source: self._places_of(source) for source in self._sources}
         self._refusals = {source: self._refusals_of(source) for source in self._sources}
@@ -110,36 +127,80 @@ class Rehearsal:
                 self.accumulating.update(each.name for each in ready if self._accumulates(each, state, supply))
             (method,) = self._rng.choices(ready, [weights[each] for each in ready])
             request = Request(method, method.generate(supply), {})
-            state = self._learn(state, request, self._run_twice(state, request), seen)
+            state = self._step(state, request, seen)
 
-    def _run_twice(self, state: State, request: Request) -> Branch:
-        first, second = (list(self._machine.branches(state, request)) for _ in range(2))
-        if [json_text(each.answer) for each in first] != [json_text(each.answer) for each in second]:
+    def _step(self, state: State, request: Request, seen: dict[str, list[Any]]) -> State:
+        """Return the next state. Unless the answer is lost, learn from it."""
+        branches = self._run_twice(state, request)
+        self._rng.shuffle(branches)
+        for branch in branches:
+            self._plan_ids(branch)
+            ledger = branch.call.ledger
+            if ledger.with_values({each.id: self._planned[each.id] for each in ledger.ranges}) is not None:
+                shown: dict[UnknownId, IdValue] = {}
+                if self._rng.random() >= LOST_SHARE:
+                    self._learn(request.method.name, self._with_ids(branch.answer, shown), seen)
+                move = self._machine.move(state, branch, shown)
+                return state if move is None else move[1]
+        return state
+
+    def _run_twice(self, state: State, request: Request) -> list[Branch]:
+        runs: list[list[Branch]] = []
+        for _ in range(2):
+            runs.append(list(self._machine.branches(state, request)))
+            self._refuse_changed_class()
+        first, second = (sorted(json_text(branch.answer) for branch in run) for run in runs)
+        if first != second:
             advice = "create all state in __init__, and use new_id, choose or ANY instead of clocks and random numbers"
             raise error_in(request.method.function, f"{request} gave two answers in the same state; {advice}")
-        return self._rng.choice(first)
+        return runs[0]
 
-    def _learn(self, state: State, request: Request, branch: Branch, seen: dict[str, list[Any]]) -> State:
-        """Note where the answer has ids, add its values to `seen`, and return the next state."""
-        f = request.method.name
-        self._answers.append((f, branch.answer))
-        bindings: dict[Any, KnownId] = {}
-        for path, value in paths_in(branch.answer):
+    def _refuse_changed_class(self) -> None:
+        for name in self.shared.reset():
+            if name.startswith(CLASS_ATTRIBUTE):
+                raise SpecError(f"{self._definition.cls.__name__} changes {name}; create it in __init__")
+
+    def _plan_ids(self, branch: Branch) -> None:
+        unplanned = sorted(branch.call.ledger.unknown - self._planned.keys(), key=lambda each: each.number)
+        for unknown in dict.fromkeys(
+            [*(each for each in unplanned if each not in branch.call.new_ids), *branch.call.new_ids]
+        ):
+            number = next(self._numbers)
+            value = self._planned[unknown] = f"{unknown.kind}-{number}" if unknown.is_text else FIRST_NUMBER + number
+            self._ids[str(value)] = _MadeUpId(unknown.kind, value)
+
+    def _with_ids(self, answer: Any, shown: dict[UnknownId, IdValue]) -> Any:
+        """Return an answer in which each id is a `_MadeUpId`. `shown` gets those that were unknown."""
+        if isinstance(answer, dict):
+            return type(answer)(
+                (self._with_ids(name, shown), self._with_ids(item, shown)) for name, item in answer.items()
+            )
+        if isinstance(answer, list):
+            return type(answer)(self._with_ids(item, shown) for item in answer)
+        if isinstance(answer, UnknownId):
+            answer = shown.setdefault(answer, self._planned[answer])
+        elif isinstance(answer, TextWithIds):
+            shown.update((part, self._planned[part]) for part in answer.parts if isinstance(part, UnknownId))
+            answer = "".join(part if isinstance(part, str) else str(shown[part]) for part in answer.parts)
+        return self._ids.get(str(answer), answer) if can_be_id(answer) else answer
+
+    def _learn(self, f: str, answer: Any, seen: dict[str, list[Any]]) -> None:
+        """Note where an answer has ids, and add its values to `seen`."""
+        self._answers.append((f, answer))
+        for path, value in paths_in(answer):
             self._is_free[f, path] = value is ANY and self._is_free.get((f, path), True)
             if isinstance(value, Id):
                 self._id_paths[value.kind].add((f, path))
-            if isinstance(value, UnknownId):
-                bindings[value] = self._machine.known_id(value.kind, f"{value.kind}-{next(self._numbers)}")
         for source in self._sources:
-            values = seen.setdefault(source, [])
-            new = {bindings.get(value, value) for value in self._found(source, f, branch.answer)}.difference(values)
-            values += sorted(new, key=repr)
-            if new:
-                self._values[source].update(new)
-                self._kinds.setdefault(source, set()).update(value.kind for value in new if isinstance(value, Id))
+            found, values = self._found(source, f, answer), seen.setdefault(source, [])
+            if found:
+                self._values[source].update(found)
+                self._kinds.setdefault(source, set()).update(value.kind for value in found if isinstance(value, Id))
+            values += sorted(
+                {each.value if isinstance(each, _MadeUpId) else each for each in found} - {*values}, key=repr
+            )
             if not all(isinstance(value, str) for value in self._values[source]):
-                values[:] = [value for value in values if not isinstance(value, str)]
-        return self._machine.after(state, request, branch, bindings)
+                values[:] = [value for value in values if not isinstance(value, str) or value in self._ids]
 
     def _accumulates(self, method: Method, state: State, supply: Supply) -> bool:
         if method.is_query or method.name in self.accumulating:
@@ -180,13 +241,16 @@ class Rehearsal:
             raise SpecError(f"{self._definition.cls.__name__} needs a command that uses no earlier answer")
 
 
-def _class_attributes(cls: type) -> dict[str, str]:
-    """Return the containers that all instances share, as text."""
-    values = {name: getattr(cls, name) for name in dir(cls) if not name.startswith("__")}
-    return {name: repr(value) for name, value in values.items() if isinstance(value, Collection)}
-
-
-@cache
 def rehearse(definition: Definition) -> Rehearsal:
     """Return the rehearsal of a class, which is the same in every run. Raises SpecError."""
-    return Rehearsal(definition)
+    return once_per_call(_rehearse, definition)
+
+
+def _rehearse(definition: Definition) -> Rehearsal:
+    try:
+        return Rehearsal(definition, has_text_ids=True)
+    except SpecError as error:  # the class may know that its server's ids are numbers
+        try:
+            return Rehearsal(definition, has_text_ids=False)
+        except SpecError:
+            raise error from error.__cause__

@@ -10,17 +10,18 @@ order out of its comparisons for as long as the class never looks at it: see `Wa
 from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable
+from contextvars import ContextVar
 from enum import Enum
-from types import BuiltinFunctionType, FunctionType
+from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, NoReturn
 
 from capsize.checker.spec.definition import Spec
-from capsize.checker.spec.ids import Bindings, KnownId, UnknownId
+from capsize.checker.spec.ids import GUARDED_TYPES, MARK, Substitution
 
-_LEAVES = frozenset({type(None), int, float, str, bytes, KnownId})
-"""Without bool, because True equals 1."""
-_SHARED, _AGAIN = "shared", "again"
-"""Nodes for the first and for each later reference to one mutable object."""
+_LEAVES = frozenset({type(None), int, str, bytes}) | GUARDED_TYPES
+"""Without bool and float, because True and 1.0 equal 1."""
+_SHARED, _AGAIN, _SELF = "shared", "again", "self"
+"""Nodes for the first and for each later reference to one mutable object, and for the instance itself."""
 NODE_COST = 20
 """A container takes about as long to copy as this many leaves."""
 
@@ -28,11 +29,15 @@ Snapshot = tuple[tuple[str, Any], ...]
 
 
 class OrderMatters(BaseException):
-    """The class looked at the order of a dict in the attribute `args[0]`. Its own `except Exception` lets this pass."""
+    """The class looked at the order of a dict in the attribute `args[0]`."""
+
+
+looked_at: ContextVar[list[str]] = ContextVar("looked_at")
+"""During a call of a method: the attributes for which OrderMatters was raised. The class may catch the exception."""
 
 
 class _Deferred(tuple[Any, ...]):
-    """A node in a `Watched` dict that is restored only if the class reads it. It has no unknown id and no alias."""
+    """A node in a `Watched` dict that is restored only if the class reads it. It has no unknown id, alias or self."""
 
     __slots__ = ()
 
@@ -62,6 +67,7 @@ class Watched(dict[Any, Any]):
         return super().items()
 
     def _refuse(self, *arguments: Any) -> NoReturn:
+        looked_at.get([]).append(self.attribute)
         raise OrderMatters(self.attribute)
 
     __iter__ = __reversed__ = __repr__ = __eq__ = __ne__ = __or__ = __ror__ = _refuse
@@ -92,21 +98,25 @@ class _Entries(frozenset[Any]):
 
 
 class Saver:
-    """Takes one snapshot, and replaces the ids in `bindings`. Dicts keep their order, except `unordered` attributes.
+    """Takes one snapshot. Dicts keep their order, except `unordered` attributes.
 
-    Afterwards, `unknown` has the unknown ids that remain, and `size` measures the snapshot in leaves.
+    The objects whose addresses are in `constants` are not copied. `substitution` is needed if the state may have
+    stand-ins. Afterwards, `size` measures the snapshot in leaves.
     """
 
-    def __init__(self, bindings: Bindings, unordered: Container[str]) -> None:
-        self.unknown: set[UnknownId] = set()
+    def __init__(
+        self, unordered: Container[str] = (), constants: Container[int] = (), substitution: Substitution | None = None
+    ) -> None:
         self.size = 0
-        self._bindings, self._unordered = bindings, unordered
-        self._unknown_count = 0
+        self._unordered, self._constants, self._substitution = unordered, constants, substitution
+        self._instance: Spec | None = None
+        self._self_references = 0
         self._visited: dict[int, Any] = {}
         self._shared: dict[int, int] = {}
 
     def save(self, instance: Spec) -> Snapshot:
         """Return the snapshot. Raises TypeError for a value that cannot be copied."""
+        self._instance = instance
         snapshot = self._attributes(instance)
         if self._shared:  # only now is it known which first references need a label
             self._visited = {}
@@ -122,18 +132,18 @@ class Saver:
     def _save(self, value: Any, *, is_table: bool = False) -> Any:
         kind: type = type(value)
         if kind in _UNCHANGED:
-            return value
-        if kind is UnknownId:
-            if value not in self._bindings:
-                self.unknown.add(value)
-                self._unknown_count += 1
-            return self._bindings.get(value, value)
+            return value if self._substitution is None else self._substitution.apply(value)
         if kind is tuple or kind is frozenset:
             return self._collection(kind, value)
-        if isinstance(value, bool | Enum | type | FunctionType | BuiltinFunctionType) or kind is object:
-            if any(isinstance(cell.cell_contents, Spec) for cell in getattr(value, "__closure__", None) or ()):
-                raise TypeError("the state holds a function that uses self")
-            return None, value, True
+        if kind is float:
+            return None, value, repr(value)  # 0.0 equals -0.0
+        if value is self._instance:
+            self._self_references += 1
+            return _SELF, None, True
+        if isinstance(value, bool | Enum):
+            return None, value, kind
+        if _is_code(value) or id(value) in self._constants:
+            return None, value, id(value)  # two constants may be equal
         address = id(value)
         if address in self._visited:
             return _AGAIN, self._shared.setdefault(address, len(self._shared)), True
@@ -149,9 +159,15 @@ class Saver:
     def _items(self, items: Collection[Any]) -> Collection[Any]:
         """Return the snapshots of `items`; `items` itself if all are leaves."""
         self.size += len(items)
+        if self._substitution is not None and not self._has_no_stand_in(items):
+            return [self._save(item) for item in items]
         if _LEAVES.issuperset(map(type, items)):
             return items
         return [item if type(item) in _LEAVES else self._save(item) for item in items]
+
+    @staticmethod
+    def _has_no_stand_in(items: Collection[Any]) -> bool:
+        return _LEAVES.issuperset(map(type, items)) and MARK not in repr(items)
 
     def _collection(self, kind: type, value: Collection[Any]) -> Any:
         self.size += NODE_COST
@@ -170,7 +186,8 @@ class Saver:
         if keeps_order or self._shared:
             items = self._items(items)
         else:
-            items = [item if type(item) in _UNCHANGED else self._defer(item) for item in items]
+            kept = _UNCHANGED if self._substitution is None else {_Deferred}
+            items = [item if type(item) in kept else self._defer(item) for item in items]
         is_flat = tuple not in map(type, names) and tuple not in map(type, items)
         entries = tuple(zip(names, items, strict=True))
         if keeps_order:
@@ -182,14 +199,17 @@ class Saver:
         return Watched, content, is_flat
 
     def _defer(self, value: Any) -> Any:
-        before = self._unknown_count
+        before = self._references()
         node = self._save(value)
-        return _Deferred(node) if type(node) is tuple and self._unknown_count == before else node
+        return _Deferred(node) if type(node) is tuple and self._references() == before else node
+
+    def _references(self) -> int:
+        return self._self_references + (0 if self._substitution is None else len(self._substitution.unknown))
 
     def _object(self, value: Any) -> Any:
         """Take any other object apart as `copy` and `pickle` do."""
         if isinstance(value, Spec):
-            raise TypeError("the state refers to self, or to another Spec")
+            raise TypeError("the state refers to another Spec")
         make, arguments, state, items, entries = (*value.__reduce_ex__(4), None, None, None)[:5]
         if not hasattr(value, "__setstate__"):
             parts = state if isinstance(state, tuple) else (state,)  # attributes, and perhaps slots
@@ -198,22 +218,35 @@ class Saver:
         return object, (make, self._save(arguments), self._save((state, tuple(items or ()), flat_entries))), False
 
 
+def _is_code(value: Any) -> bool:
+    """Return whether a value is a class, a module, a function or a bare `object()`, but no method of some object."""
+    if isinstance(value, BuiltinFunctionType):
+        return isinstance(value.__self__, ModuleType | type | None)
+    if isinstance(value, FunctionType) and any(
+        isinstance(cell.cell_contents, Spec) for cell in value.__closure__ or ()
+    ):
+        raise TypeError("the state holds a function that uses self")
+    return isinstance(value, type | ModuleType | FunctionType) or type(value) is object
+
+
 def restore(cls: type[Spec], snapshot: Snapshot) -> Spec:
     """Return a new instance with the attributes of a snapshot."""
     instance = object.__new__(cls)
-    shared: dict[int | None, Any] = {}
+    shared: dict[int | str | None, Any] = {_SELF: instance}
     for name, node in snapshot:
         vars(instance)[name] = _restore(node, name, shared)
     return instance
 
 
-def _restore(node: Any, attribute: str, shared: dict[int | None, Any], label: int | None = None) -> Any:
+def _restore(node: Any, attribute: str, shared: dict[int | str | None, Any], label: int | None = None) -> Any:
     """Return the value of a node. A container is in `shared` before it is filled, as its items may refer to it."""
     if type(node) is not tuple:
         return node
     kind, content, is_flat = node
     if kind is None:
         return content
+    if kind is _SELF:
+        return shared[_SELF]
     if kind is _AGAIN:
         return shared[content]
     if kind is _SHARED:

@@ -6,7 +6,6 @@ import json
 from typing import Any
 
 from capsize.checker.spec.answers import SCALARS, AnyOrder, Including
-from capsize.checker.spec.ids import UnknownId
 from capsize.checker.spec.matching import Matcher
 from capsize.history.operation import Invocation, Operation, thaw
 from capsize.text.formatting import middle_out
@@ -47,12 +46,10 @@ def brief(value: Any) -> str:
 
 def expectation(expected: Any, actual: Any, matcher: Matcher, path: str = "") -> str:
     """Return the words after "expected": all of a short answer, or the first part of a long one that differs."""
-    if actual == [] and isinstance(expected, dict):  # a history does not distinguish them
-        actual = {}
     where = f" in {path.removeprefix('.')}" if path else ""
     is_long = max(len(json_text(expected)), len(json_text(actual))) > LONGEST
     if is_long and isinstance(expected, dict) and isinstance(actual, dict):
-        named = {str(name): item for name, item in expected.items() if not isinstance(name, UnknownId)}
+        named = {name: item for name, item in expected.items() if isinstance(name, str)}
         for name in sorted(named):
             if name not in actual:
                 return f"the field {brief(name)}{where}"

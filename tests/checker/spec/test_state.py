@@ -25,7 +25,7 @@ class Name:
 def snapshot(unordered=(), **attributes):
     instance = Spec()
     vars(instance).update(attributes)
-    return Saver({}, unordered).save(instance)
+    return Saver(unordered).save(instance)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,137 @@
+"""Decide the history of one object of a `Spec`, and confirm the outcome on an ordinary instance of the class.
+
+The search runs the class on copies of its state, with stand-ins for ids, and takes shortcuts. Python has ways to
+notice each of these. So the best order is repeated without them. Before a server is accused, a short search without
+them must get no further, either.
+
+If the two disagree, the search is repeated without shortcuts, and then without copies. An order that an ordinary
+instance accepts proves the history legal. Anything else is an error that names the class.
+"""
+
+from __future__ import annotations
+
+from capsize.checker.budget import Budget
+from capsize.checker.linearizability.best_first import Search, searched
+from capsize.checker.linearizability.outcome import Illegal, Legal, Outcome
+from capsize.checker.linearizability.transitions import SpecTransitions
+from capsize.checker.models.model import SpecError, TooManyStates
+from capsize.checker.spec.call import Step
+from capsize.checker.spec.definition import error_in
+from capsize.checker.spec.model import SpecModel
+from capsize.checker.spec.ordinary import Replay
+from capsize.checker.spec.text import brief
+from capsize.history.columns import History
+
+SECOND_SEARCH_STEPS = 20_000
+"""The budget of the search that tries to refute an illegal outcome: about a third of a second."""
+ADVICE = (
+    "keep all state in attributes, compare it with == instead of `is`, and do not depend on the order of a set or on "
+    "the characters of an id"
+)
+
+
+def decide_confirmed(history: History, model: SpecModel, budget: Budget) -> Outcome:
+    """Return the outcome for one object. Raises SpecError if the class has an error, or cannot be confirmed."""
+    model.note_id_types(history)
+    with model.shared.watched():
+        try:
+            outcome = _on_copies(history, model, budget)
+        except SpecError as error:
+            outcome = _without_copies(history, model, budget, error)
+    if isinstance(outcome, Illegal):
+        _refuse_shared_state(model)
+    return outcome
+
+
+def _on_copies(history: History, model: SpecModel, budget: Budget) -> Outcome:
+    try:
+        search, outcome = searched(history, model, budget)
+        if isinstance(outcome, Legal):
+            _repeat(search, model, is_guarded=True)
+        elif isinstance(outcome, Illegal):
+            _repeat_refusals(search, model, _repeat(search, model, is_guarded=False))
+            _search_again(search, history, model)
+    except _Disagreement:
+        if not model.takes_shortcuts:
+            raise
+        model.takes_shortcuts = False
+        return _on_copies(history, model, budget)
+    return outcome
+
+
+def _without_copies(history: History, model: SpecModel, budget: Budget, error: SpecError) -> Outcome:
+    """Return a legal order of an ordinary instance; without one, raise `error`."""
+    search = _ordinary_search(history, model, budget)
+    try:
+        outcome = search.decide()
+        if isinstance(outcome, Legal):
+            _repeat(search, model, is_guarded=False)
+            return outcome
+    except _Disagreement:
+        pass
+    _refuse_shared_state(model)
+    raise error
+
+
+class _Disagreement(SpecError):
+    """An ordinary instance behaves differently from the copies."""
+
+
+def _ordinary_search(history: History, model: SpecModel, budget: Budget) -> Search:
+    return Search(history, SpecTransitions(model, model.ordinary_machine(model.new_table())), budget)
+
+
+def _transitions(search: Search) -> SpecTransitions:
+    assert isinstance(search.transitions, SpecTransitions)
+    return search.transitions
+
+
+def _repeat(search: Search, model: SpecModel, *, is_guarded: bool) -> list[Step]:
+    """Return the steps of the best order, if an ordinary instance gives their answers."""
+    steps = _transitions(search).steps_along((search.kinds[index], state) for index, state in search.best_order())
+    try:
+        mismatch = Replay(model.definition, model.shared, steps, {}, is_guarded=is_guarded).mismatch()
+    except SpecError as error:
+        raise _Disagreement(str(error)) from error
+    if mismatch is not None:
+        raise _disagreement(mismatch.step, f"answers {brief(mismatch.answer)}", f"{brief(mismatch.step.actual)}")
+    return steps
+
+
+def _repeat_refusals(search: Search, model: SpecModel, steps: list[Step]) -> None:
+    """Check that an ordinary instance, too, gives other answers than the server at the end of the best order."""
+    transitions = _transitions(search)
+    machine = model.ordinary_machine(transitions.machine.table)
+    state = machine.state_after(steps)
+    for index in search.refused():
+        request, actual = transitions.call(search.kinds[index])
+        try:
+            moves = machine.moves(state, request, actual)
+        except TooManyStates:
+            continue
+        if moves:
+            raise _disagreement(moves[0][0], f"may answer {brief(actual)}", "something else")
+
+
+def _search_again(search: Search, history: History, model: SpecModel) -> None:
+    """Check that no other order explains more answers on an ordinary instance, as far as a short search shows."""
+    second = _ordinary_search(history, model, Budget(steps=SECOND_SEARCH_STEPS))
+    second.decide()
+    if second.furthest.first > search.furthest.first:
+        request, actual = _transitions(search).call(search.kinds[search.furthest.first])
+        problem = f"{request} may answer {brief(actual)} on an ordinary instance, but not on capsize's copies"
+        raise _Disagreement(str(error_in(request.method.function, f"{problem}; {ADVICE}")))
+
+
+def _disagreement(step: Step, ordinary: str, copied: str) -> _Disagreement:
+    assert step.request is not None
+    problem = f"{step.request} {ordinary} on an ordinary instance, but {copied} on capsize's copies"
+    return _Disagreement(str(error_in(step.request.method.function, f"{problem}; {ADVICE}")))
+
+
+def _refuse_shared_state(model: SpecModel) -> None:
+    model.shared.reset()
+    if model.shared.changed is not None:
+        raise SpecError(
+            f"{model.name} changes {model.shared.changed}; keep all state in attributes that __init__ creates"
+        )
