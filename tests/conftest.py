@@ -41,6 +41,7 @@ hypothesis.settings.load_profile("untimed")
 
 collect_ignore = ["compat"]  # `make compat` runs the kits, whose own tests are data
 
+NEEDS = ("docker", "current_engine", "root", "fuse", "browser", "download")
 SLOW_S = 4.0
 """A test function that takes longer on a quiet machine, all its parameters together, is marked `slow`."""
 
@@ -53,6 +54,11 @@ def missing(need: str) -> str:
             return "no docker command on this machine"
         asked = subprocess.run(["docker", "info"], capture_output=True, text=True, timeout=20, check=False)
         return "" if asked.returncode == 0 else "no Docker engine answers"
+    if need == "current_engine":
+        if why := missing("docker") or missing("docker-registry"):
+            return why
+        info = subprocess.run(["docker", "info"], capture_output=True, text=True, timeout=20, check=False).stdout
+        return "" if "containerd.snapshotter" in info else "the engine has no containerd image store"
     if need == "root":
         if sys.platform != "linux":
             return "loop devices and mounts need Linux"
@@ -95,7 +101,7 @@ def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    needs = [need for need in ("docker", "root", "fuse", "browser", "download") if item.get_closest_marker(need)]
+    needs = [need for need in NEEDS if item.get_closest_marker(need)]
     needs += [program for marker in item.iter_markers("program") for program in marker.args]
     for need in needs:
         if missing(need):

@@ -1,5 +1,5 @@
 """Gets the stacks of the running server: from the JVM, from Go's runtime, or with the user's command."""
-# ruff: noqa: PTH110, PTH113, PTH116, PTH123 (paths are strings here)
+# ruff: noqa: PTH108, PTH110, PTH113, PTH116, PTH123 (paths are strings here)
 
 from __future__ import annotations
 
@@ -151,8 +151,24 @@ def _attach_to_jvm(pid: int) -> bytes:
             if not wait_until(lambda: os.path.exists(door), WITHIN_S):
                 return b""
             cleanup.callback(os.unlink, door)  # a killed JVM would leave it behind
-        with socket.socket(socket.AF_UNIX) as jvm, jvm.makefile("rb") as answer:
-            jvm.settimeout(WITHIN_S)
-            jvm.connect(door)
-            jvm.sendall(b"1\0threaddump\0-l\0\0\0")
-            return answer.read(MAX_BYTES).partition(b"\n")[2]  # the first line is a status code
+        dump = _ask_jvm(door, "threaddump", "-l")
+        with contextlib.suppress(OSError):  # before Java 21 there is no such command; /tmp may be read-only
+            dump += _virtual_threads(door, folder, f".capsize_threads{own_pid}")
+        return dump
+
+
+def _virtual_threads(door: str, folder: str, name: str) -> bytes:
+    """Return the stacks of a JVM's virtual threads, which `jstack` leaves out. `folder` is the JVM's /tmp."""
+    _ask_jvm(door, "jcmd", f"Thread.dump_to_file -overwrite /tmp/{name}")
+    with open(f"{folder}/{name}", "rb") as file:
+        os.unlink(file.name)
+        threads = file.read(MAX_BYTES).split(b"\n\n")
+    return b"".join(thread + b"\n\n" for thread in threads if b'" virtual' in thread.partition(b"\n")[0])
+
+
+def _ask_jvm(door: str, command: str, argument: str) -> bytes:
+    with socket.socket(socket.AF_UNIX) as jvm, jvm.makefile("rb") as answer:
+        jvm.settimeout(WITHIN_S)
+        jvm.connect(door)
+        jvm.sendall(f"1\0{command}\0{argument}\0\0\0".encode())
+        return answer.read(MAX_BYTES).partition(b"\n")[2]  # the first line is a status code

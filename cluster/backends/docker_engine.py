@@ -46,6 +46,7 @@ with _imported_on_first_use("paramiko"):  # it takes longer than all the rest, a
     import docker.errors
     import requests.exceptions
     from docker import DockerClient
+    from docker.credentials import StoreError
     from docker.models.images import Image
 
     from capsize.cluster.backends.docker_tls import SharedTlsSocket, tls_config
@@ -172,6 +173,7 @@ def _built_image(client: DockerClient, base: str) -> str:
             tar.addfile(member, io.BytesIO(data))
     context.seek(0)
     proxies = {name: os.environ[name] for name in ("http_proxy", "https_proxy", "no_proxy") if os.environ.get(name)}
+    _send_no_credentials_with_builds(client)
     try:
         with announced("building the Docker image of the nodes, this time only"):
             client.images.build(
@@ -190,9 +192,22 @@ def _built_image(client: DockerClient, base: str) -> str:
     return tag
 
 
+def _send_no_credentials_with_builds(client: DockerClient) -> None:
+    """The engine has the base already. docker-py would ask every credential program, and fail with any of them."""
+    api: Any = client.api
+    api._set_auth_headers = lambda _headers: None  # pyright: ignore[reportUnknownLambdaType]
+
+
 def pull(client: DockerClient, image: str, platform: str | None = None) -> None:
     """Pull an image. Raises APIError, also for an error during the download, which `images.pull` would drop."""
-    for progress in client.api.pull(image, platform=platform, stream=True, decode=True):
+    try:
+        answers = client.api.pull(image, platform=platform, stream=True, decode=True)
+    except docker.errors.DockerException as failure:
+        if not isinstance(failure.__cause__, StoreError):
+            raise
+        logger.warning("pulling %s without a login, because a credential program failed: %s", image, failure.__cause__)
+        answers = client.api.pull(image, platform=platform, stream=True, decode=True, auth_config={})
+    for progress in answers:
         if error := progress.get("errorDetail", {}).get("message") or progress.get("error"):
             raise docker.errors.APIError(error, explanation=error)
 

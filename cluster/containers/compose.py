@@ -13,6 +13,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from capsize.cluster.containers.compose_keys import keys_left_out
 from capsize.cluster.containers.facts import COMPOSE, Facts
 from capsize.cluster.fetch.builds import digest, first_error, once_for_command
 from capsize.errors import AdapterError
@@ -20,9 +21,12 @@ from capsize.errors import AdapterError
 USUAL_FILES = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 """Compose finds these without -f, and adds their override file."""
 ANSWERS_WITHIN_S = 60
+UNSET_VARIABLES = "x-unset-variables"
+"""The key under which a project lists the variables that Compose has replaced by empty text."""
+NOT_SET = re.compile(r'The \\?"(\w+)\\?" variable is not set')
 CONFIG = {
     "command": "Cmd", "entrypoint": "Entrypoint", "working_dir": "WorkingDir", "user": "User",
-    "domainname": "Domainname", "stdin_open": "OpenStdin", "tty": "Tty",
+    "domainname": "Domainname", "stdin_open": "OpenStdin", "tty": "Tty", "stop_signal": "StopSignal",
 }  # fmt: skip
 HOST_CONFIG = {
     "cap_add": "CapAdd", "cap_drop": "CapDrop", "group_add": "GroupAdd", "dns": "Dns", "dns_search": "DnsSearch",
@@ -73,7 +77,7 @@ def read_project(files: Sequence[Path], variables: Mapping[str, str]) -> dict[st
         done = _run([*compose_command(), *flags, "config", "--format=json"], variables)
         if done.returncode:
             raise AdapterError(f"Compose cannot read {files[0].name}: {first_error(done.stderr)}")
-        return json.loads(done.stdout)
+        return {**json.loads(done.stdout), UNSET_VARIABLES: sorted(set(NOT_SET.findall(done.stderr)))}
 
     return dict(once_for_command(["compose", flags, variables], ask))
 
@@ -109,6 +113,7 @@ def _facts(project: Mapping[str, Any], name: str, number: int) -> Facts:
         "HostConfig": _host_config(service),
         "Mounts": [*_volumes(project, name, number), *_configs_and_secrets(project, service)],
         "NetworkSettings": {"Networks": dict(_networks(project, name))},
+        "KeysLeftOut": keys_left_out(project, name),
     }
 
 
@@ -134,6 +139,11 @@ def _host_config(service: Mapping[str, Any]) -> dict[str, Any]:
         ],
         "ExtraHosts": [host.replace("=", ":", 1) for host in hosts],
         "Tmpfs": {path: options for path, _, options in (entry.partition(":") for entry in service.get("tmpfs", ()))},
+        "Mounts": [
+            {"Target": volume["target"], "TmpfsOptions": {"SizeBytes": its.get("size"), "Mode": its.get("mode")}}
+            for volume in service.get("volumes", ())
+            if (its := volume.get("tmpfs"))
+        ],
         "ShmSize": int(service.get("shm_size", 0)),
         "Memory": service.get("mem_limit") or limits.get("memory"),
         "NanoCpus": service.get("cpus") or limits.get("cpus"),

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from capsize.cluster.containers.compose_keys import LIMITS
 from capsize.cluster.containers.facts import (
     Facts,
     command_of,
@@ -103,6 +104,7 @@ class Container:
     reaper: bool
     """Whether process 1 is an init, and not the server."""
     open_stdin: bool
+    stop_signal: str
     restart: str
     health: HealthCheck | None
     depends_on: dict[str, str]
@@ -118,8 +120,7 @@ class Container:
 def read_container(name: str, facts: Facts, files: MountedFiles) -> Container:
     """Return the settings in `facts`; `name` is what the description calls the container."""
     config, host, command = facts["Config"], facts["HostConfig"], command_of(facts)
-    in_memory = {mount["Destination"]: "" for mount in facts["Mounts"] if mount["Type"] == "tmpfs"}
-    tmpfs = in_memory | (host.get("Tmpfs") or {})
+    tmpfs = _tmpfs(facts)
     mounts = {
         posixpath.normpath(path): Mount(posixpath.normpath(path), "image") for path in config.get("Volumes") or ()
     }
@@ -147,6 +148,7 @@ def read_container(name: str, facts: Facts, files: MountedFiles) -> Container:
         read_only=bool(host.get("ReadonlyRootfs")),
         reaper=bool(host.get("Init")),
         open_stdin=bool(config.get("OpenStdin") or config.get("Tty")),
+        stop_signal=config.get("StopSignal") or "SIGTERM",
         restart=restart_policy(facts),
         health=_health_check(config),
         depends_on=dependencies(facts),
@@ -155,6 +157,20 @@ def read_container(name: str, facts: Facts, files: MountedFiles) -> Container:
         unmet_needs=tuple(_unmet_needs(facts)),
         differences=tuple(_differences(facts)),
     )
+
+
+def _tmpfs(facts: Facts) -> dict[str, str]:
+    """Return the folders in memory, with their mount options."""
+    host = facts["HostConfig"]
+    tmpfs = {mount["Destination"]: "" for mount in facts["Mounts"] if mount["Type"] == "tmpfs"}
+    for mount in host.get("Mounts") or ():
+        stated = mount.get("TmpfsOptions") or {}
+        options = [f"size={stated['SizeBytes']}"] if stated.get("SizeBytes") else []
+        if mode := stated.get("Mode"):
+            options.append(f"mode={mode}" if isinstance(mode, str) else f"mode={mode:o}")
+        if options:
+            tmpfs[mount["Target"]] = ",".join(options)
+    return {**tmpfs, **(host.get("Tmpfs") or {})}
 
 
 def _mounts(facts: Facts, files: MountedFiles) -> Iterator[Mount]:
@@ -203,6 +219,10 @@ def _health_check(config: Facts) -> HealthCheck | None:
 def _unmet_needs(facts: Facts) -> Iterator[str]:
     host = facts["HostConfig"]
     yield from (text for key, text in LEFT_OUT.items() if host.get(key))
+    yield from (f"`{key}` is left out" for key in facts.get("KeysLeftOut", ()) if key not in LIMITS)
+    for mount in facts["Mounts"]:
+        if mount["Type"] not in ("volume", "bind", "tmpfs"):
+            yield f"{mount['Destination']} is not mounted (`type: {mount['Type']}`)"
     for key, word in NAMESPACES.items():
         if (host.get(key) or "").partition(":")[0] in ("host", "container", "service"):
             yield f"`{word}: {host[key]}` is left out"
@@ -217,7 +237,11 @@ def _unmet_needs(facts: Facts) -> Iterator[str]:
 
 
 def _differences(facts: Facts) -> Iterator[str]:
-    yield from (text for key, text in LIMITS_LEFT_OUT.items() if facts["HostConfig"].get(key))
+    host = facts["HostConfig"]
+    yield from (text for key, text in LIMITS_LEFT_OUT.items() if host.get(key))
+    yield from (f"`{key}` is left out" for key in facts.get("KeysLeftOut", ()) if key in LIMITS)
+    if (host.get("DnsSearch") or host.get("DnsOptions")) and not host.get("Dns"):
+        yield "`dns_search` and `dns_opt` are left out, because there is no `dns`"
     if len(networks_of(facts)) > 1:
         yield "there is one network"
     if facts["Config"].get("Tty"):

@@ -9,7 +9,7 @@ import re
 import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -22,7 +22,7 @@ from capsize.cluster.backends.docker_engine import engine_address
 from capsize.cluster.backends.run_manifest import temporary_folder
 from capsize.cluster.containers.compose import compose_command
 from capsize.cluster.containers.facts import Facts
-from capsize.cluster.containers.node_image import BUILT
+from capsize.cluster.containers.held_images import BUILT, hold
 from capsize.cluster.fetch.builds import digest, once_for_command, result_for_command, run_build
 from capsize.cluster.fetch.images import pulled_image
 from capsize.errors import AdapterError
@@ -35,6 +35,8 @@ class Image:
     """An image that the engine has, or can pull."""
 
     tag: str
+    platform: str | None = field(default=None, kw_only=True)
+    """What to pull, such as "linux/amd64"; None for the nodes' processor."""
 
     def present(self, client: Any) -> Facts | None:
         """Return what the engine knows about it; None if it is missing."""
@@ -57,17 +59,20 @@ class Image:
         return dict(once_for_command(self._setting, partial(self._make, client)))
 
     def _make(self, client: Any) -> Any:
-        return pulled_image(client, self.tag)
+        return pulled_image(client, self.tag, self.platform)
 
     def _build(self, client: Any, what: str, argv: Sequence[str], folder: Path) -> Any:
-        env = {**os.environ, "BUILDKIT_PROGRESS": "plain"}
+        # An attestation has the time of the build. On the containerd store, each build would then get a new id.
+        env = {**os.environ, "BUILDKIT_PROGRESS": "plain", "BUILDX_NO_DEFAULT_ATTESTATIONS": "1"}
         if not env.get("DOCKER_HOST") and not context_address():
             env["DOCKER_HOST"] = engine_address()
         old, before = self.present(client), set(client.api.images(all=True, quiet=True))
         run_build(what, argv, folder, env, partial(_remove_unfinished, client.api, before))
+        built = client.api.inspect_image(self.tag)
+        hold(client.api, built["Id"], self.tag)
         if old is not None:
             _remove_untagged(client.api, old["Id"])
-        return client.api.inspect_image(self.tag)
+        return built
 
 
 @dataclass(frozen=True)
@@ -124,7 +129,7 @@ def image_of_service(project: Mapping[str, Any], name: str) -> Image:
         }
         if "build" in services[other] and len(tags) == 1:
             return ServiceImage(_service_tag(services[other]), project, other)
-    return Image(services[name]["image"])
+    return Image(services[name]["image"], platform=services[name].get("platform"))
 
 
 def _build_of(service: Mapping[str, Any]) -> dict[str, Any]:

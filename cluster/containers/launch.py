@@ -78,6 +78,7 @@ def launch_settings(node: Node, cluster: Mapping[Node, Container]) -> dict[str, 
         "owned": (),
         "read_only": [*read_only, "/"] if container.read_only else read_only,
         "reaper": container.reaper,
+        "stop_signal": container.stop_signal,
         "open_stdin": container.open_stdin,
         "restart": {"policy": container.restart, "out_of_order": follows_nodes and node.started_with is not None},
     }

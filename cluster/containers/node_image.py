@@ -12,6 +12,7 @@ import tarfile
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from capsize.cluster.containers.held_images import BUILT, is_held
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.fetch.builds import locked
 from capsize.cluster.fetch.packages import cache_dir
@@ -23,8 +24,6 @@ if TYPE_CHECKING:
 FOLDER = "/capsize/images"
 OF = "capsize.copies"
 """Label of such an image: the names of the images whose files it has."""
-BUILT = "capsize-build"
-"""The repository of the images that capsize builds from the user's Dockerfiles."""
 OWN_TAGS = ("capsize-node:", f"{BUILT}:")
 
 
@@ -86,6 +85,9 @@ def remove_images() -> Cleaned:
         if image.tags and not own_tags:  # the user's image has inherited our label
             continue
         what = f"image {', '.join(own_tags) or image.short_id}, {source}"
+        if any(map(is_held, own_tags)):
+            cleaned.spared.append(f"{what}, is in use: the command that built it still runs")
+            continue
         try:
             for name in own_tags or [str(image.id)]:  # one image may have several tags
                 client.images.remove(name)

@@ -8,7 +8,8 @@ from dataclasses import replace
 
 from capsize.cluster.containers.container import Container, Mount
 
-DATA = re.compile(r"data|db\b|raft|state|stor|wal\b|/lib/", re.IGNORECASE)
+DATA_WORD = re.compile(r"(kv)?(data|database|db|raft|state|store|storage|wal)+(s|dir|logs?)?|[a-z]+(data|db)")
+"""A whole word of a path that suggests data: "raft", "datadir" or "rocksdb", but not "restore" or "draft"."""
 
 
 def with_shared_mounts(nodes: Sequence[Container]) -> list[Container]:
@@ -34,4 +35,9 @@ def _holds_data(writers: Sequence[tuple[Container, Mount]]) -> bool:
     ]
     if len(writers) > 1 and all(named) and (len(set(named)) == len(named) or "$" in "".join(named[0])):
         return True
-    return any(mount.target == node.cwd or DATA.search(mount.target) for node, mount in writers)
+    return any(mount.target == node.cwd or _suggests_data(mount.target) for node, mount in writers)
+
+
+def _suggests_data(path: str) -> bool:
+    words = re.findall(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])", path)
+    return "/lib/" in path or any(DATA_WORD.fullmatch(word.lower()) for word in words)

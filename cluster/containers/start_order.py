@@ -58,9 +58,11 @@ class StartOrder:
 
     def repeat(self) -> None:
         """Run health checks and jobs for running nodes. The files of jobs that came before the nodes are kept."""
-        nodes = {container.service for container in self._cluster.values()}
+        following = {container.service for container in self._cluster.values()}
+        while more := {job.service for job in self._jobs if not following.isdisjoint(job.depends_on)} - following:
+            following |= more
         awaited = {service for container in self._all for service in container.depends_on}
-        done = [job for job in self._jobs if job.service in awaited and nodes.isdisjoint(job.depends_on)]
+        done = [job for job in self._jobs if job.service in awaited and job.service not in following]
         self._reached.update((job.name, condition) for job in done for condition in (STARTED, HEALTHY, COMPLETED))
         self._jobs = [job for job in self._jobs if job not in done]
         with self.starting(lambda _: None) as start:

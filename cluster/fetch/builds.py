@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.cluster.fetch.announce import announced
+from capsize.cluster.fetch.cache import cache_dir
 from capsize.cluster.fetch.command_scope import command_folder, running_builds, stop_builds
 from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.errors import AdapterError
@@ -28,6 +29,8 @@ ERRORS = (
 SUMMARY = re.compile(r"^g?make\S*: \*\*\*|failed to (solve|build)|did not complete successfully")
 """Build tools report with such a line that a step has failed. The cause stands above it."""
 PROGRESS = re.compile(r"Step \d+/\d+ :|--->|Removing intermediate|Sending build context|#\d+ \[")
+FAILED_STEP = re.compile(r"^(#\d+) ERROR: (.*)", re.MULTILINE)
+"""BuildKit begins each line with the number of its step."""
 COLOUR = re.compile(r"\x1b\[[\d;]*[A-Za-z]")
 QUOTED_LINES, MAX_LINE = 6, 240
 
@@ -101,7 +104,21 @@ def run_build(
             if code and clean_up is not None:
                 clean_up(output)
     if code:
-        raise AdapterError(f"{what} failed with exit code {code}: {first_error(output)}")
+        raise AdapterError(f"{what} failed with exit code {code}: {first_error(output)}{_saved(what, output)}")
+
+
+def _saved(what: str, output: str) -> str:
+    """Save an output that is too long to quote, in place of the last one of this build; return where it is."""
+    if len(output.splitlines()) <= QUOTED_LINES:
+        return ""
+    try:
+        path = cache_dir() / f"failed-build-{digest([what, Path.cwd()])}.log"
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch(mode=0o600)  # a build may print secrets
+        path.write_text(output, encoding="utf-8")
+    except OSError:
+        return ""
+    return f"; the whole output is in {path}"
 
 
 def first_error(output: str) -> str:
@@ -110,10 +127,19 @@ def first_error(output: str) -> str:
     >>> first_error("cc -c kv.c\nkv.c:7:3: error: unknown type 'trem'\nmake: *** [kv.o] Error 1\n")
     "kv.c:7:3: error: unknown type 'trem' | make: *** [kv.o] Error 1"
     """
-    stripped = (line.strip()[:MAX_LINE] for line in COLOUR.sub("", output).splitlines())
+    stripped = (line.strip()[:MAX_LINE] for line in _of_failed_step(COLOUR.sub("", output)))
     lines = [line for line in stripped if line and not PROGRESS.match(line)]
     errors = (
         at for error in ERRORS for at, line in enumerate(lines) if error.search(line) and not SUMMARY.search(line)
     )
     first = next(errors, -QUOTED_LINES)
     return " | ".join(lines[first:][:QUOTED_LINES]) or "it printed nothing"
+
+
+def _of_failed_step(output: str) -> list[str]:
+    """Return what the failed step of BuildKit has printed, or else its error. Return all lines of other output."""
+    failures = FAILED_STEP.findall(output)
+    if not failures:
+        return output.splitlines()
+    step, error = failures[-1]
+    return re.findall(rf"^{step} \d+\.\d+ (.*\S.*)", output, re.MULTILINE) or [error]

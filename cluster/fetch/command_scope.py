@@ -41,6 +41,12 @@ def stop_builds() -> None:
         stop()
 
 
+def command_pid() -> int:
+    """Return the pid of the current command, also in its workers."""
+    label = os.environ.get(VARIABLE)
+    return os.getpid() if label is None else int(label.split("-")[1])
+
+
 def command_folder() -> Path | None:
     """Return the folder of the current command; None outside `one_command`."""
     from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
@@ -51,7 +57,7 @@ def command_folder() -> Path | None:
     folder = _folder(label)
     with contextlib.suppress(FileExistsError):
         folder.mkdir(mode=0o700)
-        manifest = RunManifest(label, ProcessIdentity.of(int(label.split("-")[1])))
+        manifest = RunManifest(label, ProcessIdentity.of(command_pid()))
         manifest.record("folder", path=str(folder))
         (folder / "manifest").symlink_to(manifest.path)
     return folder

@@ -47,15 +47,16 @@ def from_image(name: str, member: str) -> Path:
         return find_member(once(folder, fill, doing=f"copying {program} out of the image {name}"), program, name)
 
 
-def pulled_image(client: Any, name: str) -> Any:
-    """Return what the engine knows about an image; pull it if it is missing."""
+def pulled_image(client: Any, name: str, platform: str | None = None) -> Any:
+    """Return what the engine knows about an image; pull it if it is missing, by default for the nodes' processor."""
     with contextlib.suppress(docker.errors.NotFound):
         return client.api.inspect_image(name)
     if mirror_setting() is not None:
         reason = f"the engine does not have it, and capsize pulls no image while {MIRROR} is set"
-        raise FetchError(f"the image {name}", reason, f"; run `docker pull {name}` first")
+        flag = f"--platform {platform} " if platform else ""
+        raise FetchError(f"the image {name}", reason, f"; run `docker pull {flag}{name}` first")
     with announced(f"pulling the image {name}, this time only"):
-        pull(client, name, f"linux/{nodes_platform().arch}")
+        pull(client, name, platform or f"linux/{nodes_platform().arch}")
     return client.api.inspect_image(name)
 
 

@@ -16,7 +16,7 @@ from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.backends.docker_node import DockerNode
 from capsize.cluster.containers.archives import overlaps
-from capsize.cluster.containers.compose import containers_of
+from capsize.cluster.containers.compose import UNSET_VARIABLES, containers_of
 from capsize.cluster.containers.container import Container, read_container
 from capsize.cluster.containers.facts import (
     COMPOSE,
@@ -24,6 +24,7 @@ from capsize.cluster.containers.facts import (
     find_named,
     jobs_of,
     label,
+    name_of,
     service_of,
     short_name,
     with_image,
@@ -51,6 +52,7 @@ class CopiedSystem(ContainedSystem):
 
     _not_started: tuple[str, ...] = ()
     """The project's services that are neither nodes nor jobs."""
+    _unset_variables: Sequence[str] = ()
     _mounts: MountCopies | None = None
 
     def _read_containers(self) -> tuple[list[Container], list[Container]]:
@@ -59,7 +61,7 @@ class CopiedSystem(ContainedSystem):
             nodes = {name: _existing(self._engine.api, name) for name in self.description["containers"]}
             project = _with_siblings(self._engine.api, list(nodes.values()))
         else:
-            project = containers_of(composed)
+            project, self._unset_variables = containers_of(composed), composed.get(UNSET_VARIABLES, ())
             nodes = {name: _named(name, project) for name in self.description["containers"]}
         if "jobs" not in self.description:
             found = jobs_of(list(nodes.values()), project, awaited_only=composed is None)
@@ -76,7 +78,7 @@ class CopiedSystem(ContainedSystem):
 
         def read(name: str, facts: Facts) -> Container:
             if composed is None:
-                self._inspect(Image(facts["Image"]))
+                self._inspect(_image_of_existing(self._engine, facts))
                 return read_container(name, facts, ContainerFiles(self._engine.api, facts["Name"].strip("/")))
             image = image_of_service(composed, service_of(facts))
             files = HostFiles(facts["Mounts"], self.folder)
@@ -89,6 +91,8 @@ class CopiedSystem(ContainedSystem):
         for container in self.containers:
             if not container.argv:
                 raise AdapterError(f"{self.name}: neither {container.name} nor its image has a command")
+        for name in self._unset_variables:
+            log.warning("the variable %s of the compose file is not set, so it is empty; export it or use .env", name)
         for what, names in self._by_difference(self._surprises).items():
             log.warning("%s: %s", ", ".join(names), what)
 
@@ -217,6 +221,17 @@ def _existing(api: Any, name: str) -> Facts:
         with contextlib.suppress(docker.errors.NotFound):
             return dict(api.inspect_container(called))
     raise AdapterError(f'there is no container {name}; `docker ps -a` lists all. For a service, add compose = "FILE"')
+
+
+def _image_of_existing(client: Any, facts: Facts) -> Image:
+    """Return a container's image. The container's own files are no substitute: they may hold a cluster's state."""
+    image = Image(facts["Image"])
+    if image.present(client) is None:
+        raise AdapterError(
+            f"the engine no longer has the image of {name_of(facts)}, as happens when {facts['Config']['Image']} is "
+            'built again; create the container again, or add compose = "FILE" to test the service'
+        )
+    return image
 
 
 def _with_siblings(api: Any, nodes: Sequence[Facts]) -> list[Facts]:

@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from capsize.cluster.agent.host import libc, read_text, use_private_mounts, write_text
 from capsize.cluster.agent.image.restarts import STARTED_AFTER_S, RestartPolicy
 from capsize.cluster.agent.image.root import PID_FILE, add_prepared, fill_volumes, mount_proc, mount_root, sync_tree
+from capsize.cluster.agent.image.signals import FOR_THE_SERVER, Signals
 from capsize.cluster.agent.image.user import User
 
 if TYPE_CHECKING:
@@ -34,8 +35,6 @@ if TYPE_CHECKING:
 CLONE_NEWUTS, CLONE_NEWPID = 0x04000000, 0x20000000
 PR_CAPBSET_DROP = 24
 AGENTS_CAPABILITIES = {"NET_ADMIN": 12, "SYS_PTRACE": 19, "SYS_ADMIN": 21}
-FOR_THE_SERVER = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
-"""These signals go to the whole process group, and only the server decides whether it ends."""
 CANNOT_START = 127
 
 
@@ -48,16 +47,14 @@ def main() -> None:
 
 
 def start(launch: dict[str, Any]) -> None:
-    received: set[int] = set()
-    for number in FOR_THE_SERVER:
-        signal.signal(number, lambda number, _: received.add(number))
+    signals = Signals(launch["stop_signal"])
     pass_on_clock(launch)
     policy, own_pids = RestartPolicy(**launch["restart"]), can_have_own_pids()
     while True:
         began = os.times().elapsed  # no clock fault changes it
-        code = run_server(launch, own_pids=own_pids)
+        code = run_server(launch, signals, own_pids=own_pids)
         ran_s = os.times().elapsed - began
-        if signal.SIGTERM in received:
+        if signals.must_stop:
             break
         if code == 0 and ran_s < STARTED_AFTER_S:
             print("capsize: a container ends with its command, so the server must stay in the foreground")
@@ -67,7 +64,7 @@ def start(launch: dict[str, Any]) -> None:
         with open(launch["exits"], "a") as exits:
             print(code, file=exits)
         select.select([], [], [], delay_s)  # libfaketime can break time.sleep
-        if signal.SIGTERM in received:
+        if signals.must_stop:
             break
         print(f"INFO capsize: the server ended with code {code}, and is restarted")
     if code < 0:
@@ -100,11 +97,12 @@ def update(launch: dict[str, Any]) -> None:
                 sync_tree(volume["source"])
 
 
-def run_server(launch: dict[str, Any], *, own_pids: bool) -> int:
+def run_server(launch: dict[str, Any], signals: Signals, *, own_pids: bool) -> int:
     """Run the server once; return its exit code, or the negative number of the signal that ended it."""
     mounted, mounting = os.pipe()
 
     def contained() -> None:
+        signals.enter_server()
         make_container(launch, own_pids=own_pids)
         os.close(mounting)
         if not launch["reaper"]:
@@ -112,7 +110,8 @@ def run_server(launch: dict[str, Any], *, own_pids: bool) -> int:
         code = wait_for(fork(lambda: become(launch, launch["argv"])))
         sys.exit(code if code >= 0 else 128 - code)
 
-    pid = fork(contained, own_pids=own_pids)
+    signals.server = None
+    signals.server = pid = fork(contained, own_pids=own_pids)
     os.close(mounting)
     os.read(mounted, 1)
     os.close(mounted)

@@ -107,7 +107,8 @@ def mount_tmpfs(options: str, target: str) -> None:
     os.makedirs(target, exist_ok=True)
     os.chmod(target, mode)  # for the next start
     subprocess.run(["mount", "-t", "tmpfs", "-o", f"noexec,nosuid,nodev,{options}", "tmpfs", target], check=True)
-    os.chmod(target, mode)
+    if not any(option.startswith("mode=") for option in options.split(",")):
+        os.chmod(target, mode)
 
 
 def within(root: str, path: str) -> str:

@@ -1,44 +1,17 @@
 """A description names an image or a Dockerfile."""
 
-import os
 import re
-import secrets
 import shutil
-import signal
 import subprocess
-import sys
 from pathlib import Path
 
-import docker
 import pytest
 from composing import ROOT, created, describe, edit, log_with, run_valid
 
 from capsize.api import run
 from capsize.cli import invoke
-from capsize.cluster.agent.polling import wait_until
-from capsize.cluster.fetch.command_scope import one_command
-from capsize.cluster.loading.find import make
-from capsize.errors import AdapterError
 
 pytestmark = [pytest.mark.slow, pytest.mark.long, pytest.mark.realtime, pytest.mark.docker]
-DOCKERFILE = 'dockerfile = "Dockerfile"'
-BOTH = pytest.mark.parametrize(
-    "toml", [DOCKERFILE, pytest.param('compose = "compose.yaml"', marks=pytest.mark.program("docker-compose"))]
-)
-BUILT = {"kv": {"build": ".", "image": "capsize-test/untouched", "command": "/kv"}}
-
-
-@pytest.fixture
-def folder(tmp_path, monkeypatch):
-    """The current folder. The images that are built from it are removed."""
-    folder = tmp_path / secrets.token_hex(6)
-    folder.mkdir()
-    monkeypatch.chdir(folder)
-    yield folder
-    api = docker.from_env().api
-    for image in api.images():
-        if folder.name in str((image["RepoTags"], image["Labels"])):
-            api.remove_image(image["Id"], force=True)
 
 
 def test_a_dockerfile_goes_from_init_to_a_verdict_with_shifted_clocks(folder):
@@ -129,47 +102,3 @@ def test_an_image_without_a_shell_gets_configs_init_and_an_upgrade(folder):
         cluster.switch(store, upgraded=True)
         cluster.restart(store)
         log_with(store, "release new\nrelease old\nn2 of 2")
-
-
-@BOTH
-def test_a_command_builds_once_and_the_next_one_sees_the_change(folder, toml):
-    def digests():
-        system = make(describe(folder, BUILT, toml), {})
-        system.prepare_images()
-        assert "glibc" in system.refuses("docker")["clock"]
-        return system.image_digests()
-
-    Path("Dockerfile").write_text("FROM scratch\nCOPY kv /\n")
-    Path("kv").write_text(f"bug {folder.name}")
-    before = digests()
-    with one_command():
-        assert digests() == before
-        edit("kv", "bug", "fix")
-        assert digests() == before
-    assert digests() != before
-    assert not docker.from_env().images.list(BUILT["kv"]["image"])
-
-
-@BOTH
-def test_a_failed_build_shows_the_error_of_its_step(folder, toml):
-    Path("Dockerfile").write_text("FROM debian:bookworm-slim\nRUN python3 -c 'import raft' || { seq 30; false; }\n")
-    with pytest.raises(AdapterError, match="No module named 'raft'"):
-        make(describe(folder, BUILT, toml), {}).prepare_images()
-
-
-@BOTH
-def test_nothing_is_left_after_ctrl_c_in_a_build(folder, toml, monkeypatch):
-    Path("Dockerfile").write_text(f"FROM debian:bookworm-slim\nLABEL test={folder.name}\nRUN sleep 200\n")
-    Path("tmp").mkdir()
-    monkeypatch.setenv("TMPDIR", str(folder / "tmp"))
-    monkeypatch.setenv("DOCKER_BUILDKIT", "0")  # its steps are visible
-    api, ours = docker.from_env().api, {"label": f"test={folder.name}"}
-    argv = [sys.executable, "-m", "capsize", "run", "--faults=none", "--system", describe(folder, BUILT, toml)]
-    with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True, process_group=0) as run:
-        is_building = wait_until(lambda: bool(api.containers(filters=ours)), 120, 0.2)
-        os.killpg(run.pid, signal.SIGINT)
-        output = run.communicate()[1]
-    assert is_building, output
-    assert (run.returncode, "Traceback" in output) == (255, False)
-    assert api.containers(all=True, filters=ours) == api.images(all=True, filters=ours) == []
-    assert not list(Path("tmp").iterdir())

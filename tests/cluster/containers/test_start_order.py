@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import subprocess
 from pathlib import Path
 
@@ -137,3 +138,23 @@ def test_a_restart_policy_covers_a_failed_start_but_no_endless_loop(tmp_path):
         for node in cluster.nodes:
             log_with(node, "is restarted")
         assert [cluster.system.stays_up(node) for node in cluster.nodes] == [True, False]
+
+
+@pytest.mark.parametrize("init", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_a_server_gets_its_own_stop_signal_and_the_mode_of_its_tmpfs(tmp_path, init):
+    traps = "trap 'echo TERM' TERM; trap 'echo HUP' HUP; trap 'echo USR1; exit' USR1"
+    script = f"{traps}; stat -c 'mode %a' /run; while :; do sleep 1 & wait; done"
+    server = {"command": ["sh", "-c", script], "stop_signal": "SIGUSR1", "tmpfs": ["/run:mode=1777"], "init": init}
+    with created(describe(tmp_path, {"kv": {**server, "restart": "always"}})) as cluster:
+        cluster.start()
+        (node,) = cluster.nodes
+        log_with(node, "mode 1777")
+        node.signal(signal.SIGHUP)
+        log_with(node, "HUP")
+        node.signal(signal.SIGTERM)
+        assert wait_until(lambda: not node.process().alive, 90, 0.2)
+        assert "TERM" not in log_with(node, "USR1")
+        cluster.restart(node)
+        log_with(node, "mode 1777", 2)
+        assert node.kill()
+        assert node.run(["sh", "-c", "grep -l 'while [:]' /proc/[0-9]*/cmdline"]).out == ""

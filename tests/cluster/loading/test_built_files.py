@@ -78,3 +78,16 @@ def test_an_error_on_stdout_is_shown_although_stderr_has_warnings(tmp_path):
 def test_the_first_error_of_a_compiler_is_found_among_warnings_and_summaries(error):
     before = "Compiling quick-error v1.2\nkv.c:2:1: warning: unused variable\n"
     assert first_error(f"{before}\x1b[91m{error}\n" + "error: aborting\n" * 20).startswith(error)
+
+
+@pytest.mark.parametrize(
+    ("step", "quoted"),
+    [
+        ("#7 0.21 make: *** No rule to make target 'kv'.  Stop.\n", "make: *** No rule to make target 'kv'.  Stop."),
+        ("", 'process "/bin/sh -c make" did not complete successfully: exit code: 2'),
+    ],
+)
+def test_only_the_failed_step_of_buildkit_is_quoted(step, quoted):
+    before = "#4 ERROR: no cache to import\n#6 0.10 checking for zlib... not found\n#6 DONE 0.2s\n#7 [3/3] RUN make\n"
+    failure = '#7 ERROR: process "/bin/sh -c make" did not complete successfully: exit code: 2\n'
+    assert first_error(before + step + failure + "   3 | >>> RUN make\n" * 9) == quoted

@@ -162,7 +162,7 @@ def test_a_copied_server_has_what_docker_gives_the_first_one(tmp_path: Path, dis
         "debian:bookworm-slim", ["-c", SAYS], entrypoint=["python3"], name=name, hostname="raft-1", user="backup:34",
         working_dir="/srv/made", environment={"LEVEL": "a=b", "SERVER_CONF": "/etc/server/b.conf"},
         group_add=["adm"], read_only=True,
-        tmpfs={"/run": "mode=1777"}, extra_hosts={"db.lab": "10.1.2.3"},
+        tmpfs={"/run": "size=1m"}, extra_hosts={"db.lab": "10.1.2.3"},
         ulimits=[docker.types.Ulimit(name="nofile", soft=300, hard=400)],
         volumes=[
             f"{tmp_path}/server.conf:/etc/server.conf", f"{tmp_path}/more:/etc/more:ro", f"{tmp_path}/state:/state",
