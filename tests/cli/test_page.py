@@ -8,6 +8,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from retry import expect_exit
 
 from capsize.cli import invoke
 from capsize.cli.commands import command_line
@@ -68,16 +69,37 @@ PAGES_THAT_RUN = (
 
 @pytest.mark.slow
 @pytest.mark.realtime
-@pytest.mark.parametrize(
-    "path", ["README.md", *(pytest.param(f"docs/{page}.md", marks=pytest.mark.long) for page in PAGES_THAT_RUN)]
-)
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("commands", [1, pytest.param(3, marks=pytest.mark.long)], ids=["run", "run, shrink, replay"])
+def test_the_commands_of_the_readme_give_the_verdicts_that_it_shows(
+    commands: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    shown = re.findall(r"^\$ capsize (.+)\n([A-Z]+) ", (ROOT / "README.md").read_text(), re.MULTILINE)
+    assert [line.split()[0] for line, _ in shown] == ["run", "shrink", "replay"]
+    bug, fix = re.search(r"```diff\n-(.*)\n\+(.*)", (ROOT / "docs" / "tutorial.md").read_text()).groups()
+    monkeypatch.chdir(shutil.copytree(ROOT / "examples" / "pebble", tmp_path / "pebble"))
+    for line, verdict in shown[:commands]:
+        words = shlex.split(line, comments=True)
+        if words[0] == "run":  # a busy machine can sleep through the one fault that fits into the time limit
+            words += ["--time-limit", "60", "--stop-at-anomaly"]
+        if words[0] == "replay":
+            Path("pebble.py").write_text(Path("pebble.py").read_text().replace(bug, fix))
+        code, (out, err) = invoke(words), capsys.readouterr()
+        expect_exit(code, 1 if verdict == "INVALID" else 0, out + err)
+        assert out.split()[0] == verdict, out
+        assert "stale-read" in out
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.realtime
+@pytest.mark.parametrize("path", [f"docs/{page}.md" for page in PAGES_THAT_RUN])
 def test_every_command_of_a_page_is_run_with_a_shorter_load(
     path: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     page = ROOT / path
     monkeypatch.chdir(tmp_path)
     monkeypatch.syspath_prepend(str(tmp_path))
-    shutil.copytree(ROOT / "examples" / "pebble", tmp_path, dirs_exist_ok=True)
     for name, text in FILES.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text(text)
@@ -93,4 +115,5 @@ def test_every_command_of_a_page_is_run_with_a_shorter_load(
             words += ["--backend", "local", "--nodes", "3", "--time-limit", "14" if long else "2"]
             words += ["--runs", "1"] if words[0] == "campaign" else []
         code = invoke(words if words[0] == "simulate" else [*words, "--quiet"])
-        assert code in (0, 1, 2), f"{line}: {capsys.readouterr().err}"
+        is_sound = "fsync=off" not in words  # so short a load may prove nothing, but it must raise no false alarm
+        assert code in ((0, 2) if is_sound else (1, 2)), f"{line}: {capsys.readouterr().err}"
