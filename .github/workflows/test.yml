@@ -11,13 +11,8 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v7
-      # .ci/run needs Debian, and root for mounts, loop devices and its own Docker engine.
-      # The checkout is the runner's: without safe.directory, git refuses it for root, and so `go build` fails in it.
-      - run: >-
-          docker run --rm --init --privileged -v /dev:/dev -v /var/lib/docker -v "$PWD:/capsize" -w /capsize
-          -v /usr/libexec/docker/cli-plugins/docker-compose:/usr/local/bin/docker-compose:ro debian:bookworm
-          sh -c 'apt-get update -qq && apt-get install -y -qq python3-venv gcc git procps >/dev/null &&
-          git config --system safe.directory /capsize && .ci/run'
+      - uses: mamba-org/setup-micromamba@v2
+      - run: .ci/in-debian
   test:
     strategy:
       fail-fast: false
@@ -39,4 +34,4 @@ jobs:
           tests/cluster/network/test_callers.py tests/cluster/backends/test_docker_relay.py'
       - if: failure()
         uses: actions/upload-artifact@v7
-        with: {name: "store-${{ matrix.os }}-${{ matrix.python }}", path: store}
+        with: {name: "store-${{ matrix.os }}-${{ matrix.python }}", path: "store\n!store/**/latest"}
