@@ -77,6 +77,7 @@ class FakeNode:
     """A node, its agent and all parts of the agent in one object."""
 
     role = None
+    wipes = 0
     assigned_ports = frozenset()
 
     def __init__(self, world: World, name: str) -> None:
