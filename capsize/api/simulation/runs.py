@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, nullcontext, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from itertools import islice
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,39 +22,28 @@ from capsize.api.arguments import (
 )
 from capsize.api.listener import Listener, called_by
 from capsize.api.result import Result
-from capsize.api.run_config import parse_faults, seed_or_random
 from capsize.api.simulation.coverage import DriverPerGroup, measuring, reset
+from capsize.api.simulation.request import REFERENCE, Request
 from capsize.api.simulation.results import Results
 from capsize.campaign.batches import group_size, in_groups
 from capsize.campaign.testbeds.fingerprint import why_gone
-from capsize.campaign.testbeds.legacy_trials import translate_legacy
-from capsize.campaign.testbeds.scripts import in_turn, load_scripts, names_file, playable_scripts, trials_of
 from capsize.campaign.testbeds.simulated import (
     DEPENDS_ON_IDS,
     SimulatedCore,
     close,
     show_driver_stderr,
-    simulated_testbed,
 )
-from capsize.campaign.trial import TRIAL, LegacyTrial, ScriptTrial, Trial, TrialResult, read_trial
+from capsize.campaign.trial import TRIAL, Trial, TrialResult, read_trial
 from capsize.campaign.workers import open_workers
-from capsize.cluster.loading.find import load
-from capsize.config import check_between, parse_options
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import CapsizeError, UsageError
 from capsize.history.store import link_latest, make_store, new_folder, read_json, store_errors
-from capsize.raft.mutants import UnknownMutant, find
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.simulator.coverage.summary import Coverage
-from capsize.simulator.nemesis import load as load_schedule
 from capsize.text.formatting import count
 
-REFERENCE = "raft"
-"""The value of `core` that stands for the reference Raft."""
 RUNS = "simulate"
 """The folder of the store for the runs."""
-MAX_RUNS = 1_000_000
-MAX_NODES = 15
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -114,97 +102,35 @@ def simulate(
 ) -> Simulation:
     """Run a Raft library in virtual time, like `capsize simulate`. `scripts="all"` plays all built-in scripts."""
     listener, workers = listener or Listener(), str(workers)
-    opt, mutant, ignore = pair_list(opt), name_list(mutant), name_list(ignore)
-    faults = None if faults is None else fault_list(faults)
-    schedule, trial, save_schedule = optional_path(schedule), optional_path(trial), optional_path(save_schedule)
-    report, store = optional_path(report), optional_path(store)
-    junit, summary = optional_path(junit), optional_path(summary)
-    for flag, number, most in (
-        ("--runs", runs, MAX_RUNS),
-        ("--nodes", nodes, MAX_NODES),
-        ("--operations", operations, None),
-    ):
-        if number is not None:
-            check_between(flag, number, 1, most)
-    if scripts and any(value is not None for value in (nodes, operations, faults, schedule, trial)):
-        raise UsageError("--scripts: cannot be combined with --nodes, --operations, --faults, --schedule or --trial")
-    if system and core != REFERENCE:
-        raise UsageError("--system: cannot be combined with --core")
-    if mutant and (system or core != REFERENCE):
-        raise UsageError("--mutant: works only with the reference Raft, without --core and --system")
-    if coverage is not None and core == REFERENCE:
-        raise UsageError("--coverage: needs --core with an instrumented driver (docs/how-to/simulate-a-library.md)")
-    if coverage is not None and "://" in workers:
-        raise UsageError("--coverage: works only with workers on this machine; give --workers a number")
-    try:
-        find(mutant)
-    except UnknownMutant as error:
-        raise UsageError(f"--mutant: {error}") from None
-    pairs = parse_options([*opt, f"mutant={','.join(mutant)}"] if mutant else opt)
+    request = Request(
+        runs=runs,
+        seed=seed,
+        nodes=nodes,
+        operations=operations,
+        core=core,
+        system=system,
+        opt=pair_list(opt),
+        faults=None if faults is None else fault_list(faults),
+        mutant=name_list(mutant),
+        schedule=optional_path(schedule),
+        trial=optional_path(trial),
+        scripts=scripts,
+    )
+    report, store, junit, summary = map(optional_path, (report, store, junit, summary))
+    _check_coverage(coverage, core, workers)
     with called_by(listener), measuring(core, coverage) as counters, ExitStack() as drivers:
-        drivers.callback(close, core)  # the next call may come after a change of the driver
-        listener.status("checking that the library is deterministic")
-        given: dict[str, Any] = {"nodes": nodes, "operations": operations}
-        given["faults"] = None if faults is None else parse_faults(faults)
-        testbed = _of_system(system, pairs, given) if system else simulated_testbed(core, fixed=pairs, **given)
-        drivers.callback(close, testbed.core)
-        if scripts:
-            listener.status("playing the scripts without faults")
-            trials = _of_scripts(scripts, testbed, seed, runs)
-        elif trial:
-            trials = [_read(trial, testbed, listener)]
-        else:
-            first = seed_or_random(seed)
-            trials = [testbed.generate(number) for number in range(first, first + (runs or 1))]
-        if schedule is not None:
-            trials = [_following(schedule, testbed, one) for one in trials]
-        if twice:
-            testbed = testbed.check_determinism(trials)
-        if testbed.depends_on_ids:
-            listener.log(f"note      {DEPENDS_ON_IDS}")
-        if save_schedule is not None:
-            with store_errors(save_schedule, "write the schedule"):
-                save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
-        if store is not None:  # a wrong path must not cost the results of all runs
-            make_store(store)
-            with store_errors(store, "make the folder"):
-                (store / RUNS).mkdir(parents=True, exist_ok=True)
-        results = Results(testbed.about, ignore, has_driver=testbed.core != REFERENCE)
+        testbed, trials = _start(request, drivers, listener, twice=twice)
+        _prepare_files(trials, optional_path(save_schedule), store)
+        results = Results(testbed.about, name_list(ignore), has_driver=testbed.core != REFERENCE)
         if counters is not None:
             listener.status("checking that the driver measures coverage")
             reset(counters)
-        _execute_trials(results, testbed, trials, workers, listener, trial, measured=counters is not None)
+        _execute_trials(results, testbed, trials, workers, listener, request.trial, measured=counters is not None)
         reached = None if counters is None else counters.take()
-
-        def repeating(one: Trial) -> str:
-            again: dict[str, Any] = {"--trial": trial} if trial else {"--seed": one.seed}
-            if scripts and isinstance(one, ScriptTrial):
-                again["--scripts"] = scripts if names_file(scripts) else one.script_name
-            again |= {"--nodes": nodes, "--operations": operations, "--faults": faults, "--schedule": schedule}
-            words = ["--system", system] if system else [] if core == REFERENCE else ["--core", core]
-            words += [str(word) for flag, value in again.items() if value is not None for word in (flag, value)]
-            quirk = one.options.get("options", {}).get("quirk") if testbed.hello.quirks and not trial else None
-            if quirk and "quirk" not in pairs:  # with further quirks, the seed may choose another one
-                words += ["--opt", f"quirk={quirk}"]
-            words += [
-                word
-                for flag, values in (("--opt", opt), ("--mutant", mutant))
-                for value in values
-                for word in (flag, value)
-            ]
-            return shlex.join(["capsize", "simulate", *words])
-
-        repeat = repeating(results.shown)
-        if report is not None:
-            listener.status("writing the report")
-            diagnosed = testbed.write_report(results.shown, report, repeat)
-            results.diagnosed = diagnosed if results.invalid else None
-        elif results.invalid and not results.interrupted:
-            listener.status("diagnosing the first invalid run")
-            with suppress(Interrupted, CapsizeError), interruptible():  # the results stand without a diagnosis
-                results.diagnosed = testbed.diagnose(results.shown, repeat)
+        repeat = request.command(testbed, results.shown)
+        _diagnose(results, testbed, repeat, report, listener)
         stored = _store_run(testbed, results.shown, store) if store is not None and results.invalid else None
-    cases, note = results.as_cases(repeating), "; ".join(results.notes)
+    cases, note = results.as_cases(partial(request.command, testbed)), "; ".join(results.notes)
     ci_output.deliver(cases, listener, title="capsize simulate", repeat=repeat, junit=junit, summary=summary, note=note)
     return Simulation(
         exit_code=results.exit_code,
@@ -218,6 +144,52 @@ def simulate(
         coverage=reached,
         is_exhaustive=bool(scripts) and (seed, runs, results.interrupted) == (None, None, None),
     )
+
+
+def _check_coverage(coverage: str | None, core: str, workers: str) -> None:
+    if coverage is not None and core == REFERENCE:
+        raise UsageError("--coverage: needs --core with an instrumented driver (docs/how-to/simulate-a-library.md)")
+    if coverage is not None and "://" in workers:
+        raise UsageError("--coverage: works only with workers on this machine; give --workers a number")
+
+
+def _start(
+    request: Request, drivers: ExitStack, listener: Listener, *, twice: bool
+) -> tuple[SimulatedCore, list[Trial]]:
+    """Start the driver, and return its testbed with the runs to make. `drivers` closes it."""
+    drivers.callback(close, request.core)  # the next call may come after a change of the driver
+    listener.status("checking that the library is deterministic")
+    testbed = request.testbed()
+    drivers.callback(close, testbed.core)
+    trials = request.trials(testbed, listener)
+    if twice:
+        testbed = testbed.check_determinism(trials)
+    if testbed.depends_on_ids:
+        listener.log(f"note      {DEPENDS_ON_IDS}")
+    return testbed, trials
+
+
+def _prepare_files(trials: Sequence[Trial], save_schedule: Path | None, store: Path | None) -> None:
+    """Write the last schedule and make the store. A wrong path must not cost the results of all runs."""
+    if save_schedule is not None:
+        with store_errors(save_schedule, "write the schedule"):
+            save_schedule.write_text(trials[-1].schedule.to_text(), encoding="utf-8")
+    if store is not None:
+        make_store(store)
+        with store_errors(store, "make the folder"):
+            (store / RUNS).mkdir(parents=True, exist_ok=True)
+
+
+def _diagnose(results: Results, testbed: SimulatedCore, repeat: str, report: Path | None, listener: Listener) -> None:
+    """Add the diagnosis of the first invalid run to `results`, and write the report if one is wanted."""
+    if report is not None:
+        listener.status("writing the report")
+        diagnosed = testbed.write_report(results.shown, report, repeat)
+        results.diagnosed = diagnosed if results.invalid else None
+    elif results.invalid and not results.interrupted:
+        listener.status("diagnosing the first invalid run")
+        with suppress(Interrupted, CapsizeError), interruptible():  # the results stand without a diagnosis
+            results.diagnosed = testbed.diagnose(results.shown, repeat)
 
 
 def _store_run(testbed: SimulatedCore, trial: Trial, store: Path) -> Path:
@@ -269,41 +241,3 @@ def _gone(path: Path, result: TrialResult, testbed: SimulatedCore) -> str | None
         return None
     why = why_gone(name, result, then, testbed.fingerprint())
     return None if why is None else f"{name} is {why}, at least from this run; `capsize replay` confirms a fix"
-
-
-def _of_system(system: str, pairs: Mapping[str, str], given: Mapping[str, Any]) -> SimulatedCore:
-    """Return the testbed for the system's library. Options that the system does not know are settings of the core."""
-    from capsize.campaign.testbeds.library import simulated_library
-
-    own = {name: value for name, value in pairs.items() if name in load(system).options}
-    return simulated_library(system, own, fixed={name: pairs[name] for name in pairs if name not in own}, **given)
-
-
-def _read(path: Path, testbed: SimulatedCore, listener: Listener) -> Trial:
-    """Return the trial in a file, with the settings that the user fixed."""
-    trial = read_trial(path)
-    if isinstance(trial, LegacyTrial):
-        trial, left_out = translate_legacy(trial)
-        missing = f", without {', '.join(left_out)}" if left_out else ""
-        listener.log(f"{path}: written by an earlier simulator; repeated as closely as possible{missing}")
-    return testbed.fixing(trial)
-
-
-def _of_scripts(words: str, testbed: SimulatedCore, seed: int | None, runs: int | None) -> list[Trial]:
-    """Return the runs of scripts, in turn: all, the first `runs`, or those from a seed on."""
-    scripts = playable_scripts(testbed, load_scripts(words))
-    if not scripts:
-        raise UsageError("--scripts: these scripts change the members, which the driver does not support")
-    if seed is None:
-        return list(islice(in_turn(trials_of(testbed, script) for script in scripts), runs))
-    seeds = range(seed, seed + (runs or 1))
-    chosen = ([trial for trial in trials_of(testbed, script) if trial.seed in seeds] for script in scripts)
-    trials: list[Trial] = list(islice(in_turn(chosen), runs))
-    if not trials:
-        raise UsageError(f"--seed: the scripts have no run {seed}")
-    return trials
-
-
-def _following(path: Path, testbed: SimulatedCore, trial: Trial) -> Trial:
-    names = [f"n{number}" for number in range(1, trial.options["nodes"] + 1)]
-    return replace(trial, schedule=load_schedule(path, names, testbed.hello.failpoints))

@@ -10,6 +10,7 @@ from typing import Any
 import click
 
 from capsize.api.simulation import runs
+from capsize.api.simulation.request import MAX_NODES, MAX_RUNS, REFERENCE
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.text.formatting import terminal_line
@@ -22,7 +23,7 @@ REPORT = Path("report.html")
 @click.command("simulate")
 @click.option(
     "--runs",
-    type=options.Number(int, 1, runs.MAX_RUNS),
+    type=options.Number(int, 1, MAX_RUNS),
     show_default="1; with --scripts, all",
     help="Number of runs, each with its own seed.",
 )
@@ -34,7 +35,7 @@ REPORT = Path("report.html")
     help="Seed of the first run; the others count up from it.",
 )
 @click.option(
-    "--nodes", "-n", type=options.Number(int, 1, runs.MAX_NODES), show_default="generated", help="Number of nodes."
+    "--nodes", "-n", type=options.Number(int, 1, MAX_NODES), show_default="generated", help="Number of nodes."
 )
 @click.option(
     "--operations",
@@ -45,7 +46,7 @@ REPORT = Path("report.html")
 @click.option(
     "--core",
     metavar="COMMAND",
-    default=runs.REFERENCE,
+    default=REFERENCE,
     show_default="the reference Raft",
     help="Command that starts the driver of your Raft library (docs/how-to/simulate-a-library.md).",
 )
