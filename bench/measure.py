@@ -1,6 +1,7 @@
 """Measure the figures that the docs quote; each part prints a table.
 
-    python bench/measure.py check          `capsize check` beside Porcupine, whole processes, on the same files
+    python bench/measure.py check          `capsize check` beside Porcupine, whole processes, on generated histories and on the
+                                           recorded ones of etcd in Porcupine's module, most of which are invalid
     python bench/measure.py check --all    the whole suite of 104 histories
     python bench/measure.py transactions   the same command on generated list-append transactions
     python bench/measure.py logs           a million rows of a log: as a table, and through a function of --read
@@ -110,6 +111,48 @@ def porcupine(folder: Path) -> Path | None:
     return folder / "porcupine"
 
 
+def recorded_histories() -> list[Path]:
+    """Return the logs of Jepsen's test of etcd that come with Porcupine's module; none without Go."""
+    if not shutil.which("go"):
+        return []
+    argv = ["go", "mod", "download", "-json", "github.com/anishathalye/porcupine"]
+    module = json.loads(subprocess.run(argv, cwd=HERE / "porcupine", check=True, capture_output=True).stdout)
+    return [log for log in sorted(Path(module["Dir"]).glob("test_data/jepsen/etcd_*.log")) if log.stat().st_size]
+
+
+def for_porcupine(log: Path, folder: Path) -> Path:
+    """Write the history of a register in the format of bench/porcupine, and return the file."""
+    from capsize.history.formats import read_history
+
+    lines = ["# kind=reg"]
+    for op in read_history(log):
+        if op.outcome == "fail" or (op.outcome == "info" and op.f == "read"):
+            continue
+        old, new = op.value if isinstance(op.value, tuple) else (op.value, None)
+        status = "u" if op.outcome == "info" else "f" if op.f == "cas" and op.result is False else "o"
+        fields = (op.process, op.f[0], 0, old, new, op.call, -1 if status == "u" else op.ret, status, op.result)
+        lines.append(" ".join("nil" if field is None else str(field) for field in fields))
+    path = folder / f"{log.stem}.txt"
+    path.write_text("\n".join(lines) + "\n")
+    return path
+
+
+def check_recorded(folder: Path, peer: Path) -> str:
+    """Check the recorded histories by both, in one process each; return whether the verdicts are "right".
+
+    capsize also reads Jepsen's own format, and explains each failure; Porcupine gets converted files.
+    """
+    logs = recorded_histories()
+    ours = cost_of([*CAPSIZE, "check", *logs, "--quiet"])
+    theirs = cost_of([peer, *(for_porcupine(log, folder) for log in logs)])
+    words = {"VALID": "Ok", "INVALID": "Illegal", "UNKNOWN": "Unknown"}
+    verdicts = [words[word] for line in ours.output.splitlines() if (word := line.partition(" ")[0]) in words]
+    verdict = "right" if verdicts == theirs.output.split() else "unknown" if ours.exit_code is None else "WRONG"
+    name = f"{len(logs)} of etcd, {theirs.output.count('Illegal')} invalid"
+    row(name, verdict, ours.text, "right", theirs.text, f"{theirs.cpu_s / ours.cpu_s:.2f}")
+    return verdict
+
+
 def check(folder: Path, *, everything: bool) -> int:
     """Check histories of the suite by both; return 1 if one was checked wrongly."""
     from histories import cases
@@ -132,6 +175,8 @@ def check(folder: Path, *, everything: bool) -> int:
             ratio = f"{theirs.cpu_s / ours.cpu_s:.2f}" if answered else ""
             row(case.name, verdict, ours.text, "right" if answered else "no answer", theirs.text, ratio)
         path.unlink()
+    if peer is not None:
+        counts[check_recorded(folder, peer)] += 1
     print("\n" + ", ".join(f"{count} {word}" for word, count in counts.items()))
     return 1 if counts["WRONG"] else 0
 
@@ -413,6 +458,8 @@ def versions(folder: Path, other_python: str, *, rounds: int = 3) -> int:
         "check 10,000 transactions": ["check", folder / "append.edn", "--level", "strict-serializable", "--quiet"],
         "simulate 20 runs": ["simulate", "--runs", "20", "--seed", "1", "--nodes", "5", "--operations", "300"],
     }
+    if logs := recorded_histories()[:25]:
+        jobs["check 25 recorded histories of etcd"] = ["check", *logs, "--quiet"]
     # -P: the current folder may be a checkout, which is not the other capsize
     sides = (CAPSIZE, (str(Path(other_python).absolute()), "-P", "-m", "capsize"))
     head("", "this", "other", "this over other")

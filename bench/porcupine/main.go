@@ -1,4 +1,4 @@
-// Judges one history of bench/histories.py with Porcupine; prints Ok, Illegal or Unknown.
+// Judges histories in the format of bench/histories.py with Porcupine; prints Ok, Illegal or Unknown for each.
 package main
 
 import (
@@ -59,10 +59,17 @@ func number(word string) int64 {
 }
 
 func main() {
-	file, err := os.Open(os.Args[1])
+	for _, path := range os.Args[1:] {
+		check(path)
+	}
+}
+
+func check(path string) {
+	file, err := os.Open(path)
 	if err != nil {
 		panic(err)
 	}
+	defer file.Close()
 	initial := "nil"
 	var history []porcupine.Operation
 	lines := bufio.NewScanner(file)
