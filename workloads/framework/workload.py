@@ -17,6 +17,7 @@ from capsize.cluster.client import Client, GuardedClient
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, Outcome, Value
 from capsize.seed import stream
+from capsize.workloads.framework.kept_keys import KeptKeys
 from capsize.workloads.framework.on_map import OnMap
 
 if TYPE_CHECKING:
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
     from capsize.checker.survival.rules import QueryRule
     from capsize.cluster.node import Node
     from capsize.cluster.system import System
-    from capsize.workloads.framework.kept_keys import KeptKeys
 
 LIVE_KEYS = 4
 ROLES_FROM = 3
@@ -229,7 +229,7 @@ class Workload(ABC):
         while True:
             first = count // per_thread * LIVE_KEYS
             key = rng.choice(range(first, first + LIVE_KEYS))
-            if self.kept_keys is not None:
+            if isinstance(self.kept_keys, KeptKeys):  # a subclass may use the name for something else
                 key = self.kept_keys.replace(key, first, thread, count)
             yield rng, key, count * self.threads + thread + 1
             count += 1
