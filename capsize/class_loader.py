@@ -89,7 +89,17 @@ def load_object(path: str, *, flag: str, what: str, here: bool = True) -> object
 def file_of(name: str) -> Path | None:
     """Return the file of `file.py:Class`; None for any other name."""
     file = name.rpartition(":")[0]
-    return Path(file).expanduser() if file.lower().endswith(".py") else None
+    if not file.lower().endswith(".py") or _is_submodule(file):
+        return None
+    return Path(file).expanduser()
+
+
+def _is_submodule(name: str) -> bool:
+    """Return whether `pkg.py` is no file, but the module `py` of a package. Nothing is imported."""
+    if os.path.isfile(name) or not all(map(str.isidentifier, name.split("."))):  # noqa: PTH113 (a long name)
+        return False
+    paths = (os.path.join(folder, *name.split(".")) for folder in ("", *sys.path))  # noqa: PTH118
+    return any(os.path.isfile(path + end) for path in paths for end in (".py", "/__init__.py"))  # noqa: PTH113
 
 
 def relocate(name: str, folder: Path, start: Path | None = None) -> str:

@@ -80,13 +80,14 @@ def run_build(
     folder: Path,
     env: Mapping[str, str] | None = None,
     clean_up: Callable[[str], None] | None = None,
+    stdin: int = subprocess.DEVNULL,
 ) -> None:
     """Run a build in `folder`; raises AdapterError with its own error.
 
     `clean_up` gets the output of a build that failed or was interrupted.
     """
     with tempfile.TemporaryFile() as file, announced(f"running {what}", after_s=1.0):
-        process = subprocess.Popen(argv, cwd=folder, env=env, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
+        process = subprocess.Popen(argv, cwd=folder, env=env, stdin=stdin, stdout=file, stderr=file)
 
         def stop() -> None:
             if process.poll() is None:

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import os
+import select
 import shutil
+import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -26,7 +29,7 @@ def build_files(line: str, folder: Path, files: Sequence[Path], client: Sequence
             last.read_text() != line and not (files and built_client.read_text() == _named(client, folder))
         ):
             last.write_text("")
-            run_build("`build`", ["/bin/sh", "-c", line], folder)
+            run_build("`build`", ["/bin/sh", "-c", line], folder, stdin=_piped_input())
             last.write_text(line)
             if is_first:
                 shutil.rmtree(kept, ignore_errors=True)
@@ -38,12 +41,26 @@ def build_files(line: str, folder: Path, files: Sequence[Path], client: Sequence
     return [copy if copy.exists() else path for path, copy in zip(files, copies, strict=True)]
 
 
+def _piped_input() -> int:
+    """Return capsize's stdin if input waits there, as after `echo y |`. Otherwise a question would hang unseen."""
+    with contextlib.suppress(OSError, ValueError):
+        if not os.isatty(0) and select.select([0], [], [], 0)[0]:
+            return 0
+    return subprocess.DEVNULL
+
+
 def _copy(source: Path, target: Path) -> None:
     target.parent.mkdir()
     if source.is_dir():
-        shutil.copytree(source, target, symlinks=True)
-    else:
+        shutil.copytree(source, target, symlinks=True, ignore=_special_files)
+    elif source.is_file():
         shutil.copy2(source, target)
+
+
+def _special_files(folder: str, names: Sequence[str]) -> list[str]:
+    """Return the sockets, pipes and devices among these files: they cannot be copied."""
+    paths = (Path(folder, name) for name in names)
+    return [path.name for path in paths if not (path.is_symlink() or path.is_dir() or path.is_file())]
 
 
 def _named(command: Sequence[str], folder: Path) -> str:

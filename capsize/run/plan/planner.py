@@ -227,14 +227,14 @@ def prepare_system(system: System, backend: Backend) -> None:
         system.provenance.require_fit(backend.platform)
 
 
-def explain_impossible(name: str, plan: RunPlan, backend: Backend) -> str:
+def explain_impossible(name: str, plan: RunPlan, backend: Backend, *, is_default: bool = False) -> str:
     """Return why a fault is impossible here, in any of its variants; "" if it is possible."""
     kinds = choose((name,))
     steps = tuple(step_of(kinds[0], Random(nth), nth, 0.0, 1.0, fault) for nth, fault in enumerate(kinds[0].examples()))
     schedule = aim_schedule(Schedule(steps, 0), kinds, plan.system)
     try:
         _validate(replace(plan, schedule=schedule))
-        requirements.check_backend(plan.config, plan.system, schedule, backend)
+        requirements.check_backend(plan.config, plan.system, schedule, backend, is_default=is_default)
     except (Refused, UsageError) as error:  # UsageError: this system does not have the failpoint
         return str(error).removeprefix("--faults: ")
     return ""
@@ -304,7 +304,7 @@ def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
     if kind.is_outage and (reason := explain_no_outage(plan.config, plan.system)):
         return f"{name}: {reason}"
     is_unfair = all(reasons) and name not in UPGRADES  # the user asked for them with --then
-    return f"{name}: {reasons[0]}" if is_unfair else explain_impossible(name, plan, backend)
+    return f"{name}: {reasons[0]}" if is_unfair else explain_impossible(name, plan, backend, is_default=True)
 
 
 def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:

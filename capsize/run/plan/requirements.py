@@ -118,14 +118,20 @@ def check_clocks(schedule: Schedule) -> None:
         )
 
 
-def check_backend(config: RunConfig, system: System, schedule: Schedule, backend: Backend) -> None:
-    """Raise Refused for the first fault that is impossible on this backend, or for this system on it."""
+def check_backend(
+    config: RunConfig, system: System, schedule: Schedule, backend: Backend, *, is_default: bool = False
+) -> None:
+    """Raise Refused for the first fault that is impossible on this backend, or for this system on it.
+
+    `fail-fsync` loses data as a power loss does, but cuts no power. So `refuses` bars it only as a default fault.
+    """
     able, refused = backend.capabilities(), system.refuses(backend.name)
     for step in schedule.steps:
         for need in sorted(step.fault.needs - able):
             why = backend.why_not(need).removeprefix(f"{backend.name}: ")
             raise Refused(f"--faults: {step.kind} needs {need}, which {backend.name} cannot do here: {why}")
-        for need in sorted(step.fault.needs & refused.keys()):
+        tolerated = {"power"} if step.fault.word == "fail-fsync" and not is_default else set[str]()
+        for need in sorted((step.fault.needs - tolerated) & refused.keys()):
             raise Refused(
                 f"--faults: {step.kind} needs {need}, which {config.system} does not have on {backend.name}: "
                 f"{refused[need]}"

@@ -1,5 +1,7 @@
 """`build` runs once for each command and setting, and its failure shows the compiler's error."""
 
+import os
+import socket
 import subprocess
 import sys
 
@@ -91,3 +93,24 @@ def test_only_the_failed_step_of_buildkit_is_quoted(step, quoted):
     before = "#4 ERROR: no cache to import\n#6 0.10 checking for zlib... not found\n#6 DONE 0.2s\n#7 [3/3] RUN make\n"
     failure = '#7 ERROR: process "/bin/sh -c make" did not complete successfully: exit code: 2\n'
     assert first_error(before + step + failure + "   3 | >>> RUN make\n" * 9) == quoted
+
+
+def test_a_folder_of_files_may_have_a_socket_and_a_pipe(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)  # the path of a socket must be short
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app" / "server").write_text("a")
+    os.mkfifo("app/pipe")
+    with socket.socket(socket.AF_UNIX) as listener:
+        listener.bind("app/dev.sock")
+    system = prepared(describe(tmp_path, build="true", files='["app"]'))
+    assert [path.name for path in system._files[0].iterdir()] == ["server"]
+
+
+@pytest.mark.parametrize("piped", [b"y\n", b""])
+def test_a_build_gets_piped_input_but_never_waits_for_it(tmp_path, piped):
+    path = describe(tmp_path, build="read answer; echo $answer >server")
+    program = f"from capsize.adapter import from_toml; from_toml({path!r})().prepare()"
+    with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE, bufsize=0) as process:
+        process.stdin.write(piped)
+        assert process.wait(120) == 0
+    assert (tmp_path / "server").read_bytes() == (piped or b"\n")

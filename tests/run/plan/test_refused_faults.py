@@ -1,0 +1,20 @@
+"""What an adapter's `refuses` rules out."""
+
+import pytest
+from fake_cluster import World, cluster_of
+
+from capsize.config import RunConfig
+from capsize.errors import Refused
+from capsize.run.plan.planner import check_backend, explain_left_out, plan_run
+
+
+def test_a_system_that_refuses_power_gets_a_failing_fsync_only_by_name():
+    def planned(fault):
+        plan = plan_run(RunConfig(seed=1, system="fake_cluster:FakeSystem", faults=(fault,)))
+        plan.system.refuses = lambda backend: {"power": "no battery"}
+        return plan, cluster_of(World(), plan.system, ("processes", "disks", "power", "fuse")).backend
+
+    check_backend(*planned("fail-fsync"))
+    assert "no battery" in explain_left_out("fail-fsync", *planned("fail-fsync"))
+    with pytest.raises(Refused, match="no battery"):
+        check_backend(*planned("power-loss"))
