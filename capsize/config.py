@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, is_dataclass
 from typing import Any, TypeVar
 
-from capsize.credentials import masked, note_credentials
+from capsize.credentials import masked, note_credentials, refuse_masked
 from capsize.errors import StoreError, UsageError, no_such
 
 T = TypeVar("T")
@@ -532,5 +532,6 @@ def parse_options(pairs: Iterable[str], *, flag: str = "--opt") -> dict[str, str
         if key in options:
             raise UsageError(f"{flag}: {key} is given twice ({options[key]} and {value})")
         options[key] = value
+    refuse_masked(options)
     note_credentials(options.values())
     return options

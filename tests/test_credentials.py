@@ -23,7 +23,7 @@ def test_only_the_credentials_of_options_are_masked(monkeypatch):
     monkeypatch.setattr(credentials, "_noted", {})
     credentials.note_credentials(["version=https://me:hunter2@example.invalid/a?sig=abc"])
     text = "https://me:hunter2@example.invalid/a?sig=abc, read amqp://a:b@example.invalid"
-    assert credentials.masked(text) == "https://example.invalid/a?sig=, read amqp://a:b@example.invalid"
+    assert credentials.masked(text) == "https://***@example.invalid/a?sig=***, read amqp://a:b@example.invalid"
 
 
 @pytest.mark.slow
@@ -45,5 +45,5 @@ def test_a_password_is_in_no_file_and_no_output(command, tmp_path):
     assert done.returncode in (0, 2), done.stderr
     assert "hunter2" not in done.stdout + done.stderr
     files = {path: path.read_bytes() for path in (tmp_path / "store").rglob("*") if path.is_file()}
-    assert any(b"https://example.invalid/server" in content for content in files.values())
+    assert any(b"https://***@example.invalid/server" in content for content in files.values())
     assert [path for path, content in files.items() if b"hunter2" in content] == []

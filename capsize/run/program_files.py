@@ -6,6 +6,7 @@ import contextlib
 import glob
 import os
 import re
+import shlex
 import shutil
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
@@ -13,6 +14,7 @@ from pathlib import Path
 
 from capsize.errors import StoreError
 from capsize.history import store
+from capsize.run.source_files import compiled_sources
 
 CLASS_PATH = ("-cp", "-classpath", "--class-path")
 ON_CLASS_PATH = frozenset({".class", ".jar", ".clj", ".properties", ".conf", ".yaml", ".yml"})
@@ -27,27 +29,71 @@ INTERPRETER = re.compile(
 """These programs belong to the machine. An upgrade of one of them does not change the user's program."""
 BY_PRODUCTS = frozenset({"__pycache__", ".git", ".pytest_cache", ".mypy_cache", ".ruff_cache"})
 MAX_SCRIPT_BYTES = 1 << 20
+SHELLS = frozenset({"sh", "bash", "dash", "zsh"})
+REDIRECTION = re.compile(r"&?[<>]+&?")
+HASH_COMMENT = r"(?:^|(?<=\s))#(?![!{]).*"
+SLASH_COMMENT = r"(?:^|(?<=\s))(?://.*|/\*(?s:.*?)\*/)"
+COMMENTS = {
+    **dict.fromkeys((".js", ".mjs", ".cjs", ".ts", ".php"), SLASH_COMMENT),
+    ".py": HASH_COMMENT + r'|^[ \t]*"""(?s:.*?)"""',
+    ".lua": r"--.*",
+    ".clj": r";.*",
+}
+"""By the suffix of a script; all others have `HASH_COMMENT`."""
 
 
-def files_of_command(argv: Sequence[str], folder: Path) -> set[Path]:
-    """Return the files that a command names if it starts in `folder`, with their modules and Java's class path."""
+def files_of_command(argv: Sequence[str], folder: Path, *, as_in_0_7: bool = False) -> set[Path]:
+    """Return the files that a command names if it starts in `folder`, with their modules, sources and class path.
+
+    Release 0.7 looked neither into `sh -c` nor for sources, and took the words of comments for names of modules.
+    """
     while list(argv[:2]) == ["sh", "-c"] and len(argv) > 4:  # `sh -c SCRIPT NAME …` wraps the real command
         argv = argv[4:]
-    files: set[Path] = set()
+    files = set[Path]() if as_in_0_7 else compiled_sources(argv, folder) | _files_of_shell_script(argv, folder)
     for before, word in pairwise(["", *argv]):
         if before in CLASS_PATH:
             files.update(_class_path(word, folder))
         elif before == "-m":
-            files.update(_modules(folder, word.split(".")))
+            files.update(_modules(folder, word.split("."), as_in_0_7))
         elif Path(word).name == "java" and {*CLASS_PATH, "-jar"}.isdisjoint(argv):
             files.update(_class_path(".", folder))
         elif _is_interpreter(word):
             continue
         elif os.path.isfile(folder / word):  # noqa: PTH113 (`Path.is_file` raises for a long name)
-            files.update(with_modules(folder / word))
+            files.update(with_modules(folder / word, as_in_0_7=as_in_0_7))
         elif not before and (program := shutil.which(word)):
             files.add(Path(program))
     return files
+
+
+def _files_of_shell_script(argv: Sequence[str], folder: Path) -> set[Path]:
+    """Return the files of the commands in `sh -c SCRIPT`, without the tools of the machine that it calls."""
+    scripts = (
+        script
+        for shell, flags, script in zip(argv, argv[1:], argv[2:], strict=False)
+        if Path(shell).name in SHELLS and re.fullmatch(r"-[a-z]*c[a-z]*", flags)
+    )
+    files: set[Path] = set()
+    for command in _commands(next(scripts, "")):
+        if command[0] == "cd":
+            folder = folder.joinpath(*command[1:2])
+        else:
+            files |= files_of_command(["env", *command], folder)  # only a first word is looked up on the PATH
+    return files
+
+
+def _commands(script: str) -> list[list[str]]:
+    """Return the simple commands of a shell script, without the files of redirections."""
+    commands: list[list[str]] = [[]]
+    with contextlib.suppress(ValueError):  # a quote is not closed
+        words = shlex.shlex(script.replace("\\\n", "").replace("\n", "\n;"), posix=True, punctuation_chars=True)
+        words.whitespace_split = True
+        for before, word in pairwise(["", *words]):
+            if word and not word.strip(";&|()"):
+                commands.append([])
+            elif not REDIRECTION.fullmatch(before) and not REDIRECTION.fullmatch(word):
+                commands[-1].append(word)
+    return list(filter(None, commands))
 
 
 def _is_interpreter(word: str) -> bool:
@@ -63,12 +109,12 @@ def _class_path(paths: str, folder: Path) -> Iterator[Path]:
             yield from (file for file in files_below(folder / name) if file.suffix in ON_CLASS_PATH)
 
 
-def with_modules(file: Path) -> set[Path]:
+def with_modules(file: Path, *, as_in_0_7: bool = False) -> set[Path]:
     """Return the file and, if it is a script, the modules beside or below it that it may import."""
-    return {file, *_modules(file.parent, _words_of_script(file))}
+    return {file, *_modules(file.parent, _words_of_script(file, as_in_0_7), as_in_0_7)}
 
 
-def _modules(folder: Path, words: Iterable[str]) -> set[Path]:
+def _modules(folder: Path, words: Iterable[str], with_comments: bool) -> set[Path]:
     """Return the scripts below `folder` that the words name, and those that these scripts name in turn.
 
     Matching names instead of parsing imports works for every language, and for imports that are made at run time.
@@ -84,17 +130,19 @@ def _modules(folder: Path, words: Iterable[str]) -> set[Path]:
         for path in named:
             if path.suffix in SCRIPTS:
                 modules.add(path)
-                names |= _words_of_script(path)
+                names |= _words_of_script(path, with_comments)
             elif not path.is_symlink():
                 entries += _entries(path)
     return modules
 
 
-def _words_of_script(file: Path) -> set[str]:
+def _words_of_script(file: Path, with_comments: bool) -> set[str]:
     with contextlib.suppress(OSError), file.open("rb") as stream:
         content = stream.read(MAX_SCRIPT_BYTES)
         if file.suffix in SCRIPTS or content.startswith(b"#!"):
             text = content.decode(errors="replace")
+            if not with_comments:
+                text = re.sub(COMMENTS.get(file.suffix, HASH_COMMENT), "", text, flags=re.MULTILINE)
             return {*re.findall(r"\w+", text), *re.findall(r"[\w-]+", text)}
     return set()
 

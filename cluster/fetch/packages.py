@@ -17,7 +17,7 @@ from capsize.cluster.fetch.debian import from_debian, installed_from_debian, lib
 from capsize.cluster.fetch.downloads import ChecksumError, download, file_name, is_url, without_secrets
 from capsize.cluster.fetch.platforms import Platform, nodes_platform, this_machine
 from capsize.cluster.fetch.unpacking import is_archive, unpack_file
-from capsize.credentials import without_credentials
+from capsize.credentials import is_masked, without_credentials
 from capsize.errors import AdapterError
 
 __all__ = [
@@ -125,7 +125,7 @@ def needs_download(place: str) -> bool:
 
 
 def _cache_name(url: str) -> str:
-    url = without_credentials(url)  # as stored runs have it, so that a replay finds the download
+    url = without_credentials(url)  # stored runs lack them, and a replay must find the download
     return f"url/{file_name(url)}-{hashlib.sha256(url.encode()).hexdigest()[:12]}"
 
 
@@ -135,6 +135,7 @@ def _fill_from_url(url: str, member: str, work: Path) -> None:
     checksum = re.fullmatch(r"sha256=([0-9a-f]{64})", fragment, re.IGNORECASE)
     if fragment and checksum is None:
         raise AdapterError(f"{shown}: cannot check #{fragment}; expected #sha256= and 64 hexadecimal digits")
+    url = without_credentials(url) if is_masked(url) else url  # the server may not need them
     file = download(url, work, sha256=checksum[1] if checksum else None)
     if is_archive(file):
         unpack_file(file, work)

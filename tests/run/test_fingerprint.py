@@ -9,10 +9,20 @@ from types import SimpleNamespace
 
 import pytest
 
+from capsize.campaign.finding.confirmation import Replay
+from capsize.campaign.finding.file import Finding
+from capsize.campaign.finding.replay_output import sentences_of
+from capsize.campaign.finding.scenario import SimulatedScenario
 from capsize.cluster.loading.find import make
 from capsize.cluster.network import attach
 from capsize.cluster.node import Command
-from capsize.run.fingerprint import digest_of, fingerprint_of_cluster
+from capsize.run.fingerprint import (
+    covers_no_file,
+    digest_of,
+    fingerprint_of_cluster,
+    fingerprint_of_command,
+    is_same_program,
+)
 from capsize.run.program_files import files_of_command
 
 
@@ -56,6 +66,10 @@ def write(tmp_path, monkeypatch):
         ("node main.js", {"main.js": "require('./lib/raft-log')", "lib/raft-log.js": ""}),
         ("./start data", {"start": "#!/bin/sh\nexec ruby main.rb", "main.rb": ""}),
         ("./node " + "x" * 5000, {"node": "a server, not the interpreter"}),
+        ("python3 main.py", {"main.py": '''"""See test_bugs."""\nimport raft  # test_bugs''', "raft.py": ""}),
+        ("node main.js", {"main.js": "/* test_bugs\n*/ require('./raft') // test_bugs", "raft.js": ""}),
+        ("sh -c './driver --x 2>junit.xml'", {"driver": ""}),
+        ("bash -ec 'sleep 1; cd bin && exec python3 main.py >> ../junit.xml 2>&1'", {"bin/main.py": ""}),
         ("java Driver", {"Driver.class": "", "raft/Log.class": ""}),
         ("java -cp 'lib/*:.' Driver", {"lib/raft.jar": "", "Driver.class": "", "raft.properties": ""}),
     ],
@@ -64,6 +78,48 @@ def write(tmp_path, monkeypatch):
 def test_a_command_has_the_files_of_its_program_and_no_others(write, command, program):
     write(program | dict.fromkeys(["README.md", "test_bugs.py", "junit.xml", "data/wal", "findings/bug.json"], "raft"))
     assert set(map(str, files_of_command(shlex.split(command), Path()))) == set(program)
+
+
+GO = {
+    "go.mod": "module example/raft\nreplace other/wal => ./wal",
+    "cmd/main.go": 'import (\n\t"fmt"\n\tl "example/raft/log"\n)',
+    "log/log.go": 'import "other/wal"',
+    "wal/wal.go": "",
+}
+RUST = {"Cargo.toml": 'log = { path = "log" }', "src/main.rs": "", "log/Cargo.toml": "", "log/src/a/b.rs": ""}
+
+
+@pytest.mark.parametrize(
+    ("command", "program"),
+    [
+        ("go run -tags x ./cmd --flag", GO),
+        ("go run example/raft/cmd", GO),
+        ("go -C cmd run .", GO),
+        ("sh -c 'cd cmd && go run main.go'", GO),
+        ("cargo run -q --release -- x", RUST),
+    ],
+)
+def test_a_command_that_compiles_has_its_sources_and_no_others(write, tmp_path, command, program):
+    write(program | dict.fromkeys(["cmd/main_test.go", "plot/plot.go", "target/debug/out.rs"], ""))
+    files = files_of_command(shlex.split(command), Path())
+    assert {str(file.resolve().relative_to(tmp_path.resolve())) for file in files} == set(program)
+
+
+def test_an_unchanged_program_is_that_of_a_finding_of_release_0_7(write):
+    write({"driver": "#!/bin/sh\n# see plot", "plot.py": ""})
+    direct, wrapped = fingerprint_of_command("./driver"), fingerprint_of_command("sh -c './driver --x'")
+    assert is_same_program(digest_of([Path("driver"), Path("plot.py")]), direct)
+    assert is_same_program(digest_of([]), wrapped)
+    write({"plot.py": "edited"})
+    assert is_same_program(direct, fingerprint_of_command("./driver"))
+    write({"driver": "fixed"})
+    assert not is_same_program(wrapped, fingerprint_of_command("sh -c './driver --x'"))
+    assert not covers_no_file(wrapped)
+
+
+def test_a_replay_says_that_the_fingerprint_covers_no_file(write):
+    finding = Finding("crashed", SimulatedScenario(None), Path(), fingerprint_of_command("python3 -c pass"))
+    assert "no file" in sentences_of(Replay(finding, runs=1))[1]
 
 
 def test_the_shell_that_runs_init_does_not_hide_the_server():

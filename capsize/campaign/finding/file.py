@@ -14,16 +14,20 @@ from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.project_folder import in_project
 from capsize.campaign.finding.rate import MAX_TRIES, Tally
 from capsize.campaign.finding.scenario import RealScenario, Scenario, SimulatedScenario
+from capsize.credentials import is_masked, masked
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.versions import check_version
+from capsize.run.fingerprint import SEPARATOR
 
 FILE = "finding.json"
 MARK = "finding"
 """The value of the key `capsize`. It tells findings from the other JSON files of a folder."""
 VERSION = 2
 """Readers of version 1 compute another fingerprint, and let one simulated run confirm a fix."""
+VERSION_AFTER_0_7 = 3
+"""With a masked option, or a fingerprint of other files. Readers of version 2 would take the program for changed."""
 MIN_FRESH_SEEDS = 24
 """Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
 UNMEASURED_FRESH_SEEDS = 59
@@ -114,9 +118,11 @@ class Finding:
     def to_json(self, folder: Path) -> dict[str, Any]:
         """Return the content of its file in `folder`."""
         directory, scenario = self.scenario.anchored(self.directory)
+        lacks_credentials = any(is_masked(masked(str(value))) for value in scenario.settings.values())
+        is_newer = lacks_credentials or SEPARATOR in (self.fingerprint or "")
         data = {
             "capsize": MARK,
-            "version": VERSION,
+            "version": VERSION_AFTER_0_7 if is_newer else VERSION,
             "anomaly": self.anomaly,
             "came_back": self.tally.came_back,
             "tries": self.tally.tries,

@@ -23,6 +23,7 @@ from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.stored_run import StoredRun
+from capsize.run.fingerprint import is_same_program
 
 
 def are_related(name: str, other: str) -> bool:
@@ -108,7 +109,7 @@ class Outcome:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
         if fingerprint is None or self.fingerprint is None:
             return False
-        return fingerprint not in (self.fingerprint, self.legacy_fingerprint)
+        return not is_same_program(fingerprint, self.fingerprint, self.legacy_fingerprint)
 
     @property
     def came_back(self) -> bool:

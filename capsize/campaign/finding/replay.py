@@ -20,6 +20,7 @@ from capsize.campaign.finding.time_limit import time_limit
 from capsize.campaign.testbeds.simulated import close_drivers
 from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import Workers, in_order
+from capsize.credentials import note_credentials, refuse_masked
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly, Interruption
 
@@ -29,7 +30,16 @@ USUAL_S = 600.0
 
 
 def with_changes(finding: Finding, system: str | None, options: Mapping[str, str], backend: str | None) -> Finding:
-    """Return the finding with what the user names in its place. The user's paths start at the working directory."""
+    """Return the finding with what the user names in its place. The user's paths start at the working directory.
+
+    Raises UsageError if an option still lacks its credentials.
+    """
+    note_credentials(options.values())
+    refuse_masked({**finding.scenario.settings, **options})
+    return _with_changes(finding, system, options, backend)
+
+
+def _with_changes(finding: Finding, system: str | None, options: Mapping[str, str], backend: str | None) -> Finding:
     if system is not None or "bin" in options:
         finding = replace(finding, scenario=finding.scenario.moved(finding.directory, Path.cwd()), directory=Path.cwd())
     with finding.in_directory():
@@ -57,7 +67,7 @@ def replay_finding(
     with store.store_errors(root / RUNS, "make the folder"):
         (root / RUNS).mkdir(exist_ok=True)
     close_drivers()  # a running driver may have older code, or be that of another folder
-    with_old_settings = with_changes(finding, system, {}, backend)
+    with_old_settings = _with_changes(finding, system, {}, backend)
     finding = with_changes(finding, system, options or {}, backend)
     with (
         finding.in_directory(),

@@ -14,6 +14,7 @@ from capsize.history import store
 from capsize.history.verdict import Axis, Finding, Verdict, validity_name
 from capsize.report.ci_result import Result
 from capsize.report.stored_run import StoredRun
+from capsize.run.fingerprint import covers_no_file
 from capsize.text.formatting import count, terminal_line
 
 
@@ -55,6 +56,8 @@ def _strength(replay: Replay) -> str:
             reason = "the same program showed the bug in an earlier replay"
         elif finding.fingerprint is None:
             reason = "the finding does not record its program"
+        elif covers_no_file(finding.fingerprint):
+            reason = "the finding covers no file of its program, because the command names none"
         return f"{reason}; if capsize missed your fix, pass --changed (in Python, changed=True)"
     cost = str(cost_sentence(finding))
     if replay.ended_by is None:

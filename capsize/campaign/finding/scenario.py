@@ -20,7 +20,8 @@ from capsize.campaign.trial import TRIAL, Trial
 from capsize.campaign.workers import Workers, open_workers
 from capsize.class_loader import file_of, relocate, same_class
 from capsize.cluster.loading.find import load, make
-from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between, parse_options
+from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between
+from capsize.credentials import is_stored_as
 from capsize.history.versions import check_version
 from capsize.nemesis.schedule import DAY_S, Schedule, parse
 from capsize.run.plan.upgrade import option_value
@@ -92,9 +93,17 @@ class RealScenario:
 
     def has_settings(self, options: Mapping[str, str]) -> bool:
         """Return whether the options change nothing, also where they only spell out a default."""
-        system = make(self.config.system, self.config.options)
-        known = {name: self.config.options.get(name) or option_value(system, name) for name in options}
-        return known == options
+        stored = self.config.options
+        same = {name: value for name, value in options.items() if is_stored_as(value, stored.get(name))}
+        system = make(self.config.system, {**stored, **same})
+        return all(
+            name in same or (stored.get(name) or option_value(system, name)) == options[name] for name in options
+        )
+
+    @property
+    def settings(self) -> Mapping[str, Any]:
+        """The values of --opt."""
+        return self.config.options
 
     def anchored(self, directory: Path) -> tuple[Path, RealScenario]:
         """Return the folder to run in, and the scenario with paths from there. Its paths now start at `directory`.
@@ -166,8 +175,8 @@ class SimulatedScenario:
         flags = dict(pairwise(argv))
         if "--system" not in flags:
             return cls(trial, flags.get("--core", WORD))
-        options = parse_options(value for flag, value in pairwise(argv) if flag == "--opt")
-        return cls(trial, system=flags["--system"], options=options)
+        pairs = (value.partition("=") for flag, value in pairwise(argv) if flag == "--opt")
+        return cls(trial, system=flags["--system"], options={name: value for name, _, value in pairs})
 
     def testbed(self, root: Path, name: str) -> SimulatedCore:
         """Return the testbed, with its driver started. It stores no runs."""
@@ -191,7 +200,15 @@ class SimulatedScenario:
 
     def has_settings(self, options: Mapping[str, str]) -> bool:
         """Return whether the options change nothing."""
-        return self.changed(None, options) == self
+        stored = self.settings
+        others = {name: value for name, value in options.items() if not is_stored_as(value, stored.get(name))}
+        same = self.changed(None, {name: options[name] for name in options if name not in others})
+        return same.changed(None, others) == same
+
+    @property
+    def settings(self) -> Mapping[str, Any]:
+        """The values of --opt: those of the core, and those of the system."""
+        return {**self.trial.options.get("options", {}), **(self.options or {})}
 
     def anchored(self, directory: Path) -> tuple[Path, SimulatedScenario]:
         """Return the folder to run in, and the scenario with paths from there."""

@@ -29,6 +29,7 @@ from capsize.campaign.shrink.search import Search
 from capsize.campaign.shrink.tries import PlannedTry, Purpose, Try, TryLog, tally_of
 from capsize.campaign.trial import TRIAL, TrialResult
 from capsize.checker.liveness.stall import LEFT_BEHIND, STALLS
+from capsize.credentials import unmasked_data
 from capsize.errors import CapsizeError
 from capsize.history import store
 from capsize.report.stored_run import StoredRun
@@ -194,7 +195,7 @@ class HuntFinding:
     def _update_finding(self) -> None:
         """Let `finding` follow the smallest run and the tries. Tries of a fixed program do not replace a rate."""
         try:
-            finding = finding_of_run(self.run(self.best), self.name)
+            finding = _with_credentials(finding_of_run(self.run(self.best), self.name))
         except CapsizeError:
             return
         if not isinstance(finding.scenario, RealScenario):
@@ -239,10 +240,10 @@ class HuntFinding:
     @classmethod
     def read(cls, folder: Path) -> HuntFinding:
         """Return the finding that `write` left."""
-        data: Mapping[str, Any] = store.read_json(folder / FILE)
+        data: Mapping[str, Any] = unmasked_data(store.read_json(folder / FILE))
         finding = None
         with contextlib.suppress(CapsizeError):  # its run is not in the store
-            finding = read_finding(folder)
+            finding = _with_credentials(read_finding(folder))
         return cls(
             folder,
             first=TrialResult.from_json(data["first"]),
@@ -258,3 +259,10 @@ class HuntFinding:
             gone=data.get("gone") or None,
             has_unconfirmed_fix=data.get("unconfirmed_fix", False),
         )
+
+
+def _with_credentials(finding: Finding) -> Finding:
+    """Return a stored finding with the credentials that the options of this hunt have."""
+    stored = finding.scenario.settings
+    given = {name: value for name, value in unmasked_data(dict(stored)).items() if value != stored[name]}
+    return replace(finding, scenario=finding.scenario.changed(None, given)) if given else finding

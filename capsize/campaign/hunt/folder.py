@@ -25,7 +25,7 @@ from capsize.campaign.hunt.state import VERSION, HuntState
 from capsize.campaign.testbeds.testbed import SCHEDULES
 from capsize.campaign.trial import TrialResult
 from capsize.cluster.backends.run_manifest import ProcessIdentity
-from capsize.credentials import masked
+from capsize.credentials import masked, unmasked, unmasked_data, without_credentials
 from capsize.errors import StoreError
 from capsize.history import store
 
@@ -53,6 +53,7 @@ class HuntFolder:
         """
         path = self.path / HUNT
         stored = store.read_json(path) if path.exists() else {}
+        stored = unmasked_data(stored)
         if "seed" not in stored:  # the folder was only claimed
             return None
         return replace(HuntState.from_json(new.to_json() | stored), argv=new.argv, owner=new.owner)
@@ -142,7 +143,7 @@ class HuntFolder:
         if not path.exists():
             return []
         with store.store_errors(path, "read"):
-            return path.read_text(encoding="utf-8").splitlines()
+            return unmasked(path.read_text(encoding="utf-8")).splitlines()
 
 
 def claim_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: float, runs: int | None) -> Path:
@@ -175,7 +176,7 @@ def _locked(folder: Path) -> Generator[None, None, None]:
 
 def choose_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: float, runs: int | None) -> Path:
     """Return the folder of the unfinished hunt with the same options, or of a new one. Skips hunts that are running."""
-    asked = json.loads(json.dumps(asked))
+    asked = _comparable(asked)
     for number in range(1, 1000):
         folder = root / (name if number == 1 else f"{name}-{number}")
         if not (folder / HUNT).exists():
@@ -186,9 +187,18 @@ def choose_folder(root: Path, name: str, asked: Mapping[str, Any], seconds: floa
         owner = ProcessIdentity.parse(str(stored.get("owner", "")))
         busy = owner is not None and owner.alive()
         ended = stored["seconds"] >= seconds or (runs is not None and stored["runs"] >= runs)
-        if stored["asked"] == asked and not busy and not ended:
+        if _comparable(stored["asked"]) == asked and not busy and not ended:
             return folder
     raise StoreError(f"{root}: there are already a thousand hunts named {name}; choose another --name")
+
+
+def _comparable(asked: Any) -> Any:
+    """Return the options of a hunt without credentials, of which each release has stored another part."""
+    if isinstance(asked, Mapping):
+        return {name: _comparable(value) for name, value in asked.items()}
+    if isinstance(asked, list | tuple):
+        return list(map(_comparable, asked))
+    return without_credentials(asked) if isinstance(asked, str) else asked
 
 
 def _as_lines(results: Iterable[TrialResult]) -> str:

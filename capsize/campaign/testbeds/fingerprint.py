@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import digest
-from capsize.run.fingerprint import fingerprint_of_command
+from capsize.run.fingerprint import fingerprint_of_command, is_same_program
 from capsize.run.legacy_fingerprint import legacy_fingerprint_of_command
 
 Fingerprint = Mapping[str, str]
@@ -24,7 +24,7 @@ def fingerprint_of(command: str) -> Fingerprint:
 
 def has_other_driver(then: Fingerprint, now: Fingerprint) -> bool:
     """Return whether the driver has changed since the stored fingerprint `then`."""
-    return then.get("driver") not in (now.get("driver"), now.get("legacy_driver"))
+    return not is_same_program(then.get("driver"), now.get("driver"), now.get("legacy_driver"))
 
 
 def why_gone(name: str, result: TrialResult, then: Fingerprint, now: Fingerprint) -> str | None:

@@ -23,6 +23,7 @@ from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.cluster.loading.find import load, make
+from capsize.credentials import refuse_masked
 from capsize.errors import UsageError
 from capsize.history import store as files
 from capsize.run.interrupts import interruptible
@@ -59,6 +60,7 @@ def bisect(
     scenario = finding.scenario
     if not isinstance(scenario, RealScenario):
         raise UsageError(f"{path}: this finding is from the simulator, which has no versions")
+    refuse_masked(scenario.settings, advice="write the whole URL into a copy of the finding")
     config, memory = scenario.config, root / RUNS / MEMORY
     stored = files.read_json(memory) if memory.exists() else {}
     about = json.dumps([scenario.to_json(), option], sort_keys=True)

@@ -6,7 +6,7 @@ import json
 import shlex
 import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -31,6 +31,8 @@ from capsize.campaign.shrink.destination import Destination
 from capsize.campaign.shrink.session import Shrinking
 from capsize.cli import options
 from capsize.cli.progress import Progress
+from capsize.config import parse_options
+from capsize.credentials import is_masked, masked
 from capsize.errors import UsageError
 from capsize.history import store as files
 from capsize.text.formatting import terminal_line
@@ -51,6 +53,9 @@ SHRUNK_SCHEDULE = "schedule-shrunk.json"
 )
 @click.option("--for", "seconds", type=options.DURATION, default="10m", help="The longest time to search.")
 @click.option("--system", show_default=False, help="The system of the run, if it is no longer at its path.")
+@click.option(
+    "--opt", multiple=True, metavar="KEY=VALUE", help="Pass an option again whose credentials were not stored."
+)
 @click.option("--backend", show_default=False, help="Run on this backend instead of that of the run.")
 @options.workers
 @options.store
@@ -62,6 +67,7 @@ def shrink(
     wanted: str | None,
     seconds: float,
     system: str | None,
+    opt: Sequence[str],
     backend: str | None,
     workers: str,
     store: Path,
@@ -79,7 +85,7 @@ def shrink(
     file = None if out is None else Path(out)
     if out is not None and (out.endswith("/") or Path(out).is_dir()):
         file = Path(out, f"{finding.anomaly}.json")
-    finding = with_changes(finding, system, {}, backend)
+    finding = with_changes(finding, system, parse_options(opt), backend)
     shrunk = shrink_and_print(folder, finding, store, seconds, workers, out=file, as_json=as_json, quiet=quiet)
     return 0 if shrunk.has_reproduced else 2
 
@@ -143,12 +149,19 @@ def _as_text(session: Shrinking, original: Finding) -> str:
     rows += [("note", note) for note in _notes(session, original)]
     evidence = files.shown(session.evidence)
     rows += [("report", str(evidence / files.REPORT)), ("issue", str(evidence / files.ISSUE))]
-    rows.append(("next", shlex.join(["capsize", "replay", out])) if session.has_reproduced else ("saved", out))
+    rows.append(("next", _replay_command(finding, out)) if session.has_reproduced else ("saved", out))
     answer = rate_sentence(finding)
     if not session.has_reproduced and (session.kept_earlier or finding.exact):
         answer = f"{finding.anomaly} did not reproduce this time"
     headline = f"{'SHRUNK' if session.has_reproduced else 'UNKNOWN':<8} {answer}"
     return "\n".join(map(terminal_line, [headline, *(f"  {label:<6}  {text}" for label, text in rows)]))
+
+
+def _replay_command(finding: Finding, path: str) -> str:
+    """Return the command that replays a finding, with the options whose credentials its file lacks."""
+    stored = {name: masked(str(value)) for name, value in finding.scenario.settings.items()}
+    again = [f"{name}={value}" for name, value in stored.items() if is_masked(value) and name != "version"]
+    return shlex.join(["capsize", "replay", path, *(word for option in again for word in ("--opt", option))])
 
 
 def _notes(session: Shrinking, original: Finding) -> Iterator[str]:
@@ -173,7 +186,7 @@ def _as_data(session: Shrinking, original: Finding, took_s: float) -> dict[str, 
         repeat = replace(scenario.config, schedule=schedule).command()
     else:
         steps, limit_s = scenario.trial.schedule.steps, scenario.trial.options.get("time_limit_s", 0.0)
-        repeat = shlex.join(["capsize", "replay", out])
+        repeat = _replay_command(finding, out)
     return {
         "anomaly": finding.anomaly,
         "finding": out,

@@ -1,0 +1,89 @@
+"""An option whose credentials are not stored is asked for again, and is then the same option."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from capsize import credentials
+from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.hunt.folder import choose_folder
+from capsize.campaign.testbeds.simulated import close_drivers
+from capsize.cli import invoke
+from capsize.config import RunConfig
+from capsize.nemesis.schedule import Schedule
+
+URL = "db://hunter2@local"
+PRIMARY = (Path(__file__).parents[2] / "fakes" / "primary_core.py").read_text()
+SMALL = ["--core", "python3 core.py", "--opt", f"mistake={URL}", "--faults", "none", "--nodes", "1", "--workers", "1"]
+
+
+@pytest.fixture
+def capsize(tmp_path, monkeypatch):
+    """Run a command as a new process would. The driver has its bug only with the whole URL."""
+    monkeypatch.chdir(tmp_path)
+    source = PRIMARY.replace('["", "no-sync", "clock", "panic", "exit"]', '[""]')
+    Path("core.py").write_text(
+        source.replace("return [[], old]", f"return [[], -7 if self.mistake == {URL!r} else old]")
+    )
+
+    def capsize(*words):
+        monkeypatch.setattr(credentials, "_noted", {})
+        monkeypatch.setattr(credentials, "_whole", {})
+        return invoke(list(words))
+
+    yield capsize
+    close_drivers()
+    assert [path for path in tmp_path.rglob("*.json*") if "hunter2" in path.read_text()] == []
+
+
+@pytest.mark.slow
+def test_shrink_and_replay_ask_for_the_option(capsize, capsys):
+    assert capsize("simulate", *SMALL, "--operations", "40", "--seed", "1", "--store", "store") == 1
+    shrink = ["shrink", "store/latest", "--out", "f.json", "--workers", "1"]
+    assert capsize(*shrink) == capsize("simulate", *SMALL[:2], "--trial", "store/latest/trial.json") == 254
+    assert capsize(*shrink, "--opt", f"mistake={URL}") == 0
+    assert json.loads(Path("f.json").read_text())["version"] == 3
+    capsys.readouterr()
+    assert capsize("replay", "f.json") == 254
+    assert "--opt mistake=" in capsys.readouterr().err
+    for stored in ("db://***@local", "db://local"):  # release 0.7 left no mask
+        Path("f.json").write_text(Path("f.json").read_text().replace("db://***@local", stored))
+        assert capsize("replay", "f.json", "--opt", f"mistake={URL}", "--json") == 1
+        assert json.loads(capsys.readouterr().out)["findings"][0]["changed"] is False
+
+
+@pytest.mark.slow
+@pytest.mark.long
+def test_a_hunt_continues_and_keeps_its_finding(capsize):
+    for runs in ("1", "2"):  # a hunt is busy as long as its process lives
+        argv = [sys.executable, "-m", "capsize", "hunt", *SMALL, "--seed", "1", "--runs", runs, "--name", "h"]
+        assert subprocess.run(argv, timeout=280).returncode == 1
+    assert not Path("store/h-2").exists()
+    findings = [json.loads(path.read_text()) for path in Path("store/h/findings").glob("*/finding.json")]
+    assert findings
+    assert [finding["name"] for finding in findings if finding["gone"] or finding.get("unconfirmed_fix")] == []
+
+
+@pytest.mark.parametrize("stored", [URL, "db://local", "db://***@local"])
+def test_a_hunt_of_any_release_continues(tmp_path, stored):
+    (tmp_path / "h").mkdir()
+    (tmp_path / "h" / "hunt.json").write_text(json.dumps({"seconds": 0, "runs": 0, "asked": {"opt": [f"a={stored}"]}}))
+    assert choose_folder(tmp_path, "h", {"opt": (f"a={URL}",)}, 60, None).name == "h"
+    assert choose_folder(tmp_path, "h", {"opt": ("a=db://hunter2@other",)}, 60, None).name == "h-2"
+
+
+@pytest.mark.parametrize(
+    ("stored", "is_same"), [("db://***@local", True), ("db://***@other", False), ("db://b@local", False)]
+)
+def test_only_the_credentials_of_a_real_finding_may_be_added(tmp_path, stored, is_same):
+    path = tmp_path / "system.toml"
+    path.write_text('name = "kv"\n[node]\ncommand = ["true"]\n[client]\ncommand = ["true"]\n[options]\ndb = ""\n')
+    scenario = RealScenario(RunConfig(seed=1, system=str(path), options={"db": stored}), Schedule((), 1))
+    assert scenario.has_settings({"db": URL}) is is_same
+
+
+def test_a_download_needs_no_credentials_and_stars_in_a_password_are_no_mask():
+    credentials.refuse_masked({"version": "https://***@example.invalid/a.tgz", "db": "db://me:a***b@local"})
