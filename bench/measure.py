@@ -1,7 +1,7 @@
 """Measure the figures that the docs quote; each part prints a table.
 
-    python bench/measure.py check          `capsize check` beside Porcupine, whole processes, on generated histories and on the
-                                           recorded ones of etcd in Porcupine's module, most of which are invalid
+    python bench/measure.py check          `capsize check` beside Porcupine, whole processes, on generated histories
+                                           and on recorded ones of etcd, most of which are invalid
     python bench/measure.py check --all    the whole suite of 104 histories
     python bench/measure.py transactions   the same command on generated list-append transactions
     python bench/measure.py logs           a million rows of a log: as a table, and through a function of --read
