@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from capsize.credentials import masked
+from capsize.text.progress_lines import warning
 
 if TYPE_CHECKING:
     from capsize.api.listener import Listener
@@ -85,4 +86,4 @@ def _write(listener: Listener, path: Path, text: str, flag: str, *, append: bool
             file.write(masked(text))
     except OSError as error:
         why = error.strerror or type(error).__name__
-        listener.log(f"warning   {flag}: {path} was not written: {why}")
+        listener.log(warning(f"{flag}: {path} was not written: {why}"))

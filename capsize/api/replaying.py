@@ -19,6 +19,7 @@ from capsize.config import parse_options
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store as files
 from capsize.history.verdict import most_severe_code
+from capsize.text.progress_lines import warning
 
 if TYPE_CHECKING:
     from capsize.campaign.finding.confirmation import Replay
@@ -147,7 +148,7 @@ def _replay_each(
             if len(paths) == 1:
                 raise
             errors[path] = str(error)
-            listener.log(f"warning   {path} could not run: {error}")
+            listener.log(warning(f"{path} could not run: {error}"))
             continue
         if isinstance(listener, ReplayListener):
             listener.replayed(path, done, is_only_one=len(paths) == 1)

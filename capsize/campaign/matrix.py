@@ -40,6 +40,7 @@ from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.runner import Finished, run
 from capsize.text.formatting import terminal_line
+from capsize.text.progress_lines import WarningLine, left_out_line, warning
 from capsize.workloads.framework.loading import default_workload
 
 logger = logging.getLogger(__name__)
@@ -217,7 +218,7 @@ def execute(
                     listener.log(PARALLEL_NOTE)
                 with suppress(StoreError):
                     for sentence in tried[config.system].add_faults(folder):
-                        listener.log(f"{'left out' if config.has_default_faults else 'warning':<9} {sentence}")
+                        listener.log(left_out_line(sentence) if config.has_default_faults else warning(sentence))
             yield replace(outcome, page=file.add(outcome))
 
 
@@ -231,7 +232,7 @@ def _without_futile_faults(config: RunConfig, tried: Tried) -> RunConfig:
 
 class _OnlyWarnings:
     def log(self, text: str) -> None:
-        if text.startswith("warning"):
+        if isinstance(text, WarningLine):
             with suppress(OSError):
                 sys.stderr.write(f"{terminal_line(text)}\n")
 

@@ -28,6 +28,7 @@ from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.session import READY_S
 from capsize.run.teardown import remove_cluster
+from capsize.text.progress_lines import left_out_line
 from capsize.workloads import Workload
 from capsize.workloads.framework import loading
 
@@ -78,7 +79,7 @@ def find_unusable(
 def describe(unusable: Mapping[str, str]) -> list[str]:
     """Return one line of progress for each reason."""
     return [
-        f"left out  {', '.join(name for name in unusable if unusable[name] == reason)}: {reason}"
+        left_out_line(f"{', '.join(name for name in unusable if unusable[name] == reason)}: {reason}")
         for reason in dict.fromkeys(unusable.values())
     ]
 

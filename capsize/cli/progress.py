@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Self
 from capsize.api.listener import Listener
 from capsize.cli.streams import adapters_print_to_stderr
 from capsize.text.formatting import terminal_line
+from capsize.text.progress_lines import SharedLine, WarningLine
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -123,13 +124,13 @@ class Progress(Listener):
 
     def log(self, text: str) -> None:
         """Print a line. Lines about the backend, which all runs of a campaign share, are printed once."""
-        text = terminal_line(text)
-        if self._quiet and not text.startswith("warning"):
+        if self._quiet and not isinstance(text, WarningLine):
             return
-        if text.startswith(("backend", "left out")):
+        if isinstance(text, SharedLine):
             if text in self._backend_lines:
                 return
             self._backend_lines.add(text)
+        text = terminal_line(text)
         if self._live is not None:
             self._live.console.print(text, markup=False, highlight=False, soft_wrap=True)
         else:

@@ -18,6 +18,7 @@ from capsize.run.results import proves_stall
 from capsize.run.session import ClusterSession
 from capsize.run.stacks import collect_at_end
 from capsize.run.teardown import compare_replicas, detect_starvation, recover, unreachable
+from capsize.text.progress_lines import warning
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +114,7 @@ class Ending:
             dead=lambda: probes.nodes if last.is_hopeless() else last.dead(),
         )
         if left:
-            session.log(f"warning   {left} final reads got no answer")
+            session.log(warning(f"{left} final reads got no answer"))
             if not self._interrupted.is_set():
                 detect_starvation(self._cluster, self._recorder)
         self._serves = self._recorder.outcomes["ok"] > answered or not keys
@@ -192,7 +193,7 @@ class Ending:
         if not self._interrupted.by and self._has_proved_stall():
             collect_at_end(self._cluster, session.record)
         for problem in session.record.collect(session.plan, self._cluster):
-            session.log(f"warning   {problem}")
+            session.log(warning(problem))
         library_ended.result()
 
     def _has_proved_stall(self) -> bool:

@@ -11,6 +11,7 @@ from capsize.checker.liveness.stall import STALLS
 from capsize.errors import in_words
 from capsize.history import store
 from capsize.history.verdict import Axis, Verdict
+from capsize.text.progress_lines import warning
 from capsize.workloads import Workload
 
 logger = logging.getLogger(__name__)
@@ -79,5 +80,5 @@ def write_reports(folder: Path, log: Callable[[str], object]) -> Path | None:
             page = write_html(folder)
     except Exception as error:
         logger.exception("the report was not written")
-        log(f"warning   {store.REPORT} was not written: {in_words(error)}")
+        log(warning(f"{store.REPORT} was not written: {in_words(error)}"))
     return page

@@ -22,6 +22,7 @@ from capsize.run.record import RunRecord
 from capsize.run.results import write_reports
 from capsize.run.session import ClusterSession
 from capsize.text.formatting import count
+from capsize.text.progress_lines import warning
 
 POLL_S = 0.1
 FIRST_WRITE_S = 10.0
@@ -186,8 +187,8 @@ def _follow_schedule(session: ClusterSession) -> None:
         session.quiesce()
         if early_stop is not None:
             early_stop.stop()
-            if warning := early_stop.warning():
-                session.log(f"warning   {warning}")
+            if problem := early_stop.warning():
+                session.log(warning(problem))
         if "stopped" in session.record.metadata:  # a cluster that the bug has broken could take minutes more
             ending_s = ENDING_S + session.plan.system.election_s + workload.settles_s
             session.end_within(ending_s, f"{ending_s:g} s after its first anomaly")

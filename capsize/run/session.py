@@ -59,6 +59,7 @@ from capsize.run.teardown import (
     remove_cluster,
 )
 from capsize.run.voter_watch import VoterWatch
+from capsize.text.progress_lines import backend_line, left_out_line, warning
 
 logger = logging.getLogger(__name__)
 
@@ -139,11 +140,11 @@ class ClusterSession:
         backend = self.cluster.backend
         if backend.relayed:
             why += "; clients connect through a relay"
-        self.log(f"backend   {why}")
+        self.log(backend_line(why))
         self._advance_plan(plan_for_backend(self.plan, backend))
         self.record.add_backend(self.plan, self.cluster, why)
-        if self.plan.needs & {"network", "shape"} and (warning := open_ports(self.plan.system, backend.name)):
-            self.warn(warning)
+        if self.plan.needs & {"network", "shape"} and (problem := open_ports(self.plan.system, backend.name)):
+            self.warn(problem)
 
     def _start_cluster(self) -> None:
         cluster = self.cluster
@@ -168,7 +169,7 @@ class ClusterSession:
             left_s = round(ELECTIONS * recovery_s - (time.monotonic() - began))
             if system.start_timeout_s or left_s <= 0:
                 raise
-            self.log(f"warning   {error}; waiting {left_s} s more, unless start_timeout_s says how long a start takes")
+            self.log(warning(f"{error}; waiting {left_s} s more, unless start_timeout_s says how long a start takes"))
             try:
                 self.cluster.wait_ready(left_s)
             except NotReady:
@@ -178,7 +179,7 @@ class ClusterSession:
     def _advance_plan(self, plan: RunPlan) -> None:
         for reason in plan.left_out:
             if reason not in self.plan.left_out:
-                self.log(f"left out  {reason}")
+                self.log(left_out_line(reason))
         self.plan = plan
 
     def _start_recording(self) -> None:
@@ -197,7 +198,7 @@ class ClusterSession:
         try:
             store.link_latest(self.record.folder)
         except StoreError as error:
-            self.log(f"warning   {error}")
+            self.log(warning(str(error)))
         self.interruption.gentle = True  # from now on, there is something to check
         admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s)
         active = self.active = ActiveFaults(cluster.nodes, cluster.restart, admin)
@@ -306,7 +307,7 @@ class ClusterSession:
     def warn(self, note: str) -> None:
         """Show a warning now, and again under the verdict."""
         self.record.add_note(note)
-        self.log(f"warning   {note}")
+        self.log(warning(note))
 
     # -- end --------------------------------------------------------------------------------------------------------
     def quiesce(self) -> None:
@@ -403,4 +404,4 @@ class ClusterSession:
                 self.show_only("removing the cluster")
             problems = self._removal.result()
         for problem in problems:
-            self.log(f"warning   {problem}")
+            self.log(warning(problem))

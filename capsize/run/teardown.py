@@ -23,6 +23,7 @@ from capsize.history.store import RAFT_LOG
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.run.status_poller import StatusPoller
+from capsize.text.progress_lines import warning
 
 logger = logging.getLogger(__name__)
 
@@ -58,11 +59,11 @@ def recover(
     for name, state in cluster.at_once(lambda node: node.process()).items():
         if isinstance(state, Exception) or state.alive or name in cluster.emptied:
             continue
-        log(f"warning   the process of {name} ended by itself (code {state.code}); restarting it")
+        log(warning(f"the process of {name} ended by itself (code {state.code}); restarting it"))
         try:
             cluster.restart(cluster.node(name))
         except CapsizeError as error:
-            log(f"warning   {name} could not be restarted: {error}")
+            log(warning(f"{name} could not be restarted: {error}"))
     if "status" not in cluster.system.capabilities():
         return
     deadline = time.monotonic() + within_s

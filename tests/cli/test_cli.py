@@ -31,6 +31,7 @@ from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, m
 from capsize.run.plan.planner import plan_run
 from capsize.run.progress_listener import RunProgress
 from capsize.run.runner import Finished, OnFinished
+from capsize.text.progress_lines import warning
 
 
 @pytest.mark.parametrize(
@@ -199,7 +200,7 @@ def test_progress_is_plain_lines_without_a_terminal(capsys: pytest.CaptureFixtur
     with Progress() as progress:
         for second in range(12):
             progress.show(RunProgress(second, 20, "load", {"ok": 10 * second, "info": 1}, "n2", 4, ("kill-leader n3",)))
-        progress.log("warning   something")
+        progress.log(warning("something"))
     out, err = capsys.readouterr()
     assert out == ""
     lines = err.splitlines()
@@ -241,7 +242,7 @@ def test_quiet_leaves_only_warnings(capsys: pytest.CaptureFixture[str]) -> None:
     with Progress(quiet=True) as progress:
         progress.show(RunProgress(9, 20, "load", {}, None, None, ()))
         progress.log("cluster   5 nodes")
-        progress.log("warning   something")
+        progress.log(warning("something"))
     assert capsys.readouterr().err == "warning   something\n"
 
 

@@ -14,12 +14,13 @@ from rich.console import Console
 
 from capsize.cli.progress import Progress, line
 from capsize.run.progress_listener import RunProgress
+from capsize.text.progress_lines import backend_line, warning
 
 PROGRAM = """
 from capsize.cli.progress import Progress
 from capsize.run.progress_listener import RunProgress
 with Progress() as progress:
-    progress.log("backend   [bold]here[/bold]")
+    progress.log(backend_line("[bold]here[/bold]"))
     for second in range(13):
         outcomes = {"ok": second * 100, "fail": second, "info": 1}
         progress.show(RunProgress(second, 12, "load", outcomes, "n2", 4, ("partition",) if second > 6 else ()))
@@ -74,8 +75,8 @@ def test_where_lines_cannot_be_renewed_plain_ones_are_printed(environment: dict[
 
 def test_quiet_leaves_warnings_alone(capsys: pytest.CaptureFixture[str]) -> None:
     with Progress(quiet=True) as progress:
-        progress.log("backend   here")
-        progress.log("warning   no disk")
+        progress.log(backend_line("here"))
+        progress.log(warning("no disk"))
         progress.show(RunProgress(30, 12, "load", {"ok": 1}, None, None, ()))
     assert capsys.readouterr().err == "warning   no disk\n"
 

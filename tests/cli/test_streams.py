@@ -13,6 +13,7 @@ import pytest
 from capsize.cli import invoke, main
 from capsize.cli.progress import Progress
 from capsize.cli.streams import AnswerLost, guarded
+from capsize.text.progress_lines import warning
 
 HISTORY = """\
 {"capsize":"history","version":1}
@@ -108,8 +109,8 @@ def test_progress_goes_on_when_stderr_is_gone(monkeypatch: pytest.MonkeyPatch, c
     with FULL.open("w") as full:
         monkeypatch.setattr("sys.stderr", full)
         with guarded(), Progress() as progress:
-            progress.log("warning   twice")
-            progress.log("warning   twice")
+            progress.log(warning("twice"))
+            progress.log(warning("twice"))
             progress.answer("VALID")
     assert capsys.readouterr().out == "VALID\n"
 

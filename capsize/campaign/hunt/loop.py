@@ -38,6 +38,7 @@ from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words
 from capsize.run.interrupts import EndedEarly, Interruption, interruptible
 from capsize.text.formatting import count
+from capsize.text.progress_lines import left_out_line
 
 logger = logging.getLogger(__name__)
 
@@ -338,7 +339,7 @@ class Hunt:
     def _count_tried(self, result: TrialResult) -> None:
         with contextlib.suppress(StoreError):  # the user may have removed the run
             for sentence in self.state.tried.add(self.folder.path / result.evidence, result.trial.options["workload"]):
-                self._log(f"left out  {sentence}")
+                self._log(left_out_line(sentence))
 
     def _end_generation(self, number: int) -> None:
         results = [result for result in self._finished if result.trial.generation <= number]

@@ -30,6 +30,7 @@ from capsize.history import store
 from capsize.run.interrupts import EndedEarly
 from capsize.run.provenance import commit
 from capsize.text.formatting import count
+from capsize.text.progress_lines import warning
 from capsize.version import __version__
 
 TRIES = "tries"
@@ -116,7 +117,7 @@ class Shrinking:
     def _record(self, search: Search, planned: PlannedTry, outcome: Outcome, end_s: float) -> None:
         self.new_tries += 1
         if search.record(planned, outcome):
-            self.log("warning   the tested program has changed, so the earlier tries no longer count")
+            self.log(warning("the tested program has changed, so the earlier tries no longer count"))
         minutes, seconds = divmod(max(0, round(end_s - time.monotonic())), 60)
         self.log(f"{planned.purpose:<9} {minutes}:{seconds:02} left · {planned.candidate}: {outcome}")
         folder = self._runs / "runs" / outcome.run

@@ -30,6 +30,7 @@ from capsize.cluster.fetch import unpacking
 from capsize.errors import BackendError, CapsizeError, StoreError, UsageError, in_words
 from capsize.history.store import make_store
 from capsize.run import interrupts
+from capsize.text.progress_lines import warning
 
 WATCH_S = 1.0
 CONNECT_S = 20
@@ -171,7 +172,7 @@ class DaskWorkers:
             if isinstance(sent_back.error, BackendError | StoreError):
                 if sent_back.worker not in self._refused:
                     self._refused[sent_back.worker] = str(sent_back.error)
-                    self._log(f"warning   worker {sent_back.worker} is no longer used: {sent_back.error}")
+                    self._log(warning(f"worker {sent_back.worker} is no longer used: {sent_back.error}"))
                 self._send(future, task, given)
                 return
             if sent_back.files:

@@ -29,6 +29,7 @@ from capsize.history.verdict import most_severe_code
 from capsize.run.interrupts import interruptible
 from capsize.run.runner import Finished
 from capsize.text.formatting import count
+from capsize.text.progress_lines import backend_line
 
 if TYPE_CHECKING:
     from capsize.report.ci_result import Result
@@ -94,7 +95,7 @@ def campaign(
     argv = sys.argv if "seed" in base.given else [*sys.argv, "--seed", str(base.seed)]
     several = len({config.system for config in configs}) > 1
     with Progress(quiet=quiet) as progress, open_workers(workers, progress.log, clusters=configs) as pool:
-        progress.log(f"backend   {where(configs)}")
+        progress.log(backend_line(where(configs)))
         if "://" not in workers:
             configs = replace_unusable_workloads(configs, base, progress.log)
         outcomes: list[RunOutcome] = []

@@ -39,6 +39,7 @@ from capsize.run.interrupts import interruptible
 from capsize.run.plan.planner import prepare_system
 from capsize.run.plan.upgrade import blaming_then, make_upgraded
 from capsize.text.formatting import count
+from capsize.text.progress_lines import backend_line, left_out_line
 
 SIMULATOR = "simulator"
 """A backend that only hunts have."""
@@ -118,7 +119,7 @@ def hunt(
             pool = Groups(pool, max_size=group_size(core or config.system))
         else:
             testbed, why = _real(replace(config, name=name), given, store, progress.log)
-        progress.log(f"backend   {why}")
+        progress.log(backend_line(why))
         folder = claim_folder(store, name, asked, seconds, runs)
         focus = None
         if isinstance(testbed, RealNodes):
@@ -189,7 +190,7 @@ def _real(
             prepare_system(upgraded, backend)
     testbed, why = real_nodes(config, given, store)
     for reason in testbed.left_out:
-        log(f"left out  {reason}")
+        log(left_out_line(reason))
     return testbed, why
 
 

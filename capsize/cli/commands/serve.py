@@ -10,6 +10,7 @@ import click
 
 from capsize.cli import options
 from capsize.errors import StoreError
+from capsize.text.progress_lines import warning
 
 HOST, PORT = "127.0.0.1", 8080
 
@@ -38,7 +39,7 @@ def serve(store: Path, host: str, port: int, quiet: bool) -> int:
             print(f"          serving {store.resolve()}{empty}, read-only; Ctrl-C ends it", file=sys.stderr, flush=True)
         if not is_loopback(host):
             print(
-                "warning   everyone who can connect to this machine can read the whole store",
+                warning("everyone who can connect to this machine can read the whole store"),
                 file=sys.stderr,
                 flush=True,
             )

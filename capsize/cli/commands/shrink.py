@@ -36,6 +36,7 @@ from capsize.credentials import is_masked, masked
 from capsize.errors import UsageError
 from capsize.history import store as files
 from capsize.text.formatting import terminal_line
+from capsize.text.progress_lines import warning
 
 SHRUNK_SCHEDULE = "schedule-shrunk.json"
 
@@ -124,7 +125,7 @@ def shrink_and_print(
         wanted = (out or folder / FILE).resolve()
         file = Destination.choose(wanted, finding)
         if file.path != wanted:
-            progress.log(f"warning   {files.shown(wanted)} has a different finding; writing {file.path.name} instead")
+            progress.log(warning(f"{files.shown(wanted)} has a different finding; writing {file.path.name} instead"))
         session = Shrinking(folder.resolve(), finding, file, store.resolve(), progress.log)
         progress.log(f"shrink    {finding.anomaly}; the best result so far is always in {files.shown(file.path)}")
         session.shrink(seconds, workers, accept=accept)

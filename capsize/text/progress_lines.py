@@ -1,0 +1,30 @@
+"""Lines of progress with a level. They are strings, so a listener that only prints them need not know of levels."""
+
+from __future__ import annotations
+
+
+class WarningLine(str):
+    """A line that is printed even with --quiet."""
+
+    __slots__ = ()
+
+
+class SharedLine(str):
+    """A line that all runs of a campaign may have in common, so it is printed once."""
+
+    __slots__ = ()
+
+
+def warning(text: str) -> WarningLine:
+    """Return a warning with its label."""
+    return WarningLine(f"warning   {text}")
+
+
+def backend_line(text: str) -> SharedLine:
+    """Return the line that says where the nodes run."""
+    return SharedLine(f"backend   {text}")
+
+
+def left_out_line(text: str) -> SharedLine:
+    """Return a line that says why a fault or a workload is not used."""
+    return SharedLine(f"left out  {text}")
