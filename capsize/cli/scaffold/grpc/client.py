@@ -22,6 +22,7 @@ VALUES = ("value", "val", "v", "data", "payload", "content", "result")
 SUCCESS = re.compile(r"^(is_)?(ok|success(ful)?|succeeded|leader)$")
 FAILURE = re.compile(r"^(is_)?(wrong_leader|not_leader|redirect\w*|failed|error|err)$")
 ERROR_TEXT = re.compile(r"^(err|error)(_(msg|message|text|code))?$|^redirect")
+ERROR_NUMBER = re.compile(r"^((ret|return|result|status|err|error)_?)?code$|^(status|errno)$")
 LEADER_HINT = re.compile(r"^leader_(hint|addr|address)$")
 GOOD_CODE = re.compile(r"(^|_)(OK|SUCCESS|SUCCEEDED|NO_ERROR)$")
 UNFILLED = """\
@@ -101,6 +102,8 @@ def _error_test(path: FieldPath) -> str | None:
             good = names[:1]
         bad = ", ".join(f'"{name}"' for name in names[1:] + names[:1] if name not in good and "UNSPECIFIED" not in name)
         return f"{value} in {{{bad}}}" if good and bad else None
+    if is_integer(field) and ERROR_NUMBER.search(words):
+        return f"{value} not in (None, 0, 200)"
     if ERROR_TEXT.search(words):
         return f'{value} not in (None, "", "OK")' if field.type in TEXTS else value
     return None
@@ -159,7 +162,7 @@ def _request_ids(request: Descriptor) -> list[tuple[FieldPath, str]]:
         words = snake_case(field.name)
         if field.is_repeated or not (field.type in TEXTS or is_integer(field)):
             continue
-        if words in ("client_id", "clerk_id"):
+        if words in ("client_id", "clientid", "clerk_id"):
             code = "os.getpid()"
         elif REQUEST_ID.search(words):
             is_short = field.cpp_type in (field.CPPTYPE_INT32, field.CPPTYPE_UINT32)

@@ -28,6 +28,7 @@ ADMIN_METHOD = re.compile(
     r"|^members?(_|$)|^(join|leave|restore|stop|restart|kill|crash|pause|resume|isolate|partition|disconnect)$"
     r"|^(get_)?((node|server)_)?(status|metrics|health(_check)?|ping|version|info)$|^(get_)?(node|server)_stat(e|s)$"
 )
+NODE_STATE = re.compile(r"^(current_)?term$|^(is_leader|role|commit_index)$")
 ADDRESS = re.compile(r"(^|_)(addr|address|url|uri|host|hostname|endpoint|port|ip|peer)(e?s)?(_|$)")
 QUERY = re.compile(
     r"(^|_)(get|read|list|range|scan|find|search|lookup|query|describe|show|inspect|peek|count|exists|has|contains"
@@ -73,6 +74,8 @@ def why_switched_off(method: MethodDescriptor) -> str | None:
             return f"it takes an address ({'.'.join(each.name for each in path)})"
     if ADMIN_SERVICE.search(snake_case(method.containing_service.name)) or ADMIN_METHOD.search(snake_case(method.name)):
         return "it seems to administer the cluster, or to describe a node"
+    if not method.input_type.fields and any(NODE_STATE.search(snake_case(f.name)) for f in method.output_type.fields):
+        return "it seems to describe a node"
     return None
 
 

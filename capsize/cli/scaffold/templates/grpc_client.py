@@ -53,7 +53,7 @@ def result_of(f, reply):
     # @END@
 
 
-def reports_error(reply):
+def reports_error(f, reply):
     """Return whether a reply with the status OK says that the request did not succeed."""
     return False  # @REPORTS_ERROR@
 
@@ -87,7 +87,7 @@ def answer(f, key, value):
         if code not in REJECTED | ABOUT_THE_STATE:
             connection.close()
         return outcome_of_error(f, code, f"{code}: {error.details()}")
-    if reports_error(reply):
+    if reports_error(f, reply):
         return outcome_of_error(f, "OK", json.dumps({name: v for name, v in reply.items() if v or v is False}), reply)
     return {"type": "ok", "result": result_of(f, reply)}
 
@@ -105,6 +105,8 @@ def outcome_of_error(f, code, text, reply=None):
     is_absent = code == "NOT_FOUND" or re.search(r"not.?found|no.?(such.)?key|not.exist", words, re.IGNORECASE)
     if f == "read" and is_absent and code != "UNIMPLEMENTED" and not ABOUT_THE_CLUSTER.search(words):
         return {"type": "ok", "result": None}
+    if f == "read" and reply and not ABOUT_THE_CLUSTER.search(words):
+        text += " (if this only means that the key is absent, change reports_error in client.py)"
     has_no_effect = code in REJECTED | ABOUT_THE_STATE or f == "read"
     # @END@
     is_like_not_leader = LIKE_NOT_LEADER.search(words) is not None

@@ -133,13 +133,15 @@ def test_methods_for_peers_are_left_out_and_dangerous_ones_switched_off(generate
       rpc Join(Item) returns (Item);
       rpc TransferLeadership(Item) returns (Item);
       rpc GetStatus(Item) returns (Item);
+      rpc GetState(Nothing) returns (Ballot);
     }
     service Admin { rpc Wipe(Item) returns (Item); }
+    message Nothing {}
     message Hook { message Target { repeated string callbackURLs = 1; } Target target = 1; }
     """
     files = generate({"api.proto": HEAD + SHELF + RAFT + services})
     assert active(files) == ["shelf_put", "get", "vote", "join_room", "get_job_status", "node_put"]
-    assert switched_off(files) == ["notify", "join", "transfer_leadership", "get_status", "wipe"]
+    assert switched_off(files) == ["notify", "join", "transfer_leadership", "get_status", "get_state", "wipe"]
     assert set(client_of(files).METHODS) == {*active(files), *switched_off(files)}
 
 
@@ -203,6 +205,11 @@ def test_each_request_of_the_class_is_a_valid_message(generate):
             {"key": "3", "value": 18},
             [({"value": 18, "err": "OK"}, 17), ({"value": 0, "err": "OK"}, None), ({"err": "WrongLeader"}, "error")],
         ),
+        (
+            "message W { bytes k = 1; bytes val = 2; } message R { int32 retcode = 1; bytes val = 2; }",
+            {"k": "3", "val": "17"},
+            [({"retcode": 0, "val": "17"}, 17), ({"retcode": -3, "val": ""}, "error")],
+        ),
     ],
 )
 def test_keys_and_values_are_found_in_the_messages(generate, messages, write, replies):
@@ -212,7 +219,7 @@ def test_keys_and_values_are_found_in_the_messages(generate, messages, write, re
     assert client.request_for("write", 3, 17) == ("set_value", write)
     assert client.request_for("read", 3, None) == ("get_value", {"key": "3"})
     for reply, result in replies:
-        assert ("error" if client.reports_error(reply) else client.result_of("read", reply)) == result
+        assert ("error" if client.reports_error("read", reply) else client.result_of("read", reply)) == result
 
 
 def test_each_write_has_a_new_id_if_the_server_drops_repeated_ones(generate):
