@@ -9,7 +9,7 @@ from typing import Any
 
 from capsize.cli.scaffold.dockerfiles import USUAL_FOLDERS, dockerfile_config
 from capsize.cli.scaffold.project import Project
-from capsize.cluster.containers.compose import USUAL_FILES, containers_of, read_project
+from capsize.cluster.containers.compose import UNSET_VARIABLES, USUAL_FILES, containers_of, read_project
 from capsize.cluster.containers.facts import Facts, service_of, with_image
 from capsize.errors import BackendError
 
@@ -36,7 +36,7 @@ def is_usual(file: Path) -> bool:
 
 def unset_variables_note(files: Sequence[Path]) -> str | None:
     """Return a note about the variables that Compose has replaced by empty text."""
-    names = read_project(files, {}).get("x-unset-variables")
+    names = read_project(files, {}).get(UNSET_VARIABLES)
     if not names:
         return None
     examples = [path.name for path in files[0].parent.glob("*env*") if re.search("example|sample|template", path.name)]

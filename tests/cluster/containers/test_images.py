@@ -102,3 +102,19 @@ def test_an_image_without_a_shell_gets_configs_init_and_an_upgrade(folder):
         cluster.switch(store, upgraded=True)
         cluster.restart(store)
         log_with(store, "release new\nrelease old\nn2 of 2")
+
+
+def test_a_server_in_an_image_gets_the_arguments_of_its_first_start_once(folder):
+    toml = """
+        image = "debian:bookworm-slim"
+        node.command = ["sh", "-c", "echo started with [$*]; sleep 300", "kv"]
+        node.founding_once = ["--new", "{name}"]
+    """
+    with created(describe(folder, toml=toml)) as cluster:
+        cluster.start()
+        (node,) = cluster.nodes
+        log_with(node, "[--new n1]")
+        cluster._finish_first_starts([])
+        node.kill()
+        cluster.restart(node)
+        log_with(node, "[]")

@@ -30,6 +30,8 @@ UNHEALTHY = HttpStatusError(503, "etcdserver: unhealthy cluster")
 class Process:
     """A node without a server."""
 
+    wipes = 0
+
     def __init__(self, name: str) -> None:
         self.name, self.alive, self.starts = name, True, 0
 

@@ -37,6 +37,7 @@ class Host:
     """A node without a server."""
 
     data_dir = "data"
+    wipes = 0
 
     def __init__(self, name: str, done: list[str]) -> None:
         self.name, self.alive, self.has_data, self._done = name, True, True, done

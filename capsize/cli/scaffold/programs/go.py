@@ -23,8 +23,8 @@ def go_programs(project: Project) -> Iterator[Program]:
     """Yield the main packages of every module."""
     modules: dict[Path, str] = {}
     for file in project.named("go.mod"):
-        name = re.search(r'^module\s+"?([^\s"]+)', project.text(file), re.MULTILINE)
-        modules[file.parent] = name[1] if name else ""
+        stated = re.search(r'^module\s+"?([^\s"]+)', project.text(file), re.MULTILINE)
+        modules[file.parent] = stated[1] if stated else ""
     packages = _packages(project, list(modules))
     by_import = {
         str(Path(modules[module], folder.relative_to(module))): folder
