@@ -166,7 +166,7 @@ class ActiveFaults(Holds):
 
     def _start_if_gone(self, node: Node) -> None:
         if not node.process().alive:
-            self.restart(node)
+            self.restart_unless_killed(node)
 
     def _undo(self, state: str, name: str) -> None:
         self._states[state].undo(self, self.node(name))
@@ -200,10 +200,13 @@ class ActiveFaults(Holds):
         if not self.held("down", node.name):
             self.restart_unless_killed(node)
 
-    def restart_unless_killed(self, node: Node) -> None:
-        """Restart `node`, and kill it if a fault wants it down by then: that fault may have found no process yet."""
+    def restart_unless_killed(self, node: Node, but: int | None = None) -> None:
+        """Restart `node`, and kill it if a fault wants it down by then: that fault may have found no process yet.
+
+        The fault `but` does not count.
+        """
         self.restart(node)
-        if self.wanted("down", node.name):
+        if self.wanted("down", node.name, but):
             node.kill(wait_s=2.0)
 
     def restart(self, node: Node) -> None:
@@ -234,7 +237,7 @@ class ActiveFaults(Holds):
     def bounce(self, fault: int, names: Iterable[str]) -> Errors:
         """Start the nodes that only `fault` keeps down. The fault still holds them, and will kill them again."""
         free = [name for name in names if not self.held_by_others(name, fault)]
-        return self.on_each(free, lambda name: self.restart(self.node(name)))
+        return self.on_each(free, lambda name: self.restart_unless_killed(self.node(name), fault))
 
     def start_again(self, names: Iterable[str]) -> Errors:
         """Start the nodes that no fault keeps down."""

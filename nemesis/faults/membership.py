@@ -63,7 +63,7 @@ def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WI
             active.admin.wipe(name)
             active.admin.add(name, within_s=within_s, voting=False)
             rejoining.add(name)
-        active.restart(node)
+        active.restart_unless_killed(node)
     active.admin.add(name, within_s=within_s)
     rejoining.discard(name)
 

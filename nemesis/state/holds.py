@@ -50,10 +50,10 @@ class Holds:
         with self._lock:
             return bool(self._holders(state, name))
 
-    def wanted(self, state: str, name: str) -> bool:
-        """Return whether a fault holds `name` in `state`, and the state is not being undone."""
+    def wanted(self, state: str, name: str, but: int | None = None) -> bool:
+        """Return whether a fault other than `but` holds `name` in `state`, and the state is not being undone."""
         with self._lock:
-            return bool(self._holders(state, name) - {HEALING})
+            return bool(self._holders(state, name) - {HEALING, but})
 
     def busy_disk(self, name: str) -> str:
         """Return the state in which a fault holds the disk of `name`, or ""."""

@@ -17,7 +17,7 @@ from capsize.cluster.groups import KnownGroups
 from capsize.errors import Declined
 from capsize.history.clock import MonotonicClock
 from capsize.nemesis import targeting
-from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.active import ActiveFaults, State
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault, Plan, Probe
 from capsize.nemesis.faults.disk import DeadDisk, FullDisk, PauseDisk, PowerLoss, SlowDisk
@@ -470,3 +470,42 @@ def test_a_kill_during_the_restart_after_another_fault_keeps_the_node_down(state
     assert not stage.world.alive["n1"]
     assert not active.release("down", 2, ["n1"])
     assert stage.world.alive["n1"]
+
+
+def killed_while_starting(stage: OnFakes, skipped_starts: int = 0) -> ActiveFaults:
+    """Return faults among which number 9 kills n1 just before one of its starts takes effect."""
+    starts = itertools.count()
+
+    def restart(node: Any) -> None:
+        if next(starts) == skipped_starts:
+            active.hold("down", 9, ["n1"])
+        stage.restart(node)
+
+    active = ActiveFaults(nodes_of(stage.world), restart)
+    return active
+
+
+def test_a_kill_during_a_bounce_keeps_the_node_down() -> None:
+    stage = OnFakes()
+    active = killed_while_starting(stage, skipped_starts=1)
+    active.hold("down", 1, ["n1"])
+    assert not active.bounce(1, ["n1"])
+    assert stage.world.alive["n1"]
+    active.node("n1").kill()
+    assert not active.bounce(1, ["n1"])
+    assert not stage.world.alive["n1"]
+
+
+def test_a_kill_during_the_start_after_two_simultaneous_heals_keeps_the_node_down() -> None:
+    stage = OnFakes()
+    active = killed_while_starting(stage)
+
+    def undo_beside_other(active: ActiveFaults, node: Any) -> None:
+        active.release("second", 2, ["n1"])
+
+    active.add_state("first", State(do=lambda _, node: node.kill(), undo=undo_beside_other, gone=True))
+    active.add_state("second", State(gone=True))
+    active.hold("first", 1, ["n1"])
+    active.hold("second", 2, ["n1"])
+    assert not active.release("first", 1, ["n1"])
+    assert stage.world.orders[-2:] == ["start n1", "kill n1"]
