@@ -416,7 +416,8 @@ class Etcd(System):
         backups.restore(node, backup, releases.etcdutl(self.version), peer_url=_peer_url(node), members=members)
 
     def _forget_cluster(self) -> None:
-        """Forget what was true of the lost cluster: its leases may be gone, and its revisions come again."""
+        """Forget what was true of the lost cluster: its logins and leases are gone, and its revisions come again."""
+        self._gateway.forget_logins()
         self._stop_monitors()
         self._learners.clear()
 

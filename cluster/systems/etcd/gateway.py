@@ -46,6 +46,14 @@ class Gateway:
                         raise
             self.is_auth_enabled = True
 
+    def forget_logins(self) -> None:
+        """Log in anew from now on. Call it when the cluster goes back to an earlier state.
+
+        A token names the index of its login, and a member waits until it has applied that index before it checks the
+        token. So a token from a lost future gets no answer at all.
+        """
+        self._tokens.clear()
+
     def post(self, node: Node, path: str, body: object, *, timeout_s: float = 1.0) -> Any:
         """Return the answer to a request. A member forgets its tokens when it restarts; then root logs in again."""
         if not self.is_auth_enabled:

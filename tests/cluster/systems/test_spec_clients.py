@@ -10,7 +10,7 @@ from retry import expect_exit
 
 from capsize.cluster.loading.find import make
 from capsize.cluster.protocols.http_client import HttpStatusError
-from capsize.cluster.systems.etcd import gateway
+from capsize.cluster.systems.etcd import Etcd, gateway
 from capsize.cluster.systems.etcd.spec_clients import AuthClient
 from capsize.cluster.systems.nats.client import JetStreamError, Message
 from capsize.cluster.systems.nats.spec_client import StreamsClient
@@ -75,6 +75,19 @@ def test_root_logs_in_again_when_a_member_has_forgotten_its_token(monkeypatch):
     requests = etcd_answers(monkeypatch, etcd_error(16, "invalid auth token"), {"token": "new"}, {})
     logged_in().invoke(PUT)
     assert requests == [("kv/put", "old"), ("auth/authenticate", None), ("kv/put", "new")]
+
+
+@pytest.mark.parametrize("recovery", ["restore", "force_alone"])
+def test_no_token_outlives_the_cluster_that_gave_it(recovery, monkeypatch):
+    monkeypatch.setattr("capsize.cluster.systems.etcd.backups.restore", lambda *given, **how: None)
+    monkeypatch.setattr("capsize.cluster.systems.etcd.releases.etcdutl", lambda version: None)
+    node = SimpleNamespace(name="n1", process=lambda: SimpleNamespace(pid=1), reach=lambda *_, **__: ("node", 1))
+    etcd = Etcd()
+    etcd._gateway = gateway.Gateway(True, {"n1": "old"})
+    etcd.restore(node, b"") if recovery == "restore" else etcd.force_alone(node)
+    requests = etcd_answers(monkeypatch, {"token": "new"}, {})
+    etcd.own_client("etcd-auth", node, 0).invoke(PUT)
+    assert requests == [("auth/authenticate", None), ("kv/put", "new")]
 
 
 def test_a_request_had_no_effect_if_its_login_timed_out(monkeypatch):
