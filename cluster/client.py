@@ -37,6 +37,8 @@ class Client(ABC):
     """How much longer `open` may take, for clients that start a program."""
     keeps_s: float = 0.0
     """How much longer `invoke` may take, for clients that keep a lock before they answer."""
+    reuses_program: bool = False
+    """Whether its program stays for the next client. A run then starts the programs before its load."""
 
     def open(self) -> None:
         """Connect; raises DefiniteError if that fails."""
@@ -56,6 +58,7 @@ class GuardedClient(Client):
 
     def __init__(self, client: Client) -> None:
         self.timeout_s, self.start_s, self.keeps_s = client.timeout_s, client.start_s, client.keeps_s
+        self.reuses_program = client.reuses_program
         self._client = client
 
     def open(self) -> None:

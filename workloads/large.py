@@ -42,6 +42,7 @@ class Enlarging(Client):
     def __init__(self, client: Client) -> None:
         self.client = client
         self.start_s, self.keeps_s = client.start_s, client.keeps_s
+        self.reuses_program = client.reuses_program
 
     def open(self) -> None:
         self.client.timeout_s = self.timeout_s

@@ -166,9 +166,7 @@ class Evidence:
 
     def election_logs(self) -> dict[str, Iterator[str]]:
         """Return the lines of each node's log about elections, if the adapter names such a log."""
-        # Before run.json had the name of this log, only etcd had one.
-        known = "node.log" if self.run.get("config", {}).get("system") == "etcd" else ""
-        return {node: _lines(path) for node, path in self._files(str(self.run.get("election_log", known))).items()}
+        return {node: _lines(path) for node, path in self._files(str(self.run.get("election_log", ""))).items()}
 
     @cached_property
     def disks(self) -> dict[str, Synced]:

@@ -73,6 +73,7 @@ class PooledClient(Client):
     """
 
     start_s = ProgramClient.start_s
+    reuses_program = True
 
     def __init__(self, pool: ProgramPool, model: ProgramClient) -> None:
         self._pool = pool

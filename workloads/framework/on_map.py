@@ -34,7 +34,7 @@ class OnMap(Client):
         self.workload = workload
         self.of_map = of_map
         self.process = process
-        self.start_s = of_map.start_s
+        self.start_s, self.reuses_program = of_map.start_s, of_map.reuses_program
 
     def open(self) -> None:
         self.of_map.timeout_s = self.timeout_s

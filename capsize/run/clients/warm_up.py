@@ -15,7 +15,6 @@ from itertools import islice
 from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.protocols.json_lines import NotKnown
-from capsize.cluster.protocols.program_pool import PooledClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
 from capsize.run.clients.load import client_settings
@@ -37,7 +36,7 @@ def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStac
     nodes = [node.name for node in cluster.client_nodes]
     for node, timeout_s in client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s):
         client = plan.system.client(cluster.node(node), READY_PROCESS)
-        if not isinstance(client, PooledClient):
+        if not client.reuses_program:
             BoundedClient(client, timeout_s).close()  # its constructor may have connected
             return
         client.timeout_s = timeout_s

@@ -7,6 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.client import GuardedClient
 from capsize.cluster.protocols.json_lines import ProgramClient
 from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
 from capsize.history.operation import Invocation
@@ -42,7 +43,7 @@ def test_each_client_of_the_load_finds_a_program_that_has_served_one_query(outco
     def make_client(node):
         return PooledClient(pool, ProgramClient([sys.executable, "-IS", "-c", PROGRAM, outcome, node]))
 
-    warm_up(make_client)
+    warm_up(lambda node: GuardedClient(make_client(node)))  # as a workload may wrap it
     for node, timeout_s in (("n1", 90.0), ("n2", 60.0), ("n1", 60.0), ("n2", 60.0)):
         client = make_client(node)
         client.timeout_s = timeout_s
@@ -52,7 +53,7 @@ def test_each_client_of_the_load_finds_a_program_that_has_served_one_query(outco
 
 
 def test_other_clients_are_only_closed():
-    client = Mock()
+    client = Mock(reuses_program=False)
     warm_up(lambda node: client)
     client.open.assert_not_called()
     assert wait_until(lambda: client.close.called, 60)
