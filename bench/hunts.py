@@ -1,14 +1,16 @@
 """Measure hunts. Each result is added to FILE at once, so the same command continues after an interruption.
 
     python bench/hunts.py planted --figures FILE                    ten minutes for each bug that default runs missed
-    python bench/hunts.py planted --figures FILE --python PYTHON    the same with another capsize; use another FILE
+    python bench/hunts.py planted --figures FILE --command COMMAND  the same with another capsize; use another FILE
     python bench/hunts.py sound --figures FILE                      ten minutes and two seeds for each sound server
     python bench/hunts.py shipped --figures FILE                    published bugs of state machines; needs micromamba
     python bench/hunts.py levels --figures FILE --store FOLDER      two hours on Docker: memory, files, threads, store
+    python bench/hunts.py speed --figures FILE --against COMMAND    runs in a hunt, beside those of another capsize
 
 A hunt for a planted bug is ended at its first finding that counts. A release may have further bugs, so read the
 findings of `shipped` before you count them. `levels` kills its hunt once, after a third of the time, and runs the
-command of --restart-engine after two thirds.
+command of --restart-engine after two thirds. `speed` makes the same hunt with --command and --against, one after the
+other, and needs an idle machine.
 """
 
 from __future__ import annotations
@@ -16,12 +18,16 @@ from __future__ import annotations
 import argparse
 import json
 import re
+import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from datetime import datetime
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -37,6 +43,9 @@ PEAKS_S = 600
 END_S = 900.0
 """How long a hunt may take beyond its time limit."""
 LEVELS = ("memory_mb", "open_files", "threads", "processes", "store_mb")
+SPEED_HUNT = "--system=nats --workload=nats-streams"
+PARTS = ("start", "load", "recover", "final", "survival", "check")
+"""`final` has the final reads and what follows them; `check` also has the logs, the report and the removal."""
 SOUND = {
     **{server: (f"--system={PLANTED / server / 'system.toml'}", f"--opt=bug={NO_BUG}") for server in SERVERS},
     "etcd": ("--system=etcd",),
@@ -71,10 +80,10 @@ def read_state(folder: Path) -> dict[str, Any]:
     return {"seconds": 0.0, "runs": 0, "status": "", **(json.loads(path.read_text()) if path.exists() else {})}
 
 
-def start_hunt(python: str, folder: Path, seconds: float, *options: str) -> subprocess.Popen[bytes]:
-    """Start or continue the hunt in `folder`; its progress goes to a file beside that."""
+def start_hunt(capsize: Sequence[str], folder: Path, seconds: float, *options: str) -> subprocess.Popen[bytes]:
+    """Start or continue the hunt in `folder` with this command; its progress goes to a file beside that."""
     folder.parent.mkdir(parents=True, exist_ok=True)
-    argv = [python, "-m", "capsize", "hunt", "--json", "--store", ".", "--name", folder.name, "--for", f"{seconds}s"]
+    argv = [*capsize, "hunt", "--json", "--store", ".", "--name", folder.name, "--for", f"{seconds}s"]
     with folder.with_name(f"{folder.name}.log").open("a") as log:
         return subprocess.Popen([*argv, *options], cwd=folder.parent, stdout=subprocess.PIPE, stderr=log)
 
@@ -116,7 +125,7 @@ def record_hunt(asked: argparse.Namespace, store: Path, row: dict[str, Any], *op
     seconds = 60 * (asked.minutes or 10)
     folder = store / f"{asked.figures.stem}-{row['server']}-{row['bug']}-{row['seed']}"
     options += f"--seed={row['seed']}", f"--backend={asked.backend or 'local'}"
-    hunt = start_hunt(asked.python, folder, seconds, *options)
+    hunt = start_hunt(asked.command, folder, seconds, *options)
     for _ in watch(hunt, seconds, 1.0):
         if row["bug"] != NO_BUG and re.search(r"\b[1-9]\d* finding", read_state(folder)["status"]):
             break
@@ -220,7 +229,7 @@ def levels(asked: argparse.Namespace, store: Path) -> int:
         add_row(asked.figures, {"event": event, "runs": read_state(folder)["runs"], **facts})
 
     while "ended" not in events:  # twice at most
-        hunt = start_hunt(asked.python, folder, seconds, *options, f"--seed={asked.seed}")
+        hunt = start_hunt(asked.command, folder, seconds, *options, f"--seed={asked.seed}")
         for _ in watch(hunt, seconds, SAMPLE_S):
             state = read_state(folder)
             with suppress(psutil.Error, FileNotFoundError):  # a process or a run went meanwhile
@@ -277,14 +286,79 @@ def print_levels(rows: list[dict[str, Any]]) -> int:
     return int(bool(rows[-1]["exit_code"] or rows[-1]["left_behind"] or runs != sorted(runs)))
 
 
+# -- speed ---------------------------------------------------------------------------------------------------------
+def seconds_by_part(run: Path) -> dict[str, float] | None:
+    """Return where the time of a stored run went; None if it did not end as planned."""
+    began = {
+        line["value"]["phase"]: line["time_ns"] / 1e9
+        for line in read_rows(run / "history.jsonl")
+        if line.get("f") == "phase" and line.get("process") == "nemesis"
+    }
+    log = (run / "capsize.log").read_text().splitlines()
+    times = {line[24:]: datetime.fromisoformat(line[:23]) for line in log if re.match(r"\d{4}-\d\d-\d\d ", line)}
+    ready = next((time for text, time in times.items() if " ready after " in text), None)
+    if ready is None or not began.keys() >= {"recover", "final", "done"}:
+        return None
+    survival = began.get("survival", began["done"])
+    after_s = (max(times.values()) - ready).total_seconds()
+    marks = [(min(times.values()) - ready).total_seconds(), 0, began["recover"], began["final"], survival]
+    return {
+        part: end - start for part, (start, end) in zip(PARTS, pairwise([*marks, began["done"], after_s]), strict=True)
+    }
+
+
+def timed_hunt(asked: argparse.Namespace, command: Sequence[str], folder: Path) -> dict[str, Any]:
+    """Make a new hunt, and return its figures. Its `runs` are all that it made, also those that shrink a finding."""
+    shutil.rmtree(folder, ignore_errors=True)
+    seconds, began_s = 60 * (asked.minutes or 10), time.monotonic()
+    options = *shlex.split(asked.hunt), f"--seed={asked.seed}", f"--backend={asked.backend or 'local'}"
+    hunt = start_hunt(command, folder, seconds, *options)
+    for _ in watch(hunt, seconds, 1.0):
+        pass
+    answer, wall_s = end_hunt(hunt), time.monotonic() - began_s
+    runs = [path.parent for path in folder.glob("*/history.jsonl") if (path.parent / "capsize.log").exists()]
+    parts = list(filter(None, map(seconds_by_part, runs)))
+    return {
+        "command": shlex.join(command),
+        "seconds": round(wall_s),
+        "runs": len(runs),
+        "new_trials": answer["runs"],
+        "unknown": read_state(folder)["verdicts"].get("unknown", 0),
+        "findings": [finding["name"] for finding in answer["findings"]],
+        **{part: round(sum(each[part] for each in parts) / max(1, len(parts)), 1) for part in PARTS},
+    }
+
+
+def speed(asked: argparse.Namespace, store: Path) -> int:
+    """Make one hunt with each of two commands; print the mean seconds of each part of a run, and the ratio of runs."""
+    if asked.against is None:
+        raise SystemExit("speed needs --against COMMAND, such as OTHER/bin/capsize")
+    old = timed_hunt(asked, asked.against, store / "speed-against")
+    new = timed_hunt(asked, asked.command, store / "speed")
+    print(f"| {' | '.join(old)} |\n" + "|---" * len(old) + "|")
+    for row in (old, new):
+        add_row(asked.figures, {name: value for name, value in row.items() if name != "command"})
+        print(f"| {' | '.join(map(str, row.values()))} |")
+    print(f"{new['runs'] / new['seconds'] / (old['runs'] / old['seconds']):.2f} times as many runs in the same time")
+    return 0
+
+
+def as_command(text: str) -> list[str]:
+    """Return the words of a command that also works in another folder."""
+    program, *arguments = shlex.split(text)
+    return [str(Path(shutil.which(program) or program).absolute()), *arguments]
+
+
 def main() -> int:
     """Measure one part."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parts = {"planted": planted, "sound": sound, "shipped": shipped, "levels": levels}
+    parts = {"planted": planted, "sound": sound, "shipped": shipped, "levels": levels, "speed": speed}
     parser.add_argument("part", choices=parts)
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
     parser.add_argument("--store", type=Path, default=Path(tempfile.gettempdir()) / "capsize-hunts")
-    parser.add_argument("--python", type=lambda path: str(Path(path).absolute()), default=sys.executable)
+    parser.add_argument("--command", type=as_command, default=[sys.executable, "-m", "capsize"], help="a capsize")
+    parser.add_argument("--against", type=as_command, metavar="COMMAND", help="speed: the other capsize")
+    parser.add_argument("--hunt", default=SPEED_HUNT, metavar="OPTIONS", help=f"speed: by default '{SPEED_HUNT}'")
     parser.add_argument("--minutes", type=float)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--backend")

@@ -36,6 +36,8 @@ OVERBOOKED_SHARE = 1.2
 """The share of the processors that overbooked clusters may ask for: each needs less when it has to share them."""
 SATURATED_SHARE = 0.92
 """Above this load of the processors, nothing is overbooked."""
+OVERBOOKED_PER_CORE = 2
+"""The most clusters for each core, if their measured load allows it: a run mostly waits, for elections and restarts."""
 MAX_CLUSTERS = 24
 """Docker has addresses for about 30 networks."""
 
@@ -50,7 +52,9 @@ class Sample:
 
 
 def affordable(samples: Sequence[Sample], cores: float, free_bytes: int, *, overbook: bool = False) -> int:
-    """Return how many clusters fit on a machine that has `free_bytes` without any; at most one for each core.
+    """Return how many clusters fit on a machine that has `free_bytes` without any.
+
+    Unless they are overbooked, there is at most one for each core.
 
     >>> affordable([Sample(1, 1.5, 0)], 8, 10**10), affordable([Sample(4, 8.0, 0)], 8, 10**10)
     (4, 3)
@@ -59,7 +63,8 @@ def affordable(samples: Sequence[Sample], cores: float, free_bytes: int, *, over
     bytes_each = WORKER_BYTES + max(0, *(sample.used_bytes / sample.clusters for sample in samples))
     is_saturated = fmean(sample.busy_cores for sample in samples) > SATURATED_SHARE * cores
     share = OVERBOOKED_SHARE if overbook and not is_saturated else USABLE_SHARE
-    by_cores = share * cores / max(cores_each, share)
+    per_core = OVERBOOKED_PER_CORE if overbook else 1
+    by_cores = share * cores / max(cores_each, share / per_core)
     return max(1, int(round(min(by_cores, USABLE_SHARE * free_bytes / bytes_each, MAX_CLUSTERS), 6)))
 
 
