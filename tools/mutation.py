@@ -46,6 +46,7 @@ REPLAY_RULES = [
     f"capsize/campaign/finding/{name}.py" for name in ("confirmation", "rate", "replay_memory", "suspicion")
 ]
 SURVIVAL_RULES = [f"checker/survival/{name}.py" for name in ("comparison", "ignored_fields", "verdict")]
+DUTY_RULES = [f"capsize/run/liveness/{name}.py" for name in ("change_kinds", "duties", "probe_choice")]
 TESTS = {
     "checker/liveness": CHECKER_TESTS[1:],
     "checker/cluster": (*CHECKER_TESTS, "tests/analysis/test_observations.py"),
@@ -54,7 +55,7 @@ TESTS = {
     **dict.fromkeys(GROUP_RULES, GROUP_TESTS),
     **dict.fromkeys(REPLAY_RULES, ("tests/campaign/finding",)),
     **dict.fromkeys(SURVIVAL_RULES, ("tests/run/survival", "tests/checker/survival")),
-    "capsize/run/liveness/change_kinds.py": ("tests/run/liveness/test_duties.py",),
+    **dict.fromkeys(DUTY_RULES, ("tests/run/liveness/test_duties.py", "tests/run/liveness/test_probe_requests.py")),
 }
 """What is mutated -> the tests that must notice it."""
 MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")

@@ -17,7 +17,7 @@ from capsize.history.previous import CHANGES, previous_of
 
 FIRST = 1
 """The version of a file that states none, and of every file that uses nothing below."""
-NEWEST = {"finding.json": 3, "history.jsonl": 4, "run.json": 2, "trial.json": 3}
+NEWEST = {"finding.json": 3, "history.jsonl": 5, "run.json": 2, "trial.json": 3}
 """By the name of a file, the latest version that this capsize reads, unless that is the first."""
 
 SIMULATED_RUN = 2
@@ -46,6 +46,8 @@ OWN_LIMITS = 3
 """Of a history with `rejoin_s`, or nodes without clients. Earlier readers expect service sooner, and from all."""
 REFUSABLE_PROBES = 4
 """Of a history with a probe that the server may refuse. Earlier readers take its failure as proof of a stall."""
+STALE_CLIENTS = 5
+"""Of a history in which only a client in a new process was served. Earlier readers report a stall."""
 TRIAL_OPTIONS = {
     "waits_for_checks": 2,
     "exact_faults": 2,
@@ -77,6 +79,8 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
         return FIRST
     if value.text("doubt") == "may-be-refused":
         return REFUSABLE_PROBES
+    if event.get("f") == "new-process" and value.get("served"):
+        return STALE_CLIENTS
     if event.get("f") == "liveness" and value.keys() & {"rejoin_s", "without_clients"}:
         return OWN_LIMITS
     if value.get("moves_votes") is True:

@@ -1,4 +1,10 @@
-"""The end of a run: every step from the last heal to the collected logs, in order."""
+"""The end of a run: every step from the last heal to the collected logs, in order.
+
+The order follows one rule: no change reaches an object between the final reads and the last comparison of its state.
+A workload whose state is not compared gets all its duties right after the final reads. Otherwise they come in three
+parts. The changes that were failing come before the final reads, because the restarts of the comparison might cure
+them. The reads follow the final reads. All other changes come last, where they also show state that no query does.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from capsize.checker.cluster.trouble import find_troubles
+from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import MIN_LIMIT_S
 from capsize.cluster.client import in_background
 from capsize.errors import AdapterError, BackendError
@@ -42,12 +49,18 @@ class Ending:
         self._catch_up_s = session.config.recovery_timeout_s
         """How long a replica that is behind may still take."""
         self._is_history_closed = False
+        self._compares_state = session.survival is not None
+        self._was_stopped = "stopped" in session.record.metadata
+        """Whether an anomaly has ended the load."""
+        self._is_fit = False
+        """Whether the cluster can take further requests after the comparison of its state."""
 
     def steps(self) -> list[Step]:
         """Return the steps in their order."""
         return [
             Step(self._session.quiesce, always=True),
             Step(self._recover),
+            Step(self._send_failing_changes),
             Step(self._let_settle),
             Step(self._read_finally),
             Step(self._ask_for_duties),
@@ -58,6 +71,7 @@ class Ending:
             Step(self._session.poller.detect_restart_loops),
             Step(self._stop_watching, always=True),
             Step(self._compare_state, always=True),
+            Step(self._send_remaining_changes),
             Step(self._close_history, always=True),
             Step(self._collect_evidence, always=True),
         ]
@@ -90,6 +104,18 @@ class Ending:
             is_hopeless=self._last.is_hopeless,
         )
 
+    def _send_failing_changes(self) -> None:
+        """Before a comparison of the state: send the last writes, and the changes that the load has left failing."""
+        if self._compares_state and not self._was_stopped and not self._last.is_hopeless():
+            self._session.clients.resume_probes()
+            self._send_last_requests(only_failing=True)
+            self._session.clients.end_probes()
+
+    def _send_last_requests(self, *, only_failing: bool) -> None:
+        self._session.show("last write")
+        if not self._last.send(self._session.groups.current(), only_failing=only_failing):
+            self._catch_up_s = 0.0  # the replicas have had their time
+
     def _let_settle(self) -> None:
         if settles_s := self._session.plan.workload.settles_s:
             self._session.show(f"settling for {settles_s:g} s")
@@ -104,27 +130,31 @@ class Ending:
         readers = session.clients.loads[-1] if session.clients.loads else session.clients.new_load()
         keys = list(self._recorder.keys.values())
         answered = self._recorder.outcomes["ok"]
+        least_s = probes.limits.usual_s if last.has_failed else session.config.recovery_timeout_s
         left = readers.read_finally(
             keys,
-            timeout_s=max(session.config.recovery_timeout_s, last.nodes_left_s()) + 0.02 * len(keys),
+            timeout_s=max(least_s, last.nodes_left_s()) + 0.02 * len(keys),
             interrupted=self._interrupted,
             on_poll=lambda left: session.show("final reads", left),
             patient=not one_refusal,
             first_within_s=last.cluster_left_s(),
             dead=lambda: probes.nodes if last.is_hopeless() else last.dead(),
         )
+        self._serves = self._recorder.outcomes["ok"] > answered or not keys
         if left:
             session.log(warning(f"{left} final reads got no answer"))
-            if not self._interrupted.is_set():
-                detect_starvation(self._cluster, self._recorder)
-        self._serves = self._recorder.outcomes["ok"] > answered or not keys
+        if left and not self._interrupted.is_set():
+            detect_starvation(self._cluster, self._recorder)
+            if not self._serves and not last.is_hopeless():
+                read = session.plan.workload.final_reads(keys)[0]
+                probes.try_new_process(Duty(is_read=True), probes.limits.with_clients(probes.nodes), read)
 
     def _ask_for_duties(self) -> None:
-        """Ask new clients for all that was served before, and wait until every member has caught up."""
-        if self._serves:
-            self._session.show("last write")
-            if not self._last.send(self._session.groups.current()):
-                self._catch_up_s = 0.0  # the replicas have had their time
+        """Ask new clients for all that was served before; before a comparison of the state, only for the reads."""
+        if self._serves and not self._compares_state:
+            self._send_last_requests(only_failing=False)
+        elif self._serves and not self._was_stopped:
+            self._last.ask_for_reads()
 
     def _compare_replicas(self) -> None:
         compare_replicas(self._cluster, self._recorder, interrupted=self._interrupted, recovery_s=self._catch_up_s)
@@ -150,9 +180,9 @@ class Ending:
             self._session.warn(NOTE)
 
     def _stop_watching(self) -> None:
-        """End probes and polls: the next step restarts nodes outside any fault."""
+        """End the polls: the next step restarts nodes outside any fault."""
         session = self._session
-        session.groups.close()
+        session.groups.keys.stop()
         if session.groups.keys.error is not None:
             session.warn(f"the adapter's group_of never answered: {session.groups.keys.error}")
         session.poller.stop()
@@ -164,20 +194,38 @@ class Ending:
         session, survival = self._session, self._session.survival
         if survival is None:
             return
-        if self._interrupted.is_set() or "stopped" in session.record.metadata:
-            survival.skip("the run ended early")
-        elif session.liveness.has_stalled or not self._serves:
-            survival.skip("the cluster had stalled")
-        else:
-            self._recorder.phase("survival", nodes=list(session.active.names))
-            try:
-                survival.run()
-            except (AdapterError, BackendError) as error:  # the verdict on the load stands
-                session.nemesis.report(f"the check of the state broke off: {error}")
-            session.poller.detect_crashes()
+        if reason := self._why_no_comparison():
+            survival.skip(reason)
+            return
+        self._recorder.phase("survival", nodes=list(session.active.names))
+        try:
+            self._is_fit = survival.run() is not False
+        except (AdapterError, BackendError) as error:  # the verdict on the load stands
+            session.nemesis.report(f"the check of the state broke off: {error}")
+        session.poller.detect_crashes()
+
+    def _why_no_comparison(self) -> str | None:
+        session = self._session
+        if self._interrupted.is_set() or self._was_stopped:
+            return "the run ended early"
+        if session.liveness.has_stalled or self._last.has_failed or not self._serves:
+            return "the cluster had stalled"
+        if crashed := sorted(session.probes.deadlines.crashed()):
+            return f"the run was already invalid: {crashed[0]} had crashed"
+        return None
+
+    def _send_remaining_changes(self) -> None:
+        """After the comparison of the state: send each kind of change again, to each object."""
+        if self._is_fit:
+            self._session.show_only("last commands")
+            self._session.clients.resume_probes()
+            self._last.ask_for_changes()
+            self._session.poller.detect_crashes()
 
     def _close_history(self) -> None:
         self._is_history_closed = True
+        self._session.clients.end_probes()
+        self._session.groups.close()
         self._session.watch.stop()
         self._recorder.phase("done")
         self._recorder.close()

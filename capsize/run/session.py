@@ -35,6 +35,7 @@ from capsize.history.verdict import Verdict
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
+from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.warm_up import warm_up_programs
 from capsize.run.final_members import ask_members
@@ -152,6 +153,7 @@ class ClusterSession:
         cluster.probe_requests = ProbeRequests(self.plan.system, self.plan.workload)
         try:
             cluster.start()
+            self._processes = ClientProcesses(self.config, self.plan.workload.threads, cluster)
             self._ready_s = self._wait_ready()
         except (AdapterError, BackendError) as error:
             raise type(error)(f"{error}{collect_logs_for_error(cluster, self.record.nodes_folder)}") from error
@@ -217,6 +219,7 @@ class ClusterSession:
             timeout_s=timeout_s,
             model=workload.model,
             clients=self.clients,
+            processes=self._processes,
         )
         self.probes = new_probes(replace(limits, spans_groups=cluster.groups.are_named))
         self.groups = GroupProbes(self.probes, self.recorder, lambda group: new_probes(limits, group=group))

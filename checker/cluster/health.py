@@ -235,7 +235,7 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     answered: dict[str, set[Any]] = defaultdict(set)
     refused: dict[str, set[Any]] = defaultdict(set)
     served: dict[str, int] = {}
-    everything = set(map(typed, history.keys()))
+    everything = set(map(typed, _before_survival(history).keys()))
     if "txn" in history.words:  # a transaction has no key of its own; its final reads name their keys
         everything.discard(None)
     asked: set[tuple[str, Any]] = set()
@@ -264,6 +264,12 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     counts = sum(len(answered[node]) for node in where), sum(map(len, excused.values())), len(asked)
     error = "" if "" in broke else "; ".join(broke)
     return FinalReads(len(everything), len(everything) * len(where), *counts, error, missing, served.values(), last_ns)
+
+
+def _before_survival(history: History) -> History:
+    """Return the history without the check of the state, which may use new keys after the final reads."""
+    began_ns = Timeline.of(history).began_ns("survival")
+    return history if began_ns is None else history.take(np.flatnonzero(history.columns.call_ns < began_ns))
 
 
 def _counts(faults: Sequence[RecordedFault]) -> dict[str, int]:

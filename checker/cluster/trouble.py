@@ -20,6 +20,8 @@ from capsize.history.verdict import Verdict
 NAME = "trouble"
 SHORTAGE, STOOD_STILL, STARVED, COPY_LACKS = "shortage", "stood-still", "starved", "copy-lacks"
 """The lines that record trouble."""
+NEW_PROCESS = "new-process"
+"""The line that says whether a client in a new process was served, after those in capsize's process were not."""
 SHORTAGE_NS = 2_000_000_000
 """A shortage is recorded once in this time, so a line also stands for that time before and after it."""
 AFTERMATH_NS = 15_000_000_000
@@ -37,6 +39,8 @@ class Kind(StrEnum):
     PROCESSOR = "processor"
     COPY = "copy"
     """The copy of a container lacks something that its server may need. This lasts for the whole run."""
+    CLIENTS = "clients"
+    """The adapter's clients share some state that keeps them from being served. It is unknown since when."""
 
 
 ADVICE = {
@@ -67,7 +71,7 @@ def trouble_between(
 
 def trouble_before_crash(timeline: Timeline, time_ns: int) -> Trouble | None:
     """Return trouble that may have ended a process at this time. A server must survive a machine that is only busy."""
-    return trouble_between(timeline, time_ns - AFTERMATH_NS, time_ns, kinds=set(Kind) - {Kind.PROCESSOR})
+    return trouble_between(timeline, time_ns - AFTERMATH_NS, time_ns, kinds=set(Kind) - {Kind.PROCESSOR, Kind.CLIENTS})
 
 
 def trouble_after_heal(timeline: Timeline) -> Trouble | None:
@@ -83,6 +87,7 @@ def find_troubles(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -
         *_stops(timeline),
         *_starvation(timeline, start_ns, end_ns),
         *_copies(timeline),
+        *_stale_clients(timeline),
     ):
         if trouble.start_ns <= end_ns and start_ns <= trouble.end_ns:
             first.setdefault(trouble.kind, trouble)
@@ -125,6 +130,16 @@ def _copies(timeline: Timeline) -> Iterator[Trouble]:
         lacks = "; ".join(JsonObject.of(line.value).texts("differences"))
         advice = "if the server does not need that, remove it from the container's settings"
         yield Trouble(Kind.COPY, 0, END_NS, f"unlike under Docker, {lacks}; {advice}")
+
+
+def _stale_clients(timeline: Timeline) -> Iterator[Trouble]:
+    for line in timeline.lines(NEW_PROCESS):
+        if served := JsonObject.of(line.value).texts("served"):
+            reason = (
+                f"{served[0]} served a client in a new process at once; the run's clients seem to share stale state, "
+                "such as a token, a leader's address or a pool of connections; drop it after an error"
+            )
+            yield Trouble(Kind.CLIENTS, 0, END_NS, reason)
 
 
 def _stops(timeline: Timeline) -> Iterator[Trouble]:

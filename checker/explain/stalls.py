@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.limits import CLAIMS, PARTIAL_PARTITION, STALLED_DISK
 from capsize.checker.liveness.stall import (
     DID_NOT_RECOVER,
@@ -23,11 +24,25 @@ from capsize.text.formatting import seconds
 from capsize.text.joining import joined
 
 CONDITIONS = {PARTIAL_PARTITION: "a partial partition", STALLED_DISK: "a stalled disk"}
+ASSUMPTIONS: dict[str, str] = {
+    Assumption.FOLLOWERS_SERVE: (
+        "capsize inferred from the load that followers serve; if one may refuse, let the client answer not_leader."
+    ),
+    Assumption.NEVER_REFUSED: (
+        "capsize inferred from the load that a healthy server accepts this request; if it may refuse, let the client "
+        "answer ok with the refusal as the result."
+    ),
+    Assumption.ALL_VOTE: "capsize inferred which nodes vote; if it is wrong, add the hook `members` to the adapter.",
+    Assumption.NO_SHARED_STATE: (
+        "The adapter's client did not work in a new process, so capsize assumed that its clients share no stale state."
+    ),
+}
 
 
 def as_anomaly(stall: Stall) -> Anomaly:
     """Return the anomaly of a stall."""
     lines = [f"{headline(stall)}.", _promise(stall), _leaders(stall), _errors(stall), _standing(stall)]
+    lines[2:2] = [ASSUMPTIONS[name] for name in stall.assumes if name in ASSUMPTIONS]
     details = {"at_s": round(stall.start_ns / 1e9, 3), "nodes": list(stall.nodes), "stall": stall.to_json()}
     facts = Facts(nodes=tuple(stall.nodes), time_ns=stall.start_ns)
     return in_group(

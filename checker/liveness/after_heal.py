@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from capsize.checker.cluster.replica_digests import STILL_S
+from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.duty import DUTIES, UNSERVED, Duty
 from capsize.checker.liveness.limits import LAST_TRY_S, ns
 from capsize.checker.liveness.requests import Probe, tried_until_ns
@@ -32,6 +33,8 @@ class Unserved:
     """When another write last succeeded; None if the run did not try one meanwhile."""
     is_certain: bool = True
     """Whether the request has no reason of its own to fail."""
+    assumes: str | None = None
+    """The `Assumption` behind that, if the run has only inferred it."""
 
 
 class LastChecks:
@@ -81,8 +84,10 @@ class LastChecks:
         for line in self._timeline.lines(UNSERVED):
             value = JsonObject.of(line.value)
             duty, since_ns = Duty.of(value), value.whole("since_ns") or 0
-            probes = [probe for probe in (*self._last_writes, *self._service.key_probes) if probe.duty == duty]
-            yield Unserved(duty, since_ns, probes, value.whole("other_ns"), value.get("is_certain") is True)
+            own = [probe for probe in (*self._last_writes, *self._service.key_probes) if probe.duty == duty]
+            probes = [probe for probe in (self._last_writes if duty == Duty() else own) if probe.return_ns >= since_ns]
+            is_certain, assumes = value.get("is_certain") is True, value.text("assumes") or None
+            yield Unserved(duty, since_ns, probes, value.whole("other_ns"), is_certain, assumes)
 
     def _unserved_in_earlier_run(self) -> Iterator[Unserved]:
         """Yield the same from the lines of earlier releases, whose duties were whole nodes, and writes of keys."""
@@ -106,6 +111,9 @@ class LastChecks:
         duty, since_ns, probes = unserved.duty, unserved.since_ns, unserved.probes
         if not probes:
             return
+        if duty == Duty():  # after the check of the state had restarted the nodes
+            yield self._check_cluster(since_ns, probes)
+            return
         limit_s, end_ns = limits.after_heal_s(of_cluster=False), probes[-1].return_ns
         if unserved.other_ns is not None and unserved.other_ns < since_ns + ns(limit_s / 2):
             yield self._check_cluster(max(since_ns, unserved.other_ns), probes)  # it stopped as a whole
@@ -122,6 +130,8 @@ class LastChecks:
         if Vitals(self._timeline, end_ns - ns(limits.node_s), end_ns).catching_up_ns(duty.own_nodes):
             yield CheckedStall(service.with_facts(stall), "allowed")
         elif unserved.is_certain:
+            assumed = unserved.assumes, None if duty.node is None else Assumption.FOLLOWERS_SERVE.value
+            stall = replace(stall, assumes=tuple(filter(None, assumed)))
             yield service.decide(stall, deadline_ns, tried_until_ns(probes, nodes), probes)
         else:
             yield CheckedStall(stall, "open", f"{MAY_BE_HONEST}; it got: {next(iter(stall.errors))}")

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
+from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.duty import MIN_FAILED
 from capsize.checker.liveness.limits import ns
 from capsize.checker.liveness.majorities import Period
@@ -86,6 +87,7 @@ class Gaps:
             owed = [probe for probe in probes if probe.owed and start_ns <= probe.call_ns and probe.return_ns <= end_ns]
             if owed and requests.served_ns(period.side, owed[-1].return_ns - self._suspect_ns, owed[-1].return_ns):
                 stall = self._stall(period, name, (node,), start_ns, owed[-1].return_ns)
+                stall = replace(stall, assumes=(Assumption.FOLLOWERS_SERVE.value,))
                 yield from self._beside_writes(period, stall, owed, is_over=end_ns < period.end_ns)
 
     def _beside_writes(

@@ -44,6 +44,8 @@ class Probe:
     """How long its answer took, if the workload's clients would have given up by then."""
     doubt: str | None = None
     """`UNSENT` or `MAY_BE_REFUSED`."""
+    assumes: str | None = None
+    """The `Assumption` without which its failure would have a doubt."""
 
     @classmethod
     def of(cls, line: Line) -> Probe:
@@ -59,7 +61,8 @@ class Probe:
         node, slow_s = value.text("node"), value.number("slow_s")
         duty = Duty.of(value.child("duty")) if "duty" in value else Duty(node=node)
         doubt = UNSENT if NOT_STARTED in error else value.text("doubt") or None
-        return cls(node, call_ns, line.time_ns, ok, error, final, owed and not ok, broke, duty, slow_s, doubt)
+        owed, assumes = owed and not ok, value.text("assumes") or None
+        return cls(node, call_ns, line.time_ns, ok, error, final, owed, broke, duty, slow_s, doubt, assumes)
 
 
 def tried_until_ns(probes: Sequence[Probe], nodes: Collection[str]) -> int | None:

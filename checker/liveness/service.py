@@ -6,7 +6,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from capsize.checker.cluster.trouble import trouble_between
+from capsize.checker.cluster.trouble import NEW_PROCESS, trouble_between
+from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.checker.liveness.majorities import Majorities
 from capsize.checker.liveness.requests import (
@@ -20,8 +21,10 @@ from capsize.checker.liveness.requests import (
 )
 from capsize.checker.liveness.stall import DID_NOT_RECOVER, KEY_STALLED, LEFT_BEHIND, READS_STALLED, Stall
 from capsize.checker.liveness.vitals import Vitals
+from capsize.history.cluster.roster import VOTERS
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
 
 MODE = "liveness-mode"
 SERVED, STALLED, UNDECIDED = "served", "stalled", "undecided"
@@ -65,7 +68,7 @@ class Service:
         if tried_ns is None or tried_ns < deadline_ns:
             return CheckedStall(self.with_facts(stall), "open", self._why_open(stall, deadline_ns))
         stall = self.with_facts(replace(stall, end_ns=tried_ns))
-        stall = replace(stall, setting=_setting(stall))
+        stall = replace(stall, setting=_setting(stall), assumes=self._assumptions(stall, probes))
         doubt = self._doubt(stall, probes) or _doubt_of_probes(stall.nodes, probes, deadline_ns)
         return CheckedStall(stall, "open" if doubt else "proved", doubt)
 
@@ -80,6 +83,16 @@ class Service:
             return replace(stall, errors=self.reads.errors(stall.nodes, stall.start_ns, stall.end_ns))
         errors = self.writes.errors(stall.nodes, stall.start_ns, stall.end_ns)
         return replace(stall, errors=errors, last_write_ns=self.writes.last_served_ns(stall.nodes, stall.start_ns))
+
+    def _assumptions(self, stall: Stall, probes: Sequence[Probe]) -> tuple[str, ...]:
+        """Return what the stall assumes already, and what its probes and its majority do."""
+        assumed = [*stall.assumes, *(probe.assumes for probe in probes if probe.assumes is not None)]
+        if stall.others and not self.timeline.lines(VOTERS) and not self.timeline.groups:
+            assumed.append(Assumption.ALL_VOTE.value)
+        tries = [JsonObject.of(line.value) for line in self.timeline.lines(NEW_PROCESS)]
+        if probes and tries and all(each.get("broke") is True for each in tries):
+            assumed.append(Assumption.NO_SHARED_STATE.value)
+        return tuple(dict.fromkeys(assumed))
 
     def _why_open(self, stall: Stall, deadline_ns: int) -> str:
         if trouble := trouble_between(self.timeline, stall.start_ns, stall.end_ns):

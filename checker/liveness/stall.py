@@ -65,6 +65,8 @@ class Stall:
     """Of several Raft groups, the one that did not serve."""
     setting: str | None = None
     """The attribute or option that lengthens the limit."""
+    assumes: tuple[str, ...] = ()
+    """Each `Assumption` on which its proof rests."""
 
     @property
     def seconds(self) -> float:
@@ -75,6 +77,8 @@ class Stall:
         """Return the facts as JSON."""
         facts = {key: list(value) if isinstance(value, tuple) else value for key, value in asdict(self).items()}
         facts = {key: value for key, value in facts.items() if value is not None or key not in OPTIONAL}
+        if not self.assumes:
+            del facts["assumes"]
         return {**facts, "seconds": round(self.seconds, 1)}
 
 

@@ -10,7 +10,6 @@ import contextlib
 from capsize.cluster.client import BoundedClient
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.node import Node
-from capsize.history.operation import Invocation
 from capsize.run.clients.interception import InterceptedNode
 
 CLIENT_TIMEOUT_S = 1.0
@@ -26,28 +25,28 @@ def retries_writes(cluster: Cluster) -> bool:
 
     Returns False if no node accepts a write, or if the client does not connect to the address from `node.reach`.
     """
-    write = cluster.probe_requests.change(1)
-    if write is None:
+    if cluster.probe_requests.change(1) is None:
         return False
     for node in cluster.client_nodes:
         with contextlib.suppress(Exception):  # this node does not accept writes: perhaps only the leader does
-            return _repeats(cluster, node, write)
+            return _repeats(cluster, node)
     return False
 
 
-def _repeats(cluster: Cluster, node: Node, write: Invocation) -> bool:
+def _repeats(cluster: Cluster, node: Node) -> bool:
     """Return whether a client of `node` repeats a write. Raises anything if the node does not accept one."""
     between = InterceptedNode(node)
     client = BoundedClient(cluster.system.client(between.node, READY_PROCESS), CLIENT_TIMEOUT_S)
+    writes = filter(None, map(cluster.probe_requests.change, (1, 2, 3)))  # a server may ignore a duplicate
     try:
         client.open()
-        client.invoke(write)
+        client.invoke(next(writes))
         between.arm("pass")
-        client.invoke(write)
+        client.invoke(next(writes))
         connects, succeeded = between.sent > 0, False
         between.arm("silent")
         with contextlib.suppress(Exception):  # the answer cannot come
-            client.invoke(write)
+            client.invoke(next(writes))
             succeeded = True
         return connects and between.has_retried(succeeded=succeeded)
     finally:

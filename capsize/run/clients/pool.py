@@ -46,7 +46,7 @@ class ClientPool:
         load = Load(
             plan.workload,
             [node.name for node in self._cluster.client_nodes],
-            make=self._connect,
+            make=self.connect,
             recorder=self._recorder,
             clock=self._clock,
             rate=rate or plan.config.rate,
@@ -61,30 +61,35 @@ class ClientPool:
 
     def new_client(self, node: str) -> Worker:
         """Return an additional client, pinned to `node`, for the operations of a test."""
-        worker = self._new_worker(node, self._connect, self._plan.config.timeout_s)
+        worker = self._new_worker(node, self.connect, self._plan.config.timeout_s)
         self._workers.append(worker)
         return worker
 
-    def send_probe(self, op: Invocation, node: str, timeout_s: float) -> Worker | None:
-        """Send and record one operation with a new client; return that client, or None after `end_probes`."""
-        worker = self._new_worker(
-            node, lambda node, process: BoundedClient(self._connect(node, process), timeout_s), timeout_s
-        )
+    def new_probe_client(self, node: str, timeout_s: float, make: MakeClient) -> Worker:
+        """Return a client for `perform_probe`. The caller closes it."""
+        return self._new_worker(node, lambda node, process: BoundedClient(make(node, process), timeout_s), timeout_s)
+
+    def perform_probe(self, worker: Worker, op: Invocation) -> bool:
+        """Send and record one operation; return False if `end_probes` came before its outcome."""
         with self._lock:
             waiting = self._probes
             if waiting is None:
-                return None
+                return False
             waiting.add(worker)
         try:
             outcome = worker.perform(op)
         finally:
-            worker.close()
             with self._lock:
                 waiting.discard(worker)
-        if outcome is None:
-            return None
-        self.workload.on_answer(-1, op, outcome, thaw(worker.reply.result) if worker.reply else None)
-        return worker
+        if outcome is not None:
+            self.workload.on_answer(-1, op, outcome, thaw(worker.reply.result) if worker.reply else None)
+        return outcome is not None
+
+    def resume_probes(self) -> None:
+        """Record probes again after `end_probes`."""
+        with self._lock:
+            if self._probes is None:
+                self._probes = set()
 
     def end_probes(self) -> None:
         """Give the recorded probes that still wait an unknown outcome, and record no further ones."""
@@ -117,7 +122,8 @@ class ClientPool:
             load.close()
         close_clients(self._workers)
 
-    def _connect(self, node: str, process: int) -> Client:
+    def connect(self, node: str, process: int) -> Client:
+        """Return an unopened client of the adapter."""
         client = GuardedClient(self._plan.system.client(self._cluster.node(node), process))
         self.starts_programs = client.start_s > 0
         return HeldBackClient(client, self._cluster) if self._plan.system.restores_online else client

@@ -35,6 +35,11 @@ class Attempts:
         self._patient: Future[None] | None = None
         self._ordinary: Future[None] | None = None
 
+    @property
+    def is_asking(self) -> bool:
+        """Whether an ordinary probe waits for its answer."""
+        return _runs(self._ordinary)
+
     def advance(self, deadline_ns: int) -> None:
         """Begin the next probe, if one is due."""
         now_ns = self._probes.clock.now_ns()

@@ -161,6 +161,16 @@ class Duties:
                 duties = [duty for duty in duties if duty in self._served_ns and self._cannot_be_refused(duty)]
         return sorted(duties, key=lambda duty: (duty.key is not None, duty.node is not None))
 
+    def is_failing(self, duty: Duty, *, has_many_objects: bool) -> bool:
+        """Return whether the load has left a sign that this duty is not served.
+
+        A fault lets many single requests fail. One of them counts only for its own key, and only among many objects.
+        """
+        with self._lock:
+            failures = self._failures.get(duty)
+        is_of_one_object = has_many_objects and duty.key is not None
+        return failures is not None and (failures.is_beside_service or is_of_one_object)
+
     def _kinds_on_keys(self, keys: Sequence[Value]) -> list[Duty]:
         """Return the workload's own kinds on each key; of too many, a sample from the oldest key to the newest."""
         duties = [
@@ -237,6 +247,13 @@ class Duties:
         with self._lock:
             is_owed = self._cannot_be_refused(duty) or (error is not None and self._must_be_answered(duty, error))
             return is_owed and (duty.node is None or duty in self._served_ns)
+
+    def is_inferred(self, duty: Duty) -> bool:
+        """Return whether only the load, or the name of the operation, says that a request for the duty must succeed."""
+        if duty.f is None or duty.is_read or self._has_known_model:
+            return False
+        with self._lock:
+            return not self._is_always_answered(duty.f)
 
     def _must_be_answered(self, duty: Duty, error: BaseException) -> bool:
         """Return whether a key gave no answer to a kind that other keys have just answered, and that never waits."""

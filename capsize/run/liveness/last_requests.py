@@ -1,7 +1,7 @@
 """The experiments after the last heal: a new client must be served each duty, and every member must catch up.
 
-They follow the final reads, so the workload's checkers need not know of their writes. `checker/liveness/after_heal.py`
-checks the probes, and the lines `duties`, `unserved` and `catch-up`.
+`ending.py` says when they run. `checker/liveness/after_heal.py` checks the probes, and the lines `duties`, `unserved`
+and `catch-up`.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from itertools import chain, cycle, islice
 from typing import Any
 
 from capsize.checker.liveness.after_heal import CATCH_UP
+from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.duty import DUTIES, UNSERVED, Duty
 from capsize.checker.liveness.limits import ns
 from capsize.cluster.client import in_background
@@ -44,7 +45,9 @@ class LastRequests:
         self._node_s = probes.limits.after_heal_s(of_cluster=False)
         self._cluster_s = probes.limits.after_heal_s(of_cluster=not has_stalled)
         self._has_stalled = has_stalled
-        self._has_failed = self._has_written = False
+        self.has_failed = False
+        """Whether a write or a duty stayed unserved."""
+        self._has_written = False
         self._living = probes.limits.with_clients(probes.nodes)
         self._excused: set[str] = set()
         """The nodes that owe nothing, or nothing more because they already have a stall."""
@@ -66,30 +69,55 @@ class LastRequests:
         dead = self.dead()
         return bool(dead) and not self._probes.deadlines.may_be_majority(set(self._probes.nodes) - dead)
 
-    def send(self, groups: Sequence[Probes] = ()) -> bool:
+    def send(self, groups: Sequence[Probes] = (), *, only_failing: bool = False) -> bool:
         """Run the experiments for each of these groups, then for the cluster; return False if a member is still behind.
 
-        The first group that fails ends them: each further one could take as long.
+        The first group that fails ends them: each further one could take as long. With `only_failing`, answers are
+        still to be checked, so the objects get only the changes that the load has left failing.
         """
         for probes in (*groups, self._probes):
-            probes.choice.is_after_final_reads = True
+            probes.choice.is_healed, probes.choice.is_after_last_answer = True, not only_failing
         at_once = 1 if self._probes.starts_programs else GROUPS_AT_ONCE  # the load has left only a few programs
         lasts = [self._of_group(probes) for probes in groups if probes.group is not None and probes.can_write]
         lasts = [last for last in lasts if not last.is_hopeless()]
         for first in range(0, len(lasts), at_once):
             batch = lasts[first : first + at_once]
-            caught_up = [task.result() for task in [in_background("group", last._send) for last in batch]]
-            if not all(caught_up) or any(last._has_failed for last in batch) or self._interrupted.is_set():
+            caught_up = [
+                task.result() for task in [in_background("group", partial(last._send, only_failing)) for last in batch]
+            ]
+            self.has_failed |= any(last.has_failed for last in batch)
+            if not all(caught_up) or self.has_failed or self._interrupted.is_set():
                 return all(caught_up)
-        return self._send()
+        return self._send(only_failing)
+
+    def ask_for_reads(self) -> None:
+        """Ask for the duties that change nothing. Call it after `send` with `only_failing`, and the final reads."""
+        if not self.has_failed:
+            self._ask_for_duties(lambda duty: duty.is_read)
+
+    def ask_for_changes(self) -> None:
+        """Ask for all other duties, when no answer is left to check. The nodes may have been restarted meanwhile."""
+        probes, since_ns = self._probes, self._now_ns()
+        probes.choice.is_after_last_answer = True
+        if self.has_failed:
+            return
+        writes = self._attempts(Duty(), self._cluster_s) if self._has_written else []
+        if writes and self._insist({Duty(): writes}, since_ns):
+            self._record_unserved(Duty(), since_ns, writes)
+            return
+        self._wait(lambda: not any(each.is_asking for each in writes))
+        # The limits do not know of these restarts, so a node that does not serve yet may still be starting.
+        self._excused.update(each.node for each in writes if not each.is_served)
+        self._ask_for_duties(lambda duty: not duty.is_read)
 
     def _of_group(self, probes: Probes) -> LastRequests:
         last = LastRequests(probes, self._interrupted, has_stalled=self._has_stalled)
         last._healed_ns = self._healed_ns
         return last
 
-    def _send(self) -> bool:
+    def _send(self, only_failing: bool) -> bool:
         probes, dead = self._probes, self.dead()
+        is_wanted = self._is_failing_change if only_failing else lambda duty: True
         self._living = [node for node in self._living if node not in dead]
         self._excused = probes.deadlines.excused() | dead
         writes = self._attempts(Duty(), self._cluster_s) if probes.can_write else []
@@ -100,7 +128,7 @@ class LastRequests:
         if not probes.nodes_owe:
             self._excused.update(probes.nodes)
         if not self._has_written:
-            self._ask_for_duties()
+            self._ask_for_duties(is_wanted)
             return True
         caught_up = in_background("members", partial(self._wait_for_members, excused_members))
         followers = [each for each in writes if probes.writes.has_served_as_follower(each.node)]
@@ -110,8 +138,13 @@ class LastRequests:
         for duty in self._insist(of_nodes, self._healed_ns):
             self._record_unserved(duty, self._healed_ns, of_nodes[duty])
             self._excused.update(duty.own_nodes)
-        self._ask_for_duties()
+        self._ask_for_duties(is_wanted)
         return caught_up.result()
+
+    def _is_failing_change(self, duty: Duty) -> bool:
+        probes = self._probes
+        is_failing = probes.duties.is_failing(duty, has_many_objects=probes.choice.has_spare_object)
+        return is_failing and not duty.is_read and probes.choice.repetition(duty, 0) is not None
 
     def _now_ns(self) -> int:
         return self._clock.now_ns()
@@ -133,11 +166,11 @@ class LastRequests:
                 self._probes.measure(self._probes.nodes)
 
     # -- duties ------------------------------------------------------------------------------------------------------
-    def _ask_for_duties(self) -> None:
-        """Ask for all duties once, then insist on those that failed. The widest one that stays unserved ends that."""
+    def _ask_for_duties(self, is_wanted: Callable[[Duty], bool]) -> None:
+        """Ask for these duties once, then insist on those that failed. The widest one that stays unserved ends that."""
         probes, end_ns = self._probes, self._now_ns() + 2 * self._sweep_ns()
         owed = probes.duties.owed(self._healed_ns, by_hand=probes.deadlines.has_begun("by-hand"))
-        owed = [duty for duty in owed if duty.node not in self._excused]
+        owed = [duty for duty in owed if duty.node not in self._excused and is_wanted(duty)]
         left = self._sweep(owed)
         while left and (since_ns := self._now_ns()) < end_ns and not self._interrupted.is_set():
             batch = left[:1]
@@ -156,6 +189,8 @@ class LastRequests:
         # Without another write beside it, the stall may be an election, whose limit is longer.
         is_certain = self._has_written and must_succeed
         value: dict[str, Any] = {**duty.to_json(), "since_ns": since_ns, "is_certain": is_certain}
+        if probes.duties.is_inferred(duty):
+            value["assumes"] = Assumption.NEVER_REFUSED.value
         if self._has_written:
             value["other_ns"] = probes.writes.last_served_ns
         probes.record(UNSERVED, value)
@@ -172,22 +207,24 @@ class LastRequests:
             """Return whether a new client should go on. If not, the remaining duties of this node are left."""
             with probes.client(node, probes.timeout_s) as client:
                 for duty in duties:
-                    if (call_ns := self._now_ns()) >= end_ns or self._interrupted.is_set():
+                    if self._now_ns() >= end_ns or self._interrupted.is_set():
                         break
-                    try:
-                        if duty not in cleared:
-                            probes.ask(client, probes.choice.repetition(duty, 2 * number))
-                            probes.duties.note_repeated(str(duty.f))
+                    if duty in cleared:
+                        continue
+                    request = probes.choice.repetition(duty, 2 * number)
+                    sent = None if request is None else client.send(request)
+                    if sent is None or sent.asked_ns is None:
+                        break
+                    if sent.error is None:
+                        probes.duties.note_repeated(str(duty.f))
                         cleared.update((duty, replace(duty, node=None)))
-                    except DefiniteError as error:
-                        if self._is_excuse(duty, node, Failure(error, None)):
-                            cleared.add(duty)
-                    except Exception as error:  # a client may raise anything for a request that it repeats
-                        is_quick = self._now_ns() - call_ns < ns(probes.timeout_s / 2) and not isinstance(
-                            error, OSError
-                        )
-                        if is_quick and self._is_excuse(duty, node, Failure(error, None)):
-                            cleared.add(duty)
+                        continue
+                    is_definite = isinstance(sent.error, DefiniteError)
+                    is_quick = self._now_ns() - sent.asked_ns < ns(probes.timeout_s / 2)
+                    is_answer = is_definite or (is_quick and not isinstance(sent.error, OSError))
+                    if is_answer and self._is_excuse(duty, node, Failure(sent.error, None)):
+                        cleared.add(duty)
+                    if not is_definite:  # a late answer would be taken for that to the next request
                         return duty in cleared
             return False
 
@@ -251,7 +288,9 @@ class LastRequests:
             return not left
 
         self._wait(advance)
-        self._has_failed |= bool(unserved)
+        self.has_failed |= bool(unserved)
+        for duty in unserved:
+            probes.try_new_process(duty, [each.node for each in attempts[duty]])
         return unserved
 
     def _write_control(self, duty: Duty, since_ns: int) -> None:

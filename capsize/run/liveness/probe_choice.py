@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.requests import MIN_PROBES
@@ -13,16 +14,28 @@ from capsize.run.clients.pool import ClientPool
 from capsize.run.liveness.duties import Duties
 
 
+class Record(Enum):
+    """How the history gets a request of a probe."""
+
+    NOTHING = auto()
+    """It reads, or it changes a spare object that no check looks at."""
+    OPERATION = auto()
+    """Later answers may show its effect, so the checkers need it."""
+    LINE = auto()
+    """It comes after the last answer that is checked. The checkers may need unique values, so they do not get it."""
+
+
 @dataclass(frozen=True, slots=True)
 class ProbeRequest:
     """What one probe sends."""
 
     op: Invocation
+    record: Record
     preparations: Sequence[Invocation] = ()
-    is_recorded: bool = False
-    """Whether the history needs it as an operation: the load can see its effect."""
     may_be_refused: bool = False
     """Whether the state of its object could explain a failure."""
+    is_for_new_key: bool = False
+    """Whether it counts as one that cannot be refused, because new keys have always taken its kind."""
 
 
 class ProbeChoice:
@@ -31,8 +44,10 @@ class ProbeChoice:
     def __init__(self, requests: ProbeRequests, duties: Duties, clients: ClientPool | None, group: str | None) -> None:
         self.key = READY_KEY if group is None else None
         """The name of the spare object; None as long as none is known in the group."""
-        self.is_after_final_reads = False
-        """From then on, probes may repeat requests, and the history does not record them."""
+        self.is_healed = False
+        """Whether the load has ended, and all faults are healed."""
+        self.is_after_last_answer = False
+        """Whether no further answer is checked. From then on, probes may send any request of the load again."""
         self._requests, self._duties, self._clients, self._group = requests, duties, clients, group
         self._takes_from_load = requests.change(1) is None
         self._load_has_ended = False
@@ -47,25 +62,41 @@ class ProbeChoice:
         """Whether probes have any change to send."""
         if not self._takes_from_load or self._clients is None:
             return self.has_spare_object
-        return bool(self._duties.dependable_kinds()) and (self.is_after_final_reads or not self._load_has_ended)
+        return bool(self._duties.dependable_kinds()) and (self.is_healed or not self._load_has_ended)
 
     def choose(self, duty: Duty, node: str, attempt: int, number: int) -> ProbeRequest | None:
         """Return the request of one attempt; None if there is none now. `number` is unique."""
         if self.uses_new_keys(duty) and (op := self._for_new_key(node, [str(duty.f)])):
-            return ProbeRequest(op)
+            return ProbeRequest(op, self._record_of_new_request(), is_for_new_key=True)
         if duty.f is not None:
             return self.repetition(duty, attempt)
         if duty.is_read and self._duties.reads.last_request is not None:
-            return ProbeRequest(self._duties.reads.last_request)
+            return ProbeRequest(self._duties.reads.last_request, Record.NOTHING)
         if self.key is not None and (op := self._requests.change(number, self.key)):
-            return ProbeRequest(op)
+            return ProbeRequest(op, Record.NOTHING)
         return None if self._clients is None else self._from_load(self._clients, node, attempt)
 
-    def repetition(self, duty: Duty, attempt: int) -> ProbeRequest:
-        """Return a request of the duty's kind that has succeeded before. Send it only after the final reads."""
+    def repetition(self, duty: Duty, attempt: int) -> ProbeRequest | None:
+        """Return a request of the duty's kind that has succeeded before; None if it would mislead the checkers."""
         *preparations, op = self._duties.requests(duty, attempt // 2)
+        if duty.is_read:
+            return ProbeRequest(op, Record.NOTHING)
         # Every second attempt finds its key prepared: a rate limit may let only one request through at a time.
-        return ProbeRequest(op, preparations if attempt % 2 == 0 else (), may_be_refused=self.uses_new_keys(duty))
+        return self._again(op, preparations if attempt % 2 == 0 else (), may_be_refused=self.uses_new_keys(duty))
+
+    def _again(
+        self, op: Invocation, preparations: Sequence[Invocation], *, may_be_refused: bool
+    ) -> ProbeRequest | None:
+        workload = None if self._clients is None else self._clients.workload
+        recordable = None if workload is None else workload.recordable_repetition(op)
+        if recordable is not None and workload is not None and workload.query_rules:
+            return ProbeRequest(recordable, Record.OPERATION, may_be_refused=may_be_refused)
+        if not self.is_after_last_answer:
+            return None
+        return ProbeRequest(recordable or op, Record.LINE, preparations, may_be_refused)
+
+    def _record_of_new_request(self) -> Record:
+        return Record.LINE if self.is_after_last_answer else Record.OPERATION
 
     def uses_new_keys(self, duty: Duty) -> bool:
         """Return whether the duty's kind is tried on new keys, because an old one may have a reason to refuse it."""
@@ -78,7 +109,7 @@ class ProbeChoice:
         return self._clients.streams.take_for_new_key(node, kinds)
 
     def _from_load(self, clients: ClientPool, node: str, attempt: int) -> ProbeRequest | None:
-        is_recorded, may_be_refused = not self.is_after_final_reads, not self._requests.answers_refusals
+        may_be_refused = not self._requests.answers_refusals
         kinds = self._duties.dependable_kinds()
 
         def accepts(op: Invocation) -> bool:
@@ -87,11 +118,13 @@ class ProbeChoice:
         # Most suspicions end with the first probes, and a search for a new key puts a client ahead of the others.
         needs_proof = may_be_refused and attempt >= MIN_PROBES
         if needs_proof and (op := self._for_new_key(node, self._duties.dependable_kinds(on_new_keys=True))):
-            return ProbeRequest(op, is_recorded=is_recorded)
-        op = clients.workload.recorded_change() or clients.streams.take(node, accepts)
-        if op is None and self.is_after_final_reads:
-            op = self._duties.writes.last_request
-        if op is None:
+            return ProbeRequest(op, self._record_of_new_request(), is_for_new_key=True)
+        last = self._duties.writes.last_request
+        again = self._again(last, (), may_be_refused=may_be_refused) if self.is_healed and last is not None else None
+        if again is not None and again.record is Record.OPERATION:  # any other command might wipe what the load left
+            return again
+        if (op := clients.workload.recorded_change() or clients.streams.take(node, accepts)) is not None:
+            return ProbeRequest(op, self._record_of_new_request(), may_be_refused=may_be_refused)
+        if again is None:
             self._load_has_ended = self._group is None
-            return None
-        return ProbeRequest(op, is_recorded=is_recorded, may_be_refused=may_be_refused)
+        return again

@@ -16,26 +16,29 @@ from concurrent.futures import Future, wait
 from functools import partial
 from typing import Any, NamedTuple
 
+from capsize.checker.cluster.trouble import NEW_PROCESS
 from capsize.checker.liveness import limits as limits_line
 from capsize.checker.liveness import vitals
+from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import CLAIMS, DEFAULT_START_S, ELECTIONS, Limits, ns
 from capsize.checker.liveness.requests import KEY_PROBE, MAY_BE_REFUSED, MIN_PROBES, READ_PROBE, UNSENT, WRITE_PROBE
 from capsize.checker.models import MODELS, Model
-from capsize.cluster.client import GRACE_S, BoundedClient, Client, in_background
-from capsize.cluster.cluster import READY_PROCESS, Cluster
+from capsize.cluster.client import GRACE_S, Client, in_background
+from capsize.cluster.cluster import Cluster
 from capsize.cluster.protocols.json_lines import NotKnown, is_answer
 from capsize.cluster.system import NodeStatus, System
 from capsize.errors import CapsizeError, DefiniteError, NotLeader, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
+from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
-from capsize.run.clients.worker import error_text, is_client_bug
+from capsize.run.clients.worker import MakeClient, error_text, is_client_bug
 from capsize.run.liveness.deadlines import Deadlines
 from capsize.run.liveness.duties import Duties
-from capsize.run.liveness.probe_choice import ProbeChoice, ProbeRequest
-from capsize.run.machine_watch import note_error
+from capsize.run.liveness.probe_choice import ProbeChoice, ProbeRequest, Record
+from capsize.run.liveness.probe_client import ProbeClient, Sent
 
 log = logging.getLogger(__name__)
 
@@ -82,12 +85,9 @@ def _log_failure(task: Future[Any]) -> None:
         log.debug("a probe or a measurement broke", exc_info=error)
 
 
-class Sent(NamedTuple):
-    """How the request of a probe ended."""
-
-    asked_ns: int | None
-    """None if its client did not open."""
-    error: BaseException | None
+def _is_about_node(sent: Sent) -> bool:
+    """Return whether a failure has nothing to do with the request: the node was not reached, or does not lead."""
+    return sent.asked_ns is None or isinstance(sent.error, NotLeader)
 
 
 class Failure(NamedTuple):
@@ -118,7 +118,9 @@ class Probes:
         model: type[Model[Any]] | None = None,
         group: str | None = None,
         clients: ClientPool | None = None,
+        processes: ClientProcesses | None = None,
     ) -> None:
+        self._processes = processes
         self.group, self.clients = group, clients
         self.cluster, self.clock, self.limits = cluster, clock, limits
         self.nodes = tuple(node.name for node in cluster.nodes)
@@ -135,7 +137,7 @@ class Probes:
         self._load_timeout_s = timeout_s
         self._slowest_s = 0.0
         """The longest time that a probe has needed to succeed after the last heal."""
-        self._clients: set[Client] = set()
+        self._clients: set[ProbeClient] = set()
         self.numbers = itertools.count(1)
         """The probes of all groups share them: no two clients may have the same process."""
         self._tasks: dict[str, Future[Any]] = {}
@@ -208,23 +210,34 @@ class Probes:
         return self._load_timeout_s if self.starts_programs else max(self._load_timeout_s, PROBE_TIMEOUT_S)
 
     @contextlib.contextmanager
-    def client(self, node: str, timeout_s: float) -> Generator[Client, None, None]:
-        """Yield a new, open client of the node."""
-        own = self.cluster.system.client(self.cluster.node(node), READY_PROCESS + next(self.numbers))
-        with contextlib.closing(BoundedClient(own, timeout_s)) as client:
-            self._clients.add(client)
-            try:
-                client.open()
-                yield client
-            finally:
-                self._clients.discard(client)
+    def client(self, node: str, timeout_s: float, make: MakeClient | None = None) -> Generator[ProbeClient, None, None]:
+        """Yield a new client of the node; by default one in this process."""
+        client = ProbeClient(
+            node,
+            timeout_s,
+            make=make or (self._connect if self.clients is None else self.clients.connect),
+            number=next(self.numbers),
+            pool=self.clients,
+            clock=self.clock,
+            record=self.record,
+        )
+        self._clients.add(client)
+        try:
+            yield client
+        finally:
+            self._clients.discard(client)
+            client.close()
 
-    def ask(self, client: Client, request: ProbeRequest) -> None:
-        """Send a request through an open client; raises what the client raises."""
-        for preparation in request.preparations:
-            with contextlib.suppress(DefiniteError):
-                client.invoke(preparation)
-        client.invoke(request.op)
+    def _connect(self, node: str, process: int) -> Client:
+        return self.cluster.system.client(self.cluster.node(node), process)
+
+    def choose(self, duty: Duty, node: str, attempt: int) -> ProbeRequest | None:
+        """Return the request for one attempt at a duty; None if the workload has none."""
+        try:
+            return self.choice.choose(duty, node, attempt, 1 + next(self.numbers))
+        except Exception:  # the user's workload may raise anything
+            log.exception("the workload gave no request for a probe")
+            return None
 
     def probe(
         self, duty: Duty, node: str, *, attempt: int = 0, final: bool = False, patient_s: float | None = None
@@ -234,13 +247,8 @@ class Probes:
         With `patient_s` it waits that long. Ordinary probes run beside it, so a late failure is old news, and dropped.
         """
         call_ns = self.clock.now_ns()
-        try:
-            request = self.choice.choose(duty, node, attempt, 1 + next(self.numbers))
-        except Exception:  # the user's workload may raise anything
-            log.exception("the workload gave no request for a probe")
-            request = None
-        send = self._send_recorded if request is not None and request.is_recorded else self._send
-        if request is None or (sent := send(request, node, max(self.timeout_s, patient_s or 0.0))) is None:
+        request = self.choose(duty, node, attempt)
+        if request is None or (sent := self._send(request, node, max(self.timeout_s, patient_s or 0.0))) is None:
             return Failure(CapsizeError("the workload has no change to send"), UNSENT)
         value: dict[str, Any] = {"node": node, "call_ns": call_ns, "final": final}
         took_s = (self.clock.now_ns() - (sent.asked_ns or call_ns)) / 1e9
@@ -254,27 +262,38 @@ class Probes:
         doubt = self._doubt(request, node, sent)
         is_refusal = doubt == MAY_BE_REFUSED and isinstance(sent.error, DefiniteError) and attempt >= MIN_PROBES
         failure = Failure(sent.error, doubt, is_refusal)
+        if doubt is None and (request.is_for_new_key or request.may_be_refused) and not _is_about_node(sent):
+            value["assumes"] = Assumption.NEVER_REFUSED.value
         if patient_s is None or took_s < self._usual_timeout_s or isinstance(sent.error, NotLeader):
             self._record_probe(duty, node, value, failure)
         if isinstance(sent.error, NotKnown) and took_s >= self._usual_timeout_s / 2:  # the program's own timeout
             return failure._replace(error=TimeoutError(str(sent.error)))
         return failure
 
-    def _send(self, request: ProbeRequest, node: str, timeout_s: float) -> Sent | None:
-        asked_ns = None
-        try:
-            with self.client(node, timeout_s) as client:
-                asked_ns = self.clock.now_ns()
-                self.ask(client, request)
-        except Exception as error:  # a client may raise anything
-            note_error(error)
-            return Sent(asked_ns, error)
-        return Sent(asked_ns, None)
+    def _send(self, request: ProbeRequest, node: str, timeout_s: float, make: MakeClient | None = None) -> Sent | None:
+        with self.client(node, timeout_s, make) as client:
+            return client.send(request)
 
-    def _send_recorded(self, request: ProbeRequest, node: str, timeout_s: float) -> Sent | None:
-        call_ns = self.clock.now_ns()
-        worker = None if self.clients is None else self.clients.send_probe(request.op, node, timeout_s)
-        return None if worker is None else Sent(call_ns + worker.open_ns if worker.was_sent else None, worker.raised)
+    def try_new_process(self, duty: Duty, nodes: Collection[str], read: Invocation | None = None) -> None:
+        """Ask each node once more for what it has not served, through a client that shares no state with earlier ones.
+
+        Call it before a stall counts as proved. If a node serves now, the run's clients may have caused the stall.
+        `read` replaces the request of the duty.
+        """
+        if (processes := self._processes) is None:
+            return
+        timeout_s = max(self.timeout_s, self.limits.suspect_s)
+
+        def ask(node: str) -> Sent | None:
+            request = self.choose(duty, node, 0) if read is None else ProbeRequest(read, Record.NOTHING)
+            return None if request is None else self._send(request, node, timeout_s, processes.client)
+
+        tasks = {node: in_background(f"new-process-{node}", partial(ask, node)) for node in nodes}
+        errors = {node: sent.error for node, task in tasks.items() if (sent := task.result()) is not None}
+        value: dict[str, Any] = {"served": [node for node, error in errors.items() if error is None]}
+        value["errors"] = {node: error_text(error) for node, error in errors.items() if error is not None}
+        value["broke"] = all(error is not None and is_client_bug(error) for error in errors.values())
+        self.record(NEW_PROCESS, value)
 
     def _doubt(self, request: ProbeRequest, node: str, sent: Sent) -> str | None:
         """Return why a failed probe proves nothing; None if it counts."""

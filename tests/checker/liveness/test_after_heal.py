@@ -211,3 +211,36 @@ UNPROBED = {
 def test_a_key_that_the_workload_could_not_write_is_unknown_without_probes(case):
     events, expected = UNPROBED[case]
     assert outcome(judged(events)) == expected
+
+
+def new_process(served=(), broke=False):
+    return line("new-process", 64, served=list(served), errors={}, broke=broke)
+
+
+@pytest.mark.parametrize(("served", "expected"), [((), ALL_CAS), (("n2",), "unknown")])
+def test_a_stall_is_not_the_servers_if_a_client_in_a_new_process_is_served(served, expected):
+    assert outcome(judged(END, unserved(CAS), new_process(served))) == expected
+
+
+@pytest.mark.parametrize(
+    ("events", "assumed", "words"),
+    [
+        (unserved(CAS) + new_process(), None, "No cas"),
+        (unserved(CAS_ON_N3), ["followers-serve"], "not_leader"),
+        (unserved(CAS, assumes="never-refused"), ["never-refused"], "answer ok"),
+        (unserved(CAS) + tried(CAS, ["n1"], assumes="never-refused"), ["never-refused"], "answer ok"),
+        (unserved(CAS) + new_process(broke=True), ["no-shared-state"], "new process"),
+        (unserved(CAS) + new_process(broke=True) + new_process(), None, "No cas"),
+    ],
+)
+def test_a_stall_says_what_it_assumes_and_how_to_override_that(events, assumed, words):
+    (anomaly,) = judged(END, events).anomalies
+    assert anomaly.details["stall"].get("assumes") == assumed
+    assert words in " ".join(anomaly.because)
+
+
+@pytest.mark.parametrize(("until_s", "expected"), [(63, "did-not-recover n1 n2 n3"), (50, "unknown")])
+def test_a_cluster_must_take_writes_again_after_the_check_of_its_state(until_s, expected):
+    verdict = judged(END, unserved(Duty(), until_s))
+    assert outcome(verdict) == expected
+    assert all(anomaly.facts.time_ns == 33 * S for anomaly in verdict.anomalies)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from capsize.checker.liveness.duty import Duty
@@ -177,3 +179,168 @@ def test_a_node_is_silent_only_if_it_answers_none_of_several_kinds():
         duties.add(op, "n1", outcome, 1, "", not_leader=False)
         silent.append(duties.answers_no_change("n1"))
     assert silent == [False, False, True]
+
+
+def unknown_model(load, **promises):
+    return duties_of(load, has_known_model=False, **promises)
+
+
+def on(op, key):
+    return replace(op, key=key)
+
+
+def test_a_failed_read_ends_the_time_in_which_one_success_makes_a_node_owe():
+    assert Duty("cas", "n2") not in owed(FORWARDED + failed(READ) + ok(CAS, NODES))
+
+
+def test_probes_take_only_kinds_from_the_load_that_usually_succeed():
+    duties = unknown_model(ok(BUY) * 10 + ok(REFUND) * 10 + ok(DEQUEUE) + failed(CAS))
+    assert duties.dependable_kinds() == ["buy", "refund"]
+    assert duties.dependable_kinds(on_new_keys=True) == ["buy"]
+    assert unknown_model(ok(DEQUEUE) + failed(CAS), answers_refusals=True).dependable_kinds() == ["dequeue"]
+
+
+def test_only_a_whole_kind_that_might_be_refused_is_tried_on_new_keys():
+    load = ok(BUY) * 10 + ok(on(WRITE, 1)) * 10
+    duties = unknown_model(load)
+    assert duties.needs_new_key(Duty("buy", "n1"))
+    assert not any(map(duties.needs_new_key, (Duty(), Duty("buy", key=0), Duty("buy", is_read=True), Duty("write"))))
+    assert not duties_of(load).needs_new_key(Duty("buy"))
+
+
+@pytest.mark.parametrize(
+    ("duties", "is_owed"),
+    [(unknown_model(ok(BUY) * 10), True), (duties_of(ok(BUY) * 10), False), (unknown_model(OFTEN_REFUSED), False)],
+    ids=["never waits", "known model", "refused"],
+)
+def test_each_key_owes_a_kind_of_the_workload_that_never_waits(duties, is_owed):
+    assert (Duty("buy", key=0) in duties.owed(100, by_hand=False)) is is_owed
+
+
+def test_a_key_owes_only_one_of_its_unconditional_changes():
+    owing = unknown_model(ok(WRITE) * 10 + ok(ENQUEUE) * 10).owed(100, by_hand=False)
+    assert [duty for duty in owing if duty.key is not None] == [Duty("write", key=0)]
+
+
+def test_of_too_many_keys_the_latest_are_owed_and_a_request_without_a_key_is_none_of_them(monkeypatch):
+    monkeypatch.setattr("capsize.run.liveness.duties.MAX_KEYS", 2)
+    load = [request for key in (0, 1, 2, None) for request in ok(on(WRITE, key)) * 2]
+    assert [duty.key for duty in owed(load) if duty.key is not None] == [1, 2]
+
+
+def test_a_test_may_want_any_request_refused_that_can_be():
+    assert owed(ok(WRITE) * 2 + ok(DEQUEUE), by_hand=True) == [Duty("write"), Duty("write", key=0)]
+
+
+def test_a_node_does_not_owe_a_key_that_it_never_took():
+    load = FORWARDED + (failed(on(WRITE, 1), node="n2") + ok(WRITE, ["n2"])) * 2
+    assert Duty("write", "n2", 1) not in owed(load)
+
+
+def test_a_read_of_a_key_is_owed_only_through_a_node():
+    assert Duty("read", key=0, is_read=True) not in owed(FORWARDED, ok(READ) + failed(READ, node="n2"))
+
+
+def test_a_read_that_no_node_ever_answered_is_not_owed():
+    duties = duties_of(FORWARDED + failed(on(READ, 1), node="n2"))
+    assert Duty("read", "n2", 1, is_read=True) not in duties.owed(0, by_hand=False)
+
+
+FAILED_BESIDE_SERVICE = ok(BUY) + failed(BUY) + ok(REFUND) + failed(BUY)
+
+
+@pytest.mark.parametrize(
+    ("load", "duty", "has_many_objects", "is_failing"),
+    [
+        (ok(BUY), Duty("buy", key=0), True, False),
+        (ok(BUY) + failed(BUY), Duty("buy", key=0), True, True),
+        (ok(BUY) + failed(BUY), Duty("buy", key=0), False, False),
+        (ok(BUY) + failed(BUY), Duty("buy"), True, False),
+        (FAILED_BESIDE_SERVICE, Duty("buy"), False, True),
+        (FAILED_BESIDE_SERVICE + ok(BUY), Duty("buy"), False, False),
+    ],
+)
+def test_one_failure_makes_a_duty_urgent_only_for_one_of_many_objects(load, duty, has_many_objects, is_failing):
+    assert unknown_model(load).is_failing(duty, has_many_objects=has_many_objects) is is_failing
+
+
+def test_the_newest_key_is_tried_first_and_then_older_ones():
+    duties = duties_of([request for key in range(3) for request in ok(on(WRITE, key))] + ok(on(CAS, 3)))
+    assert [duties.requests(Duty("write"), number)[0].key for number in range(3)] == [2, 1, 0]
+    assert duties.requests(Duty("write", key=0), 0) == [WRITE]
+
+
+def test_a_cas_is_tried_on_a_key_that_a_write_can_prepare():
+    load = ok(WRITE) * 2 + ok(CAS) + ok(on(CAS, 1))
+    assert duties_of(load).requests(Duty("cas"), 0) == [WRITE, Invocation("cas", 0, (5, 4))]
+
+
+DELETE, ODD_CAS = Invocation("delete", 0, (1, 2)), Invocation("cas", 0, "3 4")
+LONG_CAS = Invocation("cas", 0, (3, "version", 4))
+
+
+@pytest.mark.parametrize(
+    ("duties", "duty", "requests"),
+    [
+        (duties_of(ok(CAS)), Duty("cas"), [CAS]),
+        (duties_of(ok(WRITE) + ok(CAS)), Duty("cas"), [WRITE, CAS]),
+        (duties_of(ok(ENQUEUE) * 2 + ok(CAS)), Duty("cas"), [ENQUEUE, CAS]),
+        (duties_of(ok(WRITE) * 2 + ok(DELETE)), Duty("delete"), [WRITE, DELETE]),
+        (duties_of(ok(WRITE) * 2 + ok(ODD_CAS)), Duty("cas"), [WRITE, ODD_CAS]),
+        (duties_of(ok(WRITE) * 2 + ok(LONG_CAS)), Duty("cas"), [WRITE, Invocation("cas", 0, (5, 4))]),
+        (duties_of(ok(WRITE) * 2 + ok(ENQUEUE)), Duty("enqueue"), [ENQUEUE]),
+        (unknown_model(ok(BUY) + ok(REFUND), answers_refusals=True), Duty("refund"), [REFUND]),
+    ],
+    ids=["alone", "one write", "no write", "delete", "no pair", "new value", "unconditional", "answers refusals"],
+)
+def test_a_key_is_prepared_only_as_far_as_capsize_understands_the_request(duties, duty, requests):
+    assert duties.requests(duty, 0) == requests
+
+
+def test_a_read_needs_no_other_read_before_it():
+    duties, count = Duties(("read", "count"), 10**9, has_known_model=False), Invocation("count", 0)
+    for op in (READ, count):
+        duties.add(op, "n1", "ok", 1, "", not_leader=False)
+    assert duties.requests(Duty("count", is_read=True), 0) == [count]
+
+
+def test_a_stall_of_any_write_or_of_any_node_is_certain_without_an_earlier_success():
+    duties = duties_of(FORWARDED + failed(on(WRITE, 1)))
+    assert duties.is_certain(Duty())
+    assert duties.is_certain(Duty("write", key=1))
+    assert not duties.is_honest_no(Duty(), BROKEN)
+
+
+@pytest.mark.parametrize("duty", [Duty("buy"), Duty("enqueue", key=0)])
+def test_silence_proves_a_stall_only_for_one_key_and_a_kind_of_the_workloads_own(duty):
+    duties = unknown_model(ok(BUY) * 10 + ok(ENQUEUE) * 10)
+    duties.note_repeated(duty.f)
+    assert not duties.is_certain(duty, TimeoutError())
+
+
+def test_a_key_is_not_sold_out_of_an_unconditional_change():
+    duties = duties_of(ok(ENQUEUE) + ok(DEQUEUE) + failed(ENQUEUE, times=5) + failed(DEQUEUE, times=5))
+    assert [duties.is_honest_no(Duty(f, key=0), BROKEN) for f in ("enqueue", "dequeue")] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("duties", "duty", "is_inferred"),
+    [
+        (unknown_model(ok(BUY)), Duty("buy"), True),
+        (unknown_model(ok(WRITE) * 2), Duty("write"), True),
+        (unknown_model(ok(BUY), answers_refusals=True), Duty("buy"), False),
+        (duties_of(ok(WRITE)), Duty("write"), False),
+        (unknown_model(ok(READ)), Duty("read", is_read=True), False),
+        (unknown_model([]), Duty(node="n1"), False),
+    ],
+)
+def test_that_a_change_must_succeed_is_inferred_unless_a_model_or_the_workload_says_so(duties, duty, is_inferred):
+    assert duties.is_inferred(duty) is is_inferred
+
+
+@pytest.mark.parametrize(
+    ("f", "value", "is_read"),
+    [("txn", (("r", 1, None),), True), ("batch", (("r", 1, None),), False), ("txn", 5, False), ("txn", (5,), False)],
+)
+def test_only_a_transaction_of_reads_is_a_read(f, value, is_read):
+    assert duties_of([]).is_read(Invocation(f, 1, value)) is is_read

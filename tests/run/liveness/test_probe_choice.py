@@ -42,7 +42,7 @@ def execute(tmp_path, monkeypatch):
             return invoke(client, op)
 
         monkeypatch.setattr(FakeClient, "invoke", refusing)
-        monkeypatch.setattr(LastRequests, "send", lambda *given: ended.append(True) or send(*given))
+        monkeypatch.setattr(LastRequests, "send", lambda *given, **how: ended.append(True) or send(*given, **how))
         config = RunConfig(
             seed=7, system="tickets:TicketSystem", workload=f"tickets:{workload}", nodes=3, faults=(), concurrency=3,
             time_limit_s=1, recovery_timeout_s=1.5, rate=500.0,
@@ -99,7 +99,7 @@ def test_refused_last_changes_of_the_only_object_give_a_note(execute):
 def test_the_model_sees_the_probes_of_the_only_object(execute, monkeypatch):
     monkeypatch.setattr(limits.Limits, "cluster_s", 600.0)
     monkeypatch.setattr(limits.Limits, "node_s", 600.0)
-    send, probed = write_probes.Probes._send_recorded, []
+    send, probed = write_probes.Probes._send, []
 
     def send_probe(probes, request, *more):
         probed.append(request.op)
@@ -111,7 +111,7 @@ def test_the_model_sees_the_probes_of_the_only_object(execute, monkeypatch):
         return not served and NO
 
     served = []
-    monkeypatch.setattr(write_probes.Probes, "_send_recorded", send_probe)
+    monkeypatch.setattr(write_probes.Probes, "_send", send_probe)
     verdict = execute("OneAnsweredConcert", refusal)
     expect_verdict(verdict.valid, True, verdict.axes)
     assert served

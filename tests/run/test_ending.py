@@ -1,0 +1,133 @@
+"""The order of the last steps, in whole runs on a cluster in this process. The server logs every request."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+
+import pytest
+from by_hand import load_lasts_until
+from fake_cluster import FakeClient, FakeSystem, World, cluster_of
+from retry import expect_verdict
+
+from capsize.checker.liveness import limits
+from capsize.cluster.probe_requests import READY_KEY
+from capsize.config import RunConfig
+from capsize.history.operation import freeze, thaw
+from capsize.run.plan.planner import CreatedCluster
+from capsize.run.runner import run
+from capsize.spec import Spec, command, query, unique
+from capsize.workloads.framework.spec_workload import SPARE_KEYS
+
+pytestmark = [pytest.mark.realtime, pytest.mark.slow]
+SERVED_FIRST = 200
+
+
+class Jobs(Spec):
+    def __init__(self):
+        self.jobs = []
+
+    @command(job=unique("job {}"))
+    def submit(self, job):
+        self.jobs.append(job)
+
+    @command(weight=0.2)
+    def purge(self):
+        self.jobs.clear()
+
+    @query
+    def waiting(self):
+        return len(self.jobs)
+
+
+class OneQueue(Jobs, one_state=True):
+    pass
+
+
+class JobClient(FakeClient):
+    def _apply(self, op):
+        jobs = self.world.values.setdefault(op.key, Jobs())
+        return freeze(getattr(jobs, op.f)(**thaw(op.value)))
+
+
+class JobServer(FakeSystem):
+    def client(self, node, process):
+        return JobClient(self.world, node.name)
+
+
+@pytest.fixture
+def execute(tmp_path, monkeypatch):
+    """Return a function that makes a run, and returns its verdict, its history and what the server was asked."""
+    monkeypatch.setattr(limits, "MIN_LIMIT_S", 1.2)
+    monkeypatch.setattr(FakeSystem, "election_s", 0.1, raising=False)
+
+    def execute(system, workload, hangs=lambda op, world, asked: False):
+        invoke, asked, world = FakeClient.invoke, [], World(3)
+
+        def logging(client, op):
+            asked.append(op)
+            if hangs(op, world, asked):
+                raise TimeoutError
+            return invoke(client, op)
+
+        monkeypatch.setattr(FakeClient, "invoke", logging)
+        config = RunConfig(
+            seed=7, system=system, workload=workload, nodes=3, faults=(), time_limit_s=1, recovery_timeout_s=1.5,
+            rate=500.0,
+        )  # fmt: skip
+        with load_lasts_until(lambda session: len(asked) >= SERVED_FIRST):
+            finished = run(
+                config, tmp_path, open_backend=lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "fake")
+            )
+        lines = map(json.loads, (finished.folder / "history.jsonl").read_text().splitlines()[1:])
+        return finished.verdict, list(lines), asked
+
+    return execute
+
+
+def counted(requests):
+    return Counter(json.dumps(request, sort_keys=True) for request in requests)
+
+
+def first(lines, holds):
+    return next(number for number, line in enumerate(lines) if holds(line))
+
+
+def is_command(line):
+    return line["type"] == "invoke" and line["f"] != "waiting"
+
+
+@pytest.mark.parametrize("workload", ["Jobs", "OneQueue"])
+def test_every_command_of_a_class_is_an_operation_and_none_disturbs_the_comparison(execute, workload):
+    verdict, lines, asked = execute(f"{__name__}:JobServer", f"{__name__}:{workload}")
+    expect_verdict(verdict.valid, True, verdict.axes)
+    tested = [op for op in asked if op.f != "waiting" and op.key < SPARE_KEYS]
+    recorded = [(line["f"], line["key"], line["value"]) for line in lines if is_command(line)]
+    assert counted((op.f, op.key, thaw(op.value)) for op in tested) == counted(recorded)
+    jobs = [thaw(op.value)["job"] for op in asked if op.f == "submit"]
+    assert len(jobs) == len(set(jobs))
+    final_reads = first(lines, lambda line: line.get("final"))
+    survival = first(lines, lambda line: line["f"] == "phase" and line["value"]["phase"] == "survival")
+    assert not any(map(is_command, lines[final_reads:survival]))
+    *_, last_duties = (number for number, line in enumerate(lines) if line["f"] == "duties")
+    assert last_duties > survival
+    assert lines[last_duties]["value"]["owed"] >= 2
+
+
+def test_a_kind_that_hangs_until_a_restart_is_reported_before_the_restart(execute):
+    def hangs(op, world, asked):
+        return op.f == "purge" and len(asked) > SERVED_FIRST / 2 and "kill n1" not in world.orders
+
+    verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:Jobs", hangs)
+    expect_verdict(verdict.valid, False, verdict.axes)
+    assert {anomaly.name for anomaly in verdict.anomalies} <= {"operation-stalled", "key-stalled", "node-stalled"}
+
+
+def test_repeated_changes_of_another_workload_are_lines_of_the_history(execute):
+    verdict, lines, asked = execute("fake_cluster:FakeSystem", "register")
+    expect_verdict(verdict.valid, True, verdict.axes)
+    repeated = [line["value"]["request"] for line in lines if line["f"] == "repeated"]
+    changes = [line for line in lines if line["type"] == "invoke" and line["f"] != "read"]
+    tested = [(op.f, op.key, thaw(op.value)) for op in asked if op.f != "read" and op.key != READY_KEY]
+    assert repeated
+    assert counted(tested) == counted((each["f"], each["key"], each["value"]) for each in (*changes, *repeated))
