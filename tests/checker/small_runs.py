@@ -1,4 +1,4 @@
-"""Small runs in words, as docs/explanation/verdicts.md writes them: one happening after the other, a second apart."""
+"""Small runs in words: one happening after the other, a second apart."""
 
 from __future__ import annotations
 

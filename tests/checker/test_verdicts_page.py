@@ -1,10 +1,8 @@
-"""The runs of verdicts.md, judged as they stand there; and random ones, by an oracle written from the page."""
+"""The smallest run for each rule of verdicts.md; and random ones, judged by an oracle written from the page."""
 
 from __future__ import annotations
 
 import random
-import re
-from pathlib import Path
 
 import pytest
 
@@ -12,16 +10,39 @@ from capsize.history.verdict import Axis, Validity
 
 from .small_runs import NODES, judged
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "explanation" / "verdicts.md"
-ROW = re.compile(r"^\| (n1 write .*?) \| (.*?) ?\| (\w+) ?(\w*) \|", re.MULTILINE)
-RUNS = ROW.findall(PAGE.read_text(encoding="utf-8"))
+RUNS = [
+    ("n1 write 5 ok, n2 read 5, kill n1 landed", "5, 5", "valid", ""),
+    ("n1 write 5 info, n2 read -", "-, -", "unknown", "coverage"),
+    ("n1 write 5 info, n2 read 5", "5, 5", "unknown", "coverage"),
+    ("n1 write 5 ok, kill n1 missed", "5, 5", "unknown", "coverage"),
+    ("n1 write 5 ok, kill n1 landed, kill n1 missed", "5, 5", "valid", ""),
+    ("n1 write 5 ok, kill n1 landed, kill n1 missed, kill n2 missed", "5, 5", "unknown", "coverage"),
+    ("n1 write 5 ok, kill n1 landed, cut n2 skipped", "5, 5", "unknown", "coverage"),
+    ("n1 write 5 ok", "5, fail", "unknown", "coverage"),
+    ("n1 write 5 ok", "5, refused", "valid", ""),
+    ("n1 write 5 ok", "refused, refused", "invalid", "liveness"),
+    ("n1 write 5 ok", "not-recovered, fail, fail", "invalid", "liveness"),
+    ("n1 write 5 ok, remove n1 stranded", "not-recovered, fail, fail", "invalid", "liveness"),
+    ("n1 write 5 ok, remove n1 rejected", "fail, 5", "invalid", "safety"),
+    ("n1 write 5 ok", "fail, fail, killed", "unknown", "harness"),
+    ("n1 write 5 ok", "fail, stood-still, fail", "unknown", "harness"),
+    ("n1 write 5 ok", "5, stood-still, 5", "valid", ""),
+    ("n1 write 5 ok", "not-recovered, fail, fail, starved", "unknown", "harness"),
+    ("n1 write 5 ok", "not-recovered, fail, fail, n1 lost", "unknown", "harness"),
+    ("n1 write 5 ok", "broke, broke", "unknown", "harness"),
+    ("n1 write 5 ok, kill n1 failed", "5, 5", "unknown", "harness"),
+    ("n1 write 5 ok, n2 read 5, interrupted", "", "unknown", "coverage"),
+    ("n1 write 5 ok, cut n1 landed, n2 ended 1", "5, 5", "invalid", "safety"),
+    ("n1 write 5 ok, n2 ended -9", "5, 5", "unknown", "harness"),
+]
+"""What happened under load, what the nodes n1 and n2 showed in the end, the verdict, and its axis."""
 READS = ("5", "-", "fail", "refused", "broke")
 """What a node shows at the end."""
 WORDS: dict[str, Validity] = {"valid": True, "invalid": False, "unknown": "unknown"}
 
 
 def words_of(load: str, end: str) -> list[str]:
-    """Return a row of the page as the words of a small run."""
+    """Return a row of `RUNS` as the words of a small run."""
     words = ["load", *load.split(", ")]
     if not end:
         return words
@@ -34,17 +55,12 @@ def words_of(load: str, end: str) -> list[str]:
 
 
 @pytest.mark.parametrize(("load", "end", "verdict", "axis"), RUNS)
-def test_a_run_of_the_page_is_judged_as_it_says(load: str, end: str, verdict: str, axis: str) -> None:
+def test_each_rule_decides_its_smallest_run(load: str, end: str, verdict: str, axis: str) -> None:
     found = judged(words_of(load, end))
     assert found.valid == WORDS[verdict], found.axes
     if axis:
         assert found.axes[Axis(axis)].valid is not True
         assert found.axes[Axis(axis)].because
-
-
-def test_every_rule_of_the_page_is_among_its_runs() -> None:
-    assert len(RUNS) >= 19
-    assert {verdict for _, _, verdict, _ in RUNS} == set(WORDS)
 
 
 OUTCOMES = ("landed",) * 6 + ("missed", "skipped", "failed")
