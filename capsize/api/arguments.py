@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from os import PathLike
 from pathlib import Path
 
 AnyPath = str | PathLike[str]
+Code = str | Callable[..., object]
+"""The name of a class or a function, or that itself."""
 Names = str | Sequence[str]
 """A list of names, or one text with commas."""
 Pairs = Mapping[str, object] | Sequence[str]

@@ -56,4 +56,11 @@ def called_by(listener: Listener) -> Generator[None, None, None]:
             logger.removeHandler(handler)
             for number in ENDING_SIGNALS:
                 if number.name == interruption.by:
+                    if _is_of_asyncio(signal.getsignal(number)):
+                        raise KeyboardInterrupt
                     signal.raise_signal(number)
+
+
+def _is_of_asyncio(handler: object) -> bool:
+    """Return whether `asyncio.run` handles a signal. It would only cancel its task, at the next `await`."""
+    return getattr(getattr(handler, "func", None), "__module__", None) == "asyncio.runners"

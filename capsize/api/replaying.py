@@ -15,6 +15,8 @@ from capsize.api.listener import Listener, called_by
 from capsize.api.result import Result
 from capsize.api.running import run_once
 from capsize.api.stored import Run
+from capsize.class_loader import name_of
+from capsize.class_loader.scope import isolated
 from capsize.config import parse_options
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store as files
@@ -68,10 +70,11 @@ class ReplayListener(Listener):
         """Receive the runs of the finding at `path`."""
 
 
+@isolated
 def replay(
     path: AnyPath,
     *,
-    system: AnyPath | None = None,
+    system: AnyPath | type | None = None,
     opt: Pairs = (),
     backend: str | None = None,
     changed: bool = False,
@@ -91,7 +94,7 @@ def replay(
     from capsize.campaign.finding.stored_run import config_of_one_try, finding_to_repeat
 
     path, root, junit, listener = Path(path), Path(store), optional_path(junit), listener or Listener()
-    system = None if system is None else str(system)
+    system = None if system is None else name_of(system, keyword="system")
     changes = parse_options(pair_list(opt))
 
     def repeat(finding: Finding) -> Replay:

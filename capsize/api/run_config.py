@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast
 
 from capsize.api.arguments import AnyPath, Names, Pairs, comma_separated, fault_list, pair_list
+from capsize.class_loader import name_of
 from capsize.errors import UsageError, no_such
 
 if TYPE_CHECKING:  # `check` needs no config
@@ -23,10 +24,10 @@ MAX_SEED = 999_999
 class RunOptions(TypedDict, total=False):
     """The options of `run` that describe the test. Times are in seconds."""
 
-    system: AnyPath
+    system: AnyPath | type
     bin: AnyPath
-    workload: str
-    faults: Names
+    workload: str | type
+    faults: Names | Sequence[str | type]
     skip_faults: Names
     skip_operations: Names
     seed: int
@@ -92,6 +93,10 @@ def _is_names(value: object) -> bool:
 
 def _convert(keyword: str, value: Any, annotation: str) -> object:
     """Return `value` as the command line's parser would give it for a field with this annotation."""
+    if keyword in ("system", "workload") and isinstance(value, type):
+        return name_of(value, keyword=keyword)
+    if keyword == "faults" and isinstance(value, list | tuple):
+        value = [name_of(fault, keyword=keyword) if isinstance(fault, type) else fault for fault in value]
     is_number, is_names = _is_number(value), _is_names(value)
     if annotation == "tuple[str, ...]" and is_names:
         return fault_list(value)

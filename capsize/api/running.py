@@ -15,6 +15,7 @@ from capsize.api.arguments import AnyPath, Names, name_list, optional_path
 from capsize.api.listener import Listener, called_by
 from capsize.api.run_config import RunOptions, config_of_options
 from capsize.api.stored import Run
+from capsize.class_loader.scope import isolated
 from capsize.config import RunConfig
 from capsize.report.text import not_tested, unchecked
 
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from capsize.run.runner import Finished
 
 
+@isolated
 def run(
     *,
     ignore: Names = (),

@@ -55,6 +55,7 @@ def _on_copies(history: History, model: SpecModel, budget: Budget) -> Outcome:
         if not model.takes_shortcuts:
             raise
         model.takes_shortcuts = False
+        model.shared.keep_containers()
         return _on_copies(history, model, budget)
     return outcome
 

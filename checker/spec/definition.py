@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from contextvars import Context, copy_context
 from dataclasses import dataclass
 from pathlib import Path
+from threading import Thread, current_thread
 from types import MemberDescriptorType
 from typing import Any, ClassVar, Protocol, TypeVar, overload
 
@@ -15,7 +16,7 @@ from capsize.checker.models.model import SpecError
 from capsize.checker.spec.answers import without_ignored
 from capsize.checker.spec.arguments import Arguments, Generator, Supply, as_generator
 from capsize.checker.spec.source import Constants, constants_of, has_body
-from capsize.class_loader import once_per_call
+from capsize.class_loader.scope import once_per_call
 from capsize.errors import in_words, line_of
 
 T = TypeVar("T")
@@ -44,13 +45,12 @@ class Spec:
     __slots__ = ("__dict__", "__server__")
     __server__: Server
     __one_state__: ClassVar[bool] = False
-    __import_context__: ClassVar[Context] = Context()
-    """The context variables of the module, such as the rounding of `Decimal`. Methods get them in every thread."""
+    __defined_in__: ClassVar[tuple[Thread, Context] | None] = None
 
     def __init_subclass__(cls, *, one_state: bool | None = None, **options: Any) -> None:
         super().__init_subclass__(**options)
         decimal.getcontext()  # creates the variable, so that later lines of the module change the one in the copy
-        cls.__import_context__ = copy_context()
+        cls.__defined_in__ = current_thread(), copy_context()
         if one_state is not None:
             cls.__one_state__ = one_state
 
@@ -137,20 +137,19 @@ class Method:
 
 @dataclass(frozen=True, eq=False)
 class Definition:
-    """A user's class with its operations."""
+    """A user's class with its operations.
+
+    `context` has the variables that its module has set, such as the rounding of `Decimal`, for use in any thread.
+    """
 
     cls: type[Spec]
     methods: Mapping[str, Method]
+    context: Context
 
     @staticmethod
     def of(spec: type[Spec]) -> Definition:
         """Return the definition of a class, the same one throughout a call of the API. Raises SpecError."""
         return once_per_call(_read_class, spec)
-
-    @property
-    def context(self) -> Context:
-        """The context variables with which methods run."""
-        return self.cls.__import_context__
 
     def new_instance(self) -> Spec:
         """Return an instance whose `__init__` has not run. Raises SpecError."""
@@ -208,7 +207,8 @@ def _read_class(cls: type[Spec]) -> Definition:
         for member in vars(base).values()
     ):
         raise SpecError(f"{cls.__name__} has __slots__; keep its state in ordinary attributes")
-    return Definition(cls, methods)
+    thread, context = cls.__defined_in__ or (current_thread(), Context())
+    return Definition(cls, methods, copy_context() if thread is current_thread() else context)
 
 
 def _read_method(cls: type[Spec], name: str, is_query: bool, keywords: Mapping[str, Any]) -> Method:

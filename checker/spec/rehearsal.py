@@ -22,7 +22,7 @@ from capsize.checker.spec.machine import Branch, Machine, State
 from capsize.checker.spec.paths import Path, paths_in, values_at
 from capsize.checker.spec.shared import CLASS_ATTRIBUTE, SharedState
 from capsize.checker.spec.text import json_text
-from capsize.class_loader import once_per_call
+from capsize.class_loader.scope import once_per_call
 from capsize.seed import stream
 
 WALKS, STEPS = 6, 100

@@ -17,10 +17,11 @@ from operator import is_
 from types import CellType, CodeType, FunctionType
 from typing import Any
 
-from capsize.class_loader import is_installed
+from capsize.class_loader.scope import is_installed
 
 CLASS_ATTRIBUTE = "the class attribute "
 MAX_OBJECTS = 10_000
+_CONTAINERS = (dict, list, set, deque)
 _MISSING = object()
 
 
@@ -43,7 +44,7 @@ class SharedState:
     def __init__(self, cls: type, changed: str | None = None) -> None:
         self.changed = changed
         self.constants: set[int] = set()
-        self._cls = cls
+        self._cls, self._keeps_containers = cls, False
         self._variables: list[_Variable] = []
         self._objects: dict[int, Any] = {}
         self._todo: deque[tuple[str, Any]] = deque()
@@ -60,6 +61,11 @@ class SharedState:
             self.reset()
             self._variables = []
 
+    def keep_containers(self) -> None:
+        """Count shared lists, dicts and sets among the constants. Otherwise a state that takes one gets a copy."""
+        self._keeps_containers = True
+        self.constants.update(key for key, value in self._objects.items() if isinstance(value, _CONTAINERS))
+
     def _find_variables(self) -> None:
         self._objects, self._todo = {}, deque()
         self.constants.clear()
@@ -72,6 +78,8 @@ class SharedState:
             if type(value) not in (int, float, str) and id(value) not in self._objects:
                 self._objects[id(value)] = value
                 self._add(name, value)
+        if self._keeps_containers:
+            self.keep_containers()
 
     def reset(self) -> list[str]:
         """Give everything its first value again, and return the names of what had changed."""

@@ -139,7 +139,7 @@ def test_a_run_of_the_store_is_judged_by_it_again_once_a_person_has_named_it(
     assert invoke(command.split()) == 1
     assert "wrong-total  key 1: n1 showed (9, 10)" in capsys.readouterr().out
     (tmp_path / "bank.py").unlink()
-    del sys.modules["bank"]
+    sys.modules.pop("bank", None)
     assert invoke(command.split()) == 254
     (line,) = capsys.readouterr().err.splitlines()
     assert line.startswith("capsize: --checker: ")

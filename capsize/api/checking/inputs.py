@@ -83,23 +83,20 @@ def _copied(path: Path, stack: ExitStack) -> Piped:
 
 def load_function(word: str) -> Callable[[Any], Any]:
     """Return the function that `--read FILE.py:NAME` or `--read module:NAME` names. Raises CapsizeError."""
-    from importlib.util import module_from_spec, spec_from_file_location
+    from capsize.class_loader import load_object
+    from capsize.class_loader.scope import current_scope
 
     file, _, name = word.rpartition(":") if ":" in word else (word, "", "convert")
-    if not file.lower().endswith(".py"):
-        from capsize.class_loader import load_object
-
+    if word in current_scope().given or not file.lower().endswith(".py"):
         function: Any = load_object(f"{file}:{name}", flag="--read", what="function")
         return function  # type: ignore[no-any-return]
-    spec = spec_from_file_location(f"capsize_reader_{Path(file).stem}", file)
-    if not Path(file).is_file() or spec is None:
+    if not Path(file).is_file():
         raise UsageError(f"--read: there is no file {file}; `capsize init --reader LOG` writes one")
-    module = sys.modules[spec.name] = module_from_spec(spec)
-    sys.path.insert(0, str(Path(file).resolve().parent))
-    try:  # without a cache, which would hide an edit within the same second
-        exec(compile(Path(file).read_bytes(), file, "exec", dont_inherit=True), vars(module))
+    path = Path(file).resolve()
+    try:
+        module = current_scope().import_file(path)
     except Exception as error:  # the user's code may raise anything
-        raise UsageError(f"--read: {file} cannot be loaded: {in_words(error)}{line_of(error, file)}") from None
+        raise UsageError(f"--read: {file} cannot be loaded: {in_words(error)}{line_of(error, str(path))}") from None
     function = getattr(module, name, None)
     if not callable(function):
         raise UsageError(f"--read: {file} has no function {name!r}")

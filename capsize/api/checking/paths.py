@@ -17,11 +17,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from capsize.api import ci_output
-from capsize.api.arguments import AnyPath, Pairs, optional_path, pair_list
+from capsize.api.arguments import AnyPath, Code, Pairs, optional_path, pair_list
 from capsize.api.checking.inputs import Input, load_function, with_pipes_copied
 from capsize.api.listener import Listener, called_by
 from capsize.api.result import Result
-from capsize.class_loader import same_class
+from capsize.class_loader import name_of, same_class
+from capsize.class_loader.scope import isolated
 from capsize.errors import CapsizeError, HistoryError, UsageError, in_words
 from capsize.history.formats.joined import files_of
 from capsize.history.store import HISTORY, RUN, read_json
@@ -83,15 +84,16 @@ class CheckListener(Listener):
         raise error
 
 
+@isolated
 def check(
     *paths: AnyPath,
-    model: str = "",
+    model: Code = "",
     level: str = "",
-    checker: str = "",
+    checker: Code = "",
     format: str = "",
     field: Pairs = (),
     word: Pairs = (),
-    read: str = "",
+    read: Code = "",
     join: bool = False,
     budget: str = "",
     time_limit: float | str = "",
@@ -111,7 +113,8 @@ def check(
 
     if not paths:
         raise UsageError("check: name at least one history or run")
-    listener = listener or Listener()
+    model, checker = name_of(model, keyword="model"), name_of(checker, keyword="checker")
+    read, listener = name_of(read, keyword="read"), listener or Listener()
     observer = listener if isinstance(listener, CheckListener) else CheckListener()
     fields, words, time_limit = pair_list(field), pair_list(word), str(time_limit)
     report, junit, summary = optional_path(report), optional_path(junit), optional_path(summary)

@@ -35,6 +35,8 @@ from capsize.campaign.testbeds.simulated import (
 )
 from capsize.campaign.trial import TRIAL, Trial, TrialResult, read_trial
 from capsize.campaign.workers import open_workers
+from capsize.class_loader import name_of
+from capsize.class_loader.scope import isolated
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import CapsizeError, UsageError
 from capsize.history.store import link_latest, make_store, new_folder, read_json, store_errors
@@ -75,6 +77,7 @@ class Simulation(Result):
         return data
 
 
+@isolated
 def simulate(
     *,
     runs: int | None = None,
@@ -82,7 +85,7 @@ def simulate(
     nodes: int | None = None,
     operations: int | None = None,
     core: str = REFERENCE,
-    system: str | None = None,
+    system: str | type | None = None,
     opt: Pairs = (),
     faults: Names | None = None,
     twice: bool = False,
@@ -108,7 +111,7 @@ def simulate(
         nodes=nodes,
         operations=operations,
         core=core,
-        system=system,
+        system=None if system is None else name_of(system, keyword="system"),
         opt=pair_list(opt),
         faults=None if faults is None else fault_list(faults),
         mutant=name_list(mutant),

@@ -3,37 +3,15 @@
 from __future__ import annotations
 
 import difflib
-import hashlib
 import importlib
 import os
 import re
 import sys
-import threading
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from types import ModuleType
-from typing import Any, TypeVar
 
+from capsize.class_loader.scope import current_scope, is_installed
 from capsize.errors import AdapterError, UsageError, in_words, line_of, no_such
-
-K = TypeVar("K")
-V = TypeVar("V")
-
-_importing = threading.RLock()
-_results: dict[tuple[object, object], Any] = {}
-
-
-def once_per_call(function: Callable[[K], V], argument: K) -> V:
-    """Return `function(argument)`, which is computed once in a call of the API."""
-    result: V | None = _results.get((function, argument))
-    if result is None:
-        result = _results[function, argument] = function(argument)
-    return result
-
-
-def is_installed(file: str) -> bool:
-    """Return whether a file belongs to an installed library."""
-    return not {"site-packages", "dist-packages"}.isdisjoint(Path(file).parts)
 
 
 def unknown_name(kind: str, name: str, known: Iterable[str], *, flag: str, listing: str) -> UsageError:
@@ -59,17 +37,20 @@ def load_object(path: str, *, flag: str, what: str, here: bool = True) -> object
 
     Raises UsageError if there is no such module or name, AdapterError if the module cannot be imported.
     """
+    scope = current_scope()
+    if path in scope.given:
+        return scope.given[path]
     module_name, _, name = path.rpartition(":")
     if not module_name or not name:
         raise UsageError(f"{flag}: {path!r} names no class; expected module:Class, e.g. my_module:MyClass")
     file = file_of(path)
     if file is not None and not os.path.isfile(file):  # noqa: PTH113 (`Path.is_file` raises for a long name)
         raise UsageError(f"{flag}: {path}: there is no file {file}")
-    folder = str(Path.cwd())
-    if here and file is None and folder not in sys.path:
-        sys.path.insert(0, folder)
     try:
-        module = importlib.import_module(module_name) if file is None else _import_file(file.resolve())
+        if file is not None:
+            module = scope.import_file(file.resolve())
+        else:
+            module = scope.import_from_here(module_name) if here else importlib.import_module(module_name)
     except ModuleNotFoundError as error:
         if file is None and (error.name == module_name or module_name.startswith(f"{error.name}.")):
             raise UsageError(f"{flag}: unknown module {module_name!r}; is it installed, or in this folder?") from error
@@ -84,6 +65,25 @@ def load_object(path: str, *, flag: str, what: str, here: bool = True) -> object
         raise UsageError(f"{flag}: {module_name} has no class {name!r}{hint}")
     loaded: object = getattr(module, name)
     return loaded
+
+
+def name_of(given: object, *, keyword: str) -> str:
+    """Return a name for which `load_object` returns this very class or function, until the call of the API ends.
+
+    A text or a path stays as it is. The name of a class is also what a command needs to find it.
+    """
+    if isinstance(given, str | os.PathLike):
+        return str(os.fspath(given))
+    if not callable(given) or not hasattr(given, "__name__"):
+        raise UsageError(f"{keyword}: {given!r} has the wrong type; expected a name, or a class itself")
+    place = given.__module__
+    file = getattr(sys.modules.get(place), "__file__", None) or ""
+    if file.endswith(".py") and not is_installed(file) and not Path(file).with_name("__init__.py").exists():
+        path = Path(file).resolve()
+        place = str(path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path)
+    name = f"{place}:{given.__name__}"
+    current_scope().given[name] = given
+    return name
 
 
 def file_of(name: str) -> Path | None:
@@ -122,21 +122,3 @@ def same_class(name: str, other: str) -> bool:
     """
     has_file = file_of(name) is not None or file_of(other) is not None
     return name == other or (has_file and name.rpartition(":")[1:] == other.rpartition(":")[1:])
-
-
-def _import_file(file: Path) -> ModuleType:
-    """Return the module in `file`. It gets a name of its own, so a `queue.py` hides no other module."""
-    source = file.read_bytes()
-    name = f"_capsize_{hashlib.sha256(bytes(file) + source).hexdigest()[:12]}"
-    with _importing:
-        if name not in sys.modules:
-            if str(file.parent) not in sys.path:  # it may import the files beside it
-                sys.path.append(str(file.parent))
-            module = sys.modules[name] = ModuleType(name)
-            module.__file__ = str(file)
-            try:
-                exec(compile(source, str(file), "exec", dont_inherit=True), vars(module))
-            except BaseException:
-                del sys.modules[name]
-                raise
-        return sys.modules[name]
