@@ -37,7 +37,8 @@ class Spec:
         value = number if increasing or self.id_style == "{}" else self.id_style.format(number)
         self._ids.append((kind, number, value))
         return value
-    def choose(self, options): return self._chance.choice(sorted(options, key=lambda each: repr(getattr(each, "__dict__", each))))
+    def choose(self, options):
+        return self._chance.choice(sorted(options, key=lambda each: repr(getattr(each, "__dict__", each))))
 def declare(is_query):
     def decorator(method=None, /, **keywords):
         def mark(method):
@@ -56,7 +57,12 @@ def encode(value):
     return json.loads(json.dumps(value, default=other))
 """
 MODULES = "import collections, copy, dataclasses, decimal, enum, fractions, heapq, json\n"
-WORDS = ["read", "write", "cas", "add", "get", "put", "delete", "txn", "append", "incr", "enqueue", "dequeue", "acquire", "release", "leader", "term", "ttl", "id", "ids", "error", "time", "now", "node", "n1", "n2", "p99_ms", "crc32", "index", "version", "revision", "uptime", "state", "status", "key", "value", "result", "ok", "fail", "info", "count", "total", "size", "name", "owner", "role", "host", "port", "expires", "created", "updated", "digest", "checksum", "sha256", "commit", "applied", "lag", "epoch"]
+WORDS = re.findall(
+    r"\w+",
+    """read write cas add get put delete txn append incr enqueue dequeue acquire release leader term ttl id ids error
+    time now node n1 n2 p99_ms crc32 index version revision uptime state status key value result ok fail info count
+    total size name owner role host port expires created updated digest checksum sha256 commit applied lag epoch""",
+)
 """Names to which capsize gives a meaning elsewhere, or that look like clocks, nodes and ids."""
 
 
@@ -392,7 +398,7 @@ class Generated:
         return [{"time_ns": 1000 * number, **event} for number, event in enumerate(events, 1)]
 
     def with_impossible_answer(self, events, seed, *, off_by=1000):
-        """Return the events with a wrong `$size` in one answer. An error of 1 is impossible only for a single client."""
+        """Return the events with a wrong `$size` in one answer. With several clients, 1 more may be right."""
         events = copy.deepcopy(events)
         event = random.Random(seed).choice(
             [each for each in events if each["type"] == "ok" and each["f"] in self.shows]
