@@ -20,8 +20,8 @@ from capsize.diagnosis.group import describe_group
 from capsize.diagnosis.known_bugs import Match, matches
 from capsize.diagnosis.logged import Logged, unusual_lines, with_leaders_lines
 from capsize.diagnosis.root_cause import first_sentence
-from capsize.diagnosis.root_cause.answers import SEEN
-from capsize.diagnosis.root_cause.consequences import DISKS, STOPPED
+from capsize.diagnosis.root_cause.answers import SEEN, failed_assertion
+from capsize.diagnosis.root_cause.consequences import DISKS, STOPPED, is_symptom
 from capsize.history.cluster.by_group import focused
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -129,7 +129,8 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
     assumed = JsonObject.of(next((line.details for line in verdict.added_diagnosis if line.kind == "cause"), None))
     example = _example(run, assumed, summary.history)
     # A violation that was seen says more than an assumption.
-    if any(example is effect for effect in problem.follow) and not _is_after(problem.lead, example, traces):
+    follows = any(example is effect for effect in problem.follow) and not is_symptom(problem.lead)
+    if follows and not _is_after(problem.lead, example, traces):
         meaning = meaning_of(problem.lead.name, problem.lead.details).sentence
         cause = meaning if problem.lead.name in DISKS else problem.sentence
         summary = replace(summary, cause=cause.removesuffix("."))
@@ -137,6 +138,11 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
         others = sum(line.kind == "other-cause" for line in verdict.added_diagnosis)
         summary = replace(summary, cause=assumed.text("brief") or None, other_causes=others)
     headline, proof = _headline(example, run).removesuffix("."), first_sentence(example).removesuffix(".")
+    reasons = example.because[1:]
+    if assertion := JsonObject.of(example.details.get("assertion")):
+        keys = sum(each.name == example.name and _is_answer(each) for each in order)
+        proof = f"at least {keys:,} keys have a wrong answer" if keys > 1 else headline
+        reasons = (f"State before that answer: {assertion.text('state')}",)
     unknown = [each.name for each in order if not each.known_bug and (each.name != example.name or example.known_bug)]
     liveness = verdict.axes.get(Axis.LIVENESS)
     if liveness and liveness.valid is False and not any(each.name in STOPPED or is_outage(each) for each in order):
@@ -146,7 +152,7 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
         headline=headline,
         example=example,
         proof=None if proof == headline else proof,
-        reasons=example.because[1:],
+        reasons=reasons,
         others=tuple(dict.fromkeys(unknown)),
         known=tuple(matches(order)),
     )
@@ -187,6 +193,8 @@ def _headline(example: Anomaly, run: StoredRun) -> str:
     """Return what was seen. A checker reports only the first anomalies of a key, so a count is a lower bound."""
     if not _is_answer(example):
         return run.root_cause.sentence or first_sentence(example)
+    if assertion := failed_assertion(example):
+        return assertion
     times = sum(each.name == example.name and _is_answer(each) for each in run.root_cause.order)
     if example.name in SEEN:
         one, several = SEEN[example.name]
@@ -204,7 +212,7 @@ def _with_rows(summary: Summary, traces: Traces) -> Summary:
     summary = replace(summary, all_rows=tuple(rows), nodes=traces.nodes)
     # The reasons say whether a user's log may have recorded an unknown outcome as a failure.
     is_doubtful = is_imported(summary.history) and any(op.outcome == "fail" for op in example.operations)
-    if is_doubtful or all(row.kind == "fault" for row in rows):
+    if is_doubtful or "assertion" in example.details or all(row.kind == "fault" for row in rows):
         return summary
     if any("shown_as" in event for event in example.events):  # the reasons add to the rows that the checker worded
         return summary

@@ -23,7 +23,7 @@ from capsize.checker.models.model import Model
 from capsize.checker.spec.ids import can_be_id
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.paths import paths_in
-from capsize.checker.spec.text import brief, call_text
+from capsize.checker.spec.text import assertion_of, brief, call_text
 from capsize.history.columns import History
 from capsize.history.operation import Operation, thaw
 
@@ -110,7 +110,7 @@ def as_assertion(name: str, failure: Failure, case: Case, model: Model[Any], bud
     """Return the failure with the operations that matter; of very many, the last ones."""
     needed = _needed(failure, model, budget)
     shown = [*needed[1 - MAX_STEPS :], failure.wrong]
-    because = [failure.summary(case, model), sentence(f"The model's state before that answer: {failure.state}")]
+    because = [failure.summary(case, model), sentence(f"State before that answer: {failure.state}")]
     if not isinstance(model, SpecModel):  # the sentences take names such as "delete" for the built-in operations
         because += case.steps(*(item.shown for item in shown[-MAX_DESCRIBED:]))
     if needless := len(failure.order) - len(needed):
@@ -120,7 +120,9 @@ def as_assertion(name: str, failure: Failure, case: Case, model: Model[Any], bud
     is_confirmed = (
         not earlier and not isinstance(model, SpecModel) and budget.confirmed([item.checked for item in shown], model)
     )
-    return Match(name, because, tuple(shown), model, wrong=failure.wrong.shown, is_confirmed=is_confirmed)
+    wrong = failure.wrong.shown
+    assertion = assertion_of(wrong, failure.why, failure.state)
+    return Match(name, because, tuple(shown), model, wrong=wrong, is_confirmed=is_confirmed, assertion=assertion)
 
 
 def _needed(failure: Failure, model: Model[Any], budget: SearchBudget) -> list[Item]:

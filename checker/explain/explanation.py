@@ -125,6 +125,8 @@ def explain(
         "model": model.name,
         **_wrong_answer(proof.wrong if outdated is None else outdated[0], case, roles, witness),
     }
+    if proof.assertion is not None:
+        details["assertion"] = proof.assertion
     if proof.name in ("lost-write", "lost-element", "lost-increment"):
         details["truncations"] = _truncations(proof, case)
     return replace(anomaly, name=proof.name, because=tuple(sentences), operations=tuple(witness), details=details)

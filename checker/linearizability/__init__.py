@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 from capsize.checker.budget import Budget
 from capsize.checker.checker import rollbacks_in
 from capsize.checker.linearizability.engines import check_keys
-from capsize.checker.linearizability.one_by_one import KeyOutcome
+from capsize.checker.linearizability.one_by_one import BEST_FIRST, KeyOutcome
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Suspect
 from capsize.checker.models.model import Model, plain
 from capsize.history.columns import History
@@ -111,7 +111,12 @@ def _verdict(history: History, model: Model[Any], outcomes: list[KeyOutcome]) ->
                     because=(sentence, *_first_misfit(outcome, operations)),
                     operations=operations,
                     key=item.key,
-                    details={"engine": item.engine, "kind": outcome.kind, **outcome.reason},
+                    details={
+                        "engine": item.engine,
+                        "kind": outcome.kind,
+                        **outcome.reason,
+                        **(_assertion(outcome, operations[0]) if item.engine == BEST_FIRST else {}),
+                    },
                 )
             )
         elif isinstance(outcome, Exhausted):
@@ -158,6 +163,16 @@ def _first_misfit(outcome: Illegal, operations: tuple[Operation, ...]) -> tuple[
     refusals = [each for last in outcome.reason.get("last", ()) for each in last["refused"]]
     why = next((f"; {each['why']}" for each in refusals if each["row"] == outcome.rows[0]), "")
     return (f"That is the answer to the {op.f} of {client(op)}, at {seconds(op.return_ns or 0)}{why}.",)
+
+
+def _assertion(outcome: Illegal, op: Operation) -> dict[str, Any]:
+    """Return the wrong answer of a `Spec` with the expected one, if the search names it."""
+    from capsize.checker.spec.text import assertion_of
+
+    if not outcome.reason["last"]:
+        return {}
+    (last,) = outcome.reason["last"]
+    return {"assertion": assertion_of(op, last["refused"][0]["why"], last["state"])}
 
 
 def _suspicion(suspect: Suspect, history: History, model: Model[Any]) -> str:

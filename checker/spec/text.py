@@ -39,6 +39,11 @@ def call_text(op: Invocation | Operation) -> str:
     return f"{op.f}({', '.join(f'{name}={brief(value)}' for name, value in arguments.items())})"
 
 
+def assertion_of(op: Operation, why: str, state: str) -> dict[str, str]:
+    """Return the facts of a wrong answer for a verdict. `why` is the model's reason, such as "expected 9"."""
+    return {"call": call_text(op), "answer": brief(op.result), "why": why, "state": state}
+
+
 def brief(value: Any) -> str:
     """Return a value as JSON, without the middle of a long one."""
     return middle_out(json_text(value), LONGEST)

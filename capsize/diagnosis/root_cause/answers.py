@@ -91,6 +91,12 @@ FEATURES: Sequence[Feature] = (
 """What wrong answers may have in common, the most telling first."""
 
 
+def failed_assertion(anomaly: Anomaly) -> str | None:
+    """Return "claim() answered 10; expected 9", if a model has named the wrong answer and its reason."""
+    facts = JsonObject.of(anomaly.details.get("assertion"))
+    return f"{facts.text('call')} answered {facts.text('answer')}; {facts.text('why')}" if facts else None
+
+
 def what_clients_saw(seen: Sequence[Anomaly], figures: Mapping[str, Any]) -> Iterator[tuple[str, tuple[Anomaly, ...]]]:
     """Yield groups of the anomalies, each with its sentence; the group with the most in common first."""
     left = [Wrong.of(anomaly) for anomaly in seen]
@@ -125,6 +131,8 @@ def _sentence(group: Sequence[Wrong], figures: Mapping[str, Any]) -> str:
     lost = all(wrong.anomaly.name in LOSSES for wrong in group)
     if lost and first.f:
         what = f"{len(group)} changes" if several else "a change"
+    if assertion := failed_assertion(first.anomaly):
+        return f"{assertion}. In all, at least {_seen(group)}." if several else f"{assertion}."
     if by_role := _by_role(group, what, lost=lost):
         return by_role
     if lost and first.node and len(nodes) == 1 and several:

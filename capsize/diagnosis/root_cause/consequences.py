@@ -8,6 +8,7 @@ and of every later one.
 from __future__ import annotations
 
 from capsize.diagnosis.catalog import Stage, stage_of
+from capsize.history.verdict import Anomaly
 
 READS = frozenset({"unsafe-read", "lease-broken"})
 """Invariants of reads. Violating them makes answers old, and harms nothing else."""
@@ -34,6 +35,11 @@ BACKWARDS = frozenset({("applied-before-committed", "promised-before-durable")})
 def blames_servers(name: str) -> bool:
     """Return whether the servers' own disks, logs or traces show this anomaly, and it explains wrong answers."""
     return name in READS or (stage_of(name) is not None and name not in (*ENDS, "request-applied-twice"))
+
+
+def is_symptom(anomaly: Anomaly) -> bool:
+    """Return whether an anomaly shows only that data is wrong, as a wrong answer does, and not how that came about."""
+    return stage_of(anomaly.name) is Stage.DATA and not anomaly.details.get("invariant")
 
 
 def can_cause(cause: str, effect: str, *, by_clients: bool) -> bool:

@@ -48,6 +48,8 @@ class Match:
     """Whether the first sentence names two reads, and the history does not prove which of them is stale."""
     is_confirmed: bool = True
     """Whether the oracle found `items` impossible. If not, only the engine's search of the whole key proves it."""
+    assertion: Mapping[str, str] | None = None
+    """The wrong answer as a failed assertion, for the details of the anomaly."""
 
 
 @dataclass(frozen=True)
