@@ -32,6 +32,7 @@ from capsize.cluster.roles import client_names, role_names
 from capsize.cluster.runs_images import RunsImages, Start, describe_differences
 from capsize.cluster.setting_up import ClusterSetUp
 from capsize.cluster.system import NodeStatus, System
+from capsize.cluster.trace_times import remove_skips
 from capsize.cluster.upgrade import Installation, share_state
 from capsize.errors import AdapterError, CapsizeError, NotReady, UsageError, in_words
 from capsize.trace.logs.last_error import from_last_error, last_error
@@ -138,11 +139,11 @@ class Cluster:
 
     # -- bringing it up --------------------------------------------------------------------------------------
     def prepare(self, needs: frozenset[str]) -> None:
-        """Prepare all nodes for faults that need "clients", "clock", "monotonic" or "pressure". Call it before `start`.
+        """Prepare all nodes for faults that need clients shut out, clocks or limits. Call it before `start`.
 
         Raises Refused with the name of a node that cannot have such a fault.
         """
-        wanted = needs & {"clients", "clock", "monotonic", "pressure"}
+        wanted = needs & {"clients", "clock", "monotonic", "skip", "pressure"}
         if wanted:
             for error in self.at_once(lambda node: node.prepare(wanted)).values():
                 if isinstance(error, Exception):
@@ -565,6 +566,8 @@ class Cluster:
         def fetch(node: Node) -> None:
             target = folder / node.name
             node.download(node.log_dir, target)
+            for name in self.system.traces(node) if node.skips else ():
+                remove_skips(target / name, node.skips)
             if data:
                 node.download(node.data_dir, target / "data")
 

@@ -142,6 +142,9 @@ class Node:
         self.started_with: Command | None = None
         self.wipes = 0
         """How often its data was deleted."""
+        self.skips: tuple[tuple[int, int], ...] = ()
+        """Each skip of time: when it happened by the host's monotonic clock, and its length, in nanoseconds."""
+        self._skipped_s = 0.0
         self._number = number
         self._assigned_ports: set[int] = set()
         self._why_no_disks = why_no_disks
@@ -375,21 +378,33 @@ class Node:
 
     # -- clock, CPU and memory -----------------------------------------------------------------------------------
     def prepare(self, needs: frozenset[str]) -> None:
-        """Prepare the next start of the system for these faults: "clock", "monotonic", "pressure".
+        """Prepare the next start of the system for these faults: "clock", "monotonic", "skip", "pressure".
 
         Raises Refused for a fault that is impossible on this node.
         """
-        if "clock" in needs:
-            if why := self.why_no_clock():
+        if needs & {"clock", "skip"}:
+            why = self.agent.clock.why_no_vdso()
+            if "skip" not in needs and (why or "monotonic" in needs):
+                why = self.why_no_clock()
+            if why:
                 raise Refused(f"{self.name}: {why}")
-            self.agent.clock.prepare("monotonic" in needs)
+            self.agent.clock.prepare("monotonic" in needs, "skip" in needs)
         if "pressure" in needs:
             self.agent.limits.prepare()
 
-    def why_no_clock(self) -> str:
-        """Return why clocks cannot be shifted on this node; "" if they can.
+    def monotonic(self) -> float:
+        """Return `time.monotonic()` plus all skips of time so far. A client counts the time of a lease with it."""
+        return time.monotonic() + self._skipped_s
 
-        If libfaketime is missing there, upload it from this machine, if it fits the node's processor and C library.
+    def skip_time(self, seconds: float) -> None:
+        """Move all clocks of the node forward. It must stand still."""
+        self._skipped_s += seconds
+        self.skips = (*self.skips, (self.agent.skip_time(seconds), round(seconds * 1e9)))
+
+    def why_no_clock(self) -> str:
+        """Return why libfaketime cannot shift clocks on this node; "" if it can.
+
+        If it is missing there, upload it from this machine, if it fits the node's processor and C library.
         """
         missing = self.agent.clock.missing_library()
         if missing is None:

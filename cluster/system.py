@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import inspect
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, cast
 
@@ -24,8 +24,12 @@ from capsize.errors import UsageError
 if TYPE_CHECKING:
     from capsize.cluster.fetch.sources import Program
 
+MAP_WORKLOADS = ("register", "large", "kv", "append", "counter", "set", "lock")
+"""Built-in workloads that any map can run, and that do not rely on a timeout."""
+LIBFAKETIME = "libfaketime"
+"""In `refuses`: the server ignores that library. It gets no `time-rate`, and other clock faults only from the vDSO."""
 NO_CLOCK_IN_GO: Mapping[str, str] = {
-    "clock": "its server is a Go program, which reads the clock without the C library, so it cannot be shifted"
+    LIBFAKETIME: "its server is a Go program, which reads the clock without the C library, and so without libfaketime"
 }
 """The result of `refuses` for a server that is written in Go."""
 
@@ -160,6 +164,11 @@ class System(ABC):
     """The lease of the locks of its own clients: some clients of the workload `lock` then keep one for longer.
 
     They send `acquire` with a number of seconds as the value (docs/reference/workloads.md). 0: its locks have no lease.
+    """
+    time_may_jump: bool = False
+    """Whether nothing in its tests relies on a timeout that outlasts the run.
+
+    Hunts then skip time, and also shift the wall clocks of Go and static programs (docs/reference/faults.md).
     """
     durable: bool = False
     """Whether an acknowledged write is on the disks of a majority, by its own promise (docs/explanation/disks.md)."""
@@ -319,6 +328,10 @@ class System(ABC):
         For instance {"network": "…"} if its nodes cannot connect through the local backend's proxy.
         """
         return {}
+
+    def _workloads_without_timeouts(self) -> Collection[str]:
+        """Return the built-in workloads for which a built-in system has `time_may_jump`, unlike its subclasses."""
+        return ()
 
     def forgets(self, node: Node) -> str:
         """Return why a restart of `node` would lose its state now, as documented; "" if it would not.

@@ -1,8 +1,8 @@
 """The mix `brisk`: as many faults as the cluster can take, one after the other.
 
 A fault ends when a majority serves again in spite of it, and the next one begins when the whole cluster does. So a
-fast system gets many faults, and liveness mode holds the fault of a stalled one. Leadership transfers and
-snapshots cost little, so each of them has a queue of its own beside the other faults.
+fast system gets many faults, and liveness mode holds the fault of a stalled one. Leadership transfers, snapshots
+and skips of time cost little, so each of them has a queue of its own beside the other faults.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.faults.partition import PARTIAL, Partition
 from capsize.nemesis.faults.process import PauseProcess
+from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.step import Step, step_of
 from capsize.nemesis.trigger import Serving
 from capsize.seed import stream
@@ -109,6 +110,8 @@ def paced(step: Step, system: System, timeout_s: float) -> Step:
     fault, stall_s = step.fault, hold_s(system.election_s)
     if fault.is_outage:
         return replace(step, when=Serving(at_most_s=stall_s))
+    if isinstance(fault, SkipTime):  # it should also meet nodes that are down, and elections
+        return step
     if step.queue != QUEUE:
         return replace(step, when=Serving(for_s=BESIDE_GAP_S))
     step = replace(step, when=step.when or Serving(at_most_s=stall_s))

@@ -11,12 +11,14 @@ import itertools
 import logging
 import math
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from typing import Any
 
 from capsize.history.clock import Clock
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
+from capsize.nemesis.faults.skip_time import LONGEST_S, SkipNotes, SkipTime
 from capsize.nemesis.injection import Injection
 from capsize.nemesis.outage import fits_outage
 from capsize.nemesis.schedule import Schedule, Step
@@ -184,6 +186,25 @@ class Nemesis:
         self._by_hand.append(ending)
         shared = replace(self._shared, ending=ending, steps=StepsDone(self._active, ending), record=record)
         return self._begin(Injection(next(self._numbers), step, shared))
+
+    def on_skip(self, listener: Callable[[float], None]) -> None:
+        """Call `listener` with the seconds of each skip of time, when the nodes have made it."""
+        self._active.notes(SkipNotes).on_skip = listener
+
+    def skip_time(self, seconds: float) -> bool:
+        """Skip time now, also after `stop`; return whether it landed. False if the schedule has no skips."""
+        if not any(isinstance(step.fault, SkipTime) for step in self.schedule.steps):
+            return False
+        landed = threading.Event()
+
+        def record(word: str, value: Mapping[str, Any]) -> None:
+            self._shared.record(word, value)
+            if value["phase"] == "probe" and value["landed"]:
+                landed.set()
+
+        step = Step(0.0, 0.0, SkipTime.word, 1, SkipTime(seconds=min(seconds, LONGEST_S)), optional=True)
+        self.begin(step, threading.Event(), record).join()
+        return landed.is_set()
 
     def _begin(self, injection: Injection) -> threading.Thread:
         number, step = injection.number, injection.step

@@ -10,7 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from capsize.checker.checker import Checker
+from capsize.checker.linearizability import Linearizability
 from capsize.checker.models import FencedLock
+from capsize.checker.workloads.lock_leases import LocksAcrossSkips
 from capsize.cluster.system import System
 from capsize.errors import DefiniteError
 from capsize.history.columns import History
@@ -60,6 +63,9 @@ class Locks(Workload):
     def fit(self, system: System) -> System:
         self.lease_s = system.lock_lease_s if system.lock_lease_s <= LONGEST_LEASE_S else 0.0
         return super().fit(system)
+
+    def judges(self) -> list[Checker]:
+        return [LocksAcrossSkips(each.model) if type(each) is Linearizability else each for each in super().judges()]
 
     def requests(self, thread: int) -> Iterator[Invocation]:
         keeps = self.lease_s > 0 and self.threads > 3 and thread % min(KEEPERS, self.threads - 1) == 0

@@ -22,6 +22,7 @@ from capsize.cluster.system import System
 from capsize.config import RunConfig
 from capsize.errors import StoreError
 from capsize.history import load_history
+from capsize.history.cluster.clock_changes import skips_in
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats.blocks import parse_json
@@ -135,9 +136,9 @@ class Evidence:
         return [TraceFile(trace.path, shifts) for trace in traces]
 
     def logged_at_ns(self, line: str) -> int | None:
-        """Return when a node wrote this line of its log; None if the line does not say, or hosts have own clocks."""
+        """Return when a node wrote this line of its log; None if it does not say, or clocks were not true."""
         origin_ns, offset_ns = self.origin_ns, self.wall_offset_ns()
-        if origin_ns is None or offset_ns is None or not one_clock(self.run):
+        if origin_ns is None or offset_ns is None or not one_clock(self.run) or skips_in(self.timeline):
             return None
         return logged_at_ns(line, origin_ns + offset_ns, self.history.last_ns)
 
@@ -152,8 +153,13 @@ class Evidence:
         return [(str(node), [str(name) for name in names]) for node, names in by_node.items()]
 
     def wall_offset_ns(self) -> int | None:
-        """Return how far the nodes' wall clock was ahead of the monotonic one; None if there was not one such value."""
+        """Return how far the nodes' wall clock was ahead of the monotonic one; None if there was not one such value.
+
+        The times that nodes wrote also contain the skips.
+        """
         if any(fault.facts.layer == "clock" for fault in self.timeline.intended()):
+            return None
+        if not all(skip.is_certain for skip in skips_in(self.timeline)):
             return None
         return wall_offset_ns(self.run)
 

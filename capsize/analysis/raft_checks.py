@@ -13,6 +13,7 @@ from capsize.checker.cluster.durability import check_votes
 from capsize.checker.invariants import RaftInvariants
 from capsize.errors import HistoryError, in_words
 from capsize.gc_pause import uncollected
+from capsize.history.cluster.clock_changes import skips_in, without_skips
 from capsize.history.cluster.rollbacks import is_recovering, rollbacks_of
 from capsize.history.cluster.roster import Roster
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -76,6 +77,9 @@ def _check_elections(evidence: Evidence) -> list[Verdict]:
         return [_skip_elections("a fault damaged a disk, which may then forget a vote")]
     offset_ns, origin_ns = evidence.wall_offset_ns(), evidence.origin_ns
     logs = [read_log(node, lines) for node, lines in lines_by_node.items()]
+    if offset_ns is not None and origin_ns is not None and (skips := skips_in(evidence.timeline)):
+        for line in (line for log in logs for line in log if line.wall):
+            line.wall = origin_ns + offset_ns + without_skips(line.wall - origin_ns - offset_ns, skips)
     wiped = roster.ever("forgets")
     logs_by_era = [logs]
     if rollbacks := rollbacks_of(evidence.timeline):

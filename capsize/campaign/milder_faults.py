@@ -8,24 +8,29 @@ from dataclasses import replace
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.schedule import Step
 from capsize.nemesis.target import is_one_node
 from capsize.nemesis.trigger import Failpoint
 
 RESTARTS = ("stop", "kill", "power-loss")
 """The plain ways to restart a node, the mildest first."""
+SKIPS_S = (1.0, 5.0, 15.0, 65.0, 310.0, 610.0, 1850.0, 3700.0, 22_000.0, 90_000.0)
+"""Each is a little more than a usual timeout."""
 ON_ANY_NODES = (*RESTARTS, "pause-process", "pause-disk")
 """These faults work the same on one node as on several."""
 
 
 def severity(fault: Fault) -> int:
     """Return a number that is lower for each of `milder_steps`."""
-    return 2 * len(_milder_restarts(fault)) + int(_can_hit_fewer(fault))
+    return 2 * len(_milder_restarts(fault)) + int(_can_hit_fewer(fault)) + len(_shorter_skips(fault))
 
 
 def milder_steps(step: Step) -> Iterator[Step]:
-    """Yield the step with each milder restart, the mildest first, and then on one node only."""
+    """Yield the step with each milder restart, the mildest first, and then on one node only; or shorter skips."""
     fault = step.fault
+    for seconds in _shorter_skips(fault):
+        yield replace(step, fault=SkipTime(seconds=seconds))
     for word in _milder_restarts(fault):
         if word != "stop" or not isinstance(step.when, Failpoint):  # a node at a failpoint cannot shut down
             yield replace(step, kind=word, fault=FAULTS[word](fault.target))
@@ -41,6 +46,10 @@ def _milder_restarts(fault: Fault) -> tuple[str, ...]:
     if facts.loses_unsynced:
         return RESTARTS
     return RESTARTS[:2] if facts.kills and facts.layer in ("process", "files") else ()
+
+
+def _shorter_skips(fault: Fault) -> list[float]:
+    return [seconds for seconds in SKIPS_S if isinstance(fault, SkipTime) and seconds < fault.seconds]
 
 
 def _can_hit_fewer(fault: Fault) -> bool:

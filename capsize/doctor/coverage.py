@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import OPTIONAL, System, why_without
 from capsize.nemesis.faults import FAULTS
+from capsize.run.plan.requirements import refusals
 
 LEVELS = {"traces": "L3 event traces", "dump_log": "L2 dumped logs", "status": "L1 polled state"}
 """Optional hook -> the level of evidence that it gives; the highest level first."""
@@ -50,7 +51,10 @@ def coverage(system: System, backend: Backend, refuses: Mapping[str, str] | None
     """
     has = system.capabilities()
     level = next((level for hook, level in LEVELS.items() if hook in has), "L0 client histories only")
-    able, spared = backend.capabilities(), system.refuses(backend.name) if refuses is None else refuses
+    able, spared = (
+        backend.capabilities(),
+        refusals(system.refuses(backend.name), backend) if refuses is None else refuses,
+    )
     possible: list[str] = []
     refused: dict[str, list[str]] = {}
     for word, fault in FAULTS.items():

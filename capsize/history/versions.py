@@ -33,6 +33,7 @@ NEMESIS_LINES = {
     "key-group": 3,
     "state-step": 4,
     "copy-lacks": 4,
+    "skip-time": 5,
 }
 """By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
 capsize may be killed before the rollback is recorded."""

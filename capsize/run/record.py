@@ -105,6 +105,8 @@ class RunRecord:
             values["missing_hooks"] = [asdict(group) for group in groups if not needs_changed_code(group)]
         self.update(
             **values,
+            config=plan.resolved_config.to_json(),
+            kinds=_list_required_faults(plan.schedule),
             release=cluster.release(),
             fingerprint=fingerprint_of_cluster(cluster, plan.workload),
             legacy_fingerprint=legacy_fingerprint_of_cluster(cluster),

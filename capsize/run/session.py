@@ -46,7 +46,14 @@ from capsize.run.liveness.liveness_mode import LivenessMode
 from capsize.run.liveness.write_probes import Probes, choose_limits
 from capsize.run.machine_watch import MachineWatch, raise_file_limit
 from capsize.run.node_data import keep_data
-from capsize.run.plan.planner import ClusterFactory, RunPlan, create_cluster, plan_for_backend, plan_for_ready_cluster
+from capsize.run.plan.planner import (
+    ClusterFactory,
+    RunPlan,
+    create_cluster,
+    plan_for_backend,
+    plan_for_ready_cluster,
+    plan_for_running_servers,
+)
 from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.record import RunRecord
 from capsize.run.results import check_run, preload
@@ -157,6 +164,7 @@ class ClusterSession:
             self._ready_s = self._wait_ready()
         except (AdapterError, BackendError) as error:
             raise type(error)(f"{error}{collect_logs_for_error(cluster, self.record.nodes_folder)}") from error
+        self._advance_plan(plan_for_running_servers(self.plan, cluster))
         self.record.add_running_servers(self.plan, cluster)
         self._advance_plan(with_upgrade_postponed(plan_for_ready_cluster(self.plan)))
         self.record.write_schedule(self.plan.schedule)
@@ -233,6 +241,7 @@ class ClusterSession:
             running_clock=self.watch,
             owed=lambda: self.liveness.owed(),
         )
+        self.nemesis.on_skip(workload._on_skip)  # pyright: ignore[reportPrivateUsage]
         self.liveness = LivenessMode(self.groups, active, self.nemesis.clock, self.log)
         self.poller = StatusPoller(cluster, active, self.recorder, origin_ns=self.clock.origin_ns)
         self._stack.callback(self.clients.close)

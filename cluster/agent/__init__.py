@@ -4,7 +4,7 @@ agent     one node and its parts; `server` reads the requests to them and sends 
 protocol  how a method becomes a request          results        what requests return
 process   the system under test                   process_table  all processes of the host
 disks/    the data disk and its faults            links/         the firewall, probes of links, and the relay
-clock     shifted clocks                          limits         CPU and memory pressure
+clocks/   shifted clocks                          limits         CPU and memory pressure
 files     uploads and downloads                   host           programs and system calls
 sweep     removes leftovers of crashed runs       polling        bounded waits, also for the controller
 

@@ -2,7 +2,7 @@
 
 The controller calls every method with `@request` by its name, such as `agent.disk.freeze()` (see `protocol`).
 """
-# ruff: noqa: PTH103, PTH115, PTH112, PTH118, PTH208 (paths are strings here)
+# ruff: noqa: PTH103, PTH112, PTH118, PTH208 (paths are strings here)
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ import sys
 import time
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from capsize.cluster.agent.clock import Clock, why_not_preloaded
+from capsize.cluster.agent.clocks.node_clock import Clock
 from capsize.cluster.agent.disks.base import Disk
 from capsize.cluster.agent.disks.ext4 import Ext4Disk
 from capsize.cluster.agent.disks.fuse import FuseDisk
@@ -70,7 +70,7 @@ class Agent:
         self.process = Process(os.path.join(self.root, "run", "system.json"), self.label)
         self.disk = Disk(os.path.join(self.root, "disk"), self.process)
         self.firewall = Firewall(chain_of(self.label))
-        self.clock = Clock(os.path.join(self.root, "run"))
+        self.clock = Clock(os.path.join(self.root, "run"), self.process)
         self.limits = ControlGroup(f"capsize-{self.label}-{self.node}", self.process)
         self.probes = LinkProbes()
         self.files = Files(os.path.join(self.root, "run"), lambda path: self.disk.writing(path))
@@ -91,7 +91,7 @@ class Agent:
             "cut links": bool(self.firewall.drops),
             "shaped links": bool(self.firewall.shapes),
             "clients shut out": bool(self.firewall.restricted[0]),
-            "a shifted clock": (self.clock.offset_s, self.clock.rate) != (0.0, 1.0) or self.clock.strobing is not None,
+            "a shifted clock": self.clock.is_shifted,
         }
         return [fault for fault, active in faults.items() if active]
 
@@ -135,7 +135,7 @@ class Agent:
         with contextlib.suppress(RequestError):
             self.firewall.remove()
         self.limits.remove()
-        self.clock.sweep()
+        self.clock.faketime.sweep()
         if self.removes:
             shutil.rmtree(self.root, ignore_errors=True)
         return problems
@@ -202,19 +202,15 @@ class Agent:
             raise RequestError("the process that serves the data disk has ended, and the system's data is lost")
         if self.process.recorded() is None:  # nothing but capsize has written to the disk
             self.disk.settle()
-        faked = self.clock.environment(argv, env)
         now = self.process.state()
         if now.alive and now.pid is not None:
             return now.pid
-        self.clock.before_start()
-        if isinstance(self.disk, FuseDisk):
-            self.disk.intercept_syncs()
         self._started_s = time.time() - FILE_TIME_LAG_S
         self._named_paths = paths_named_in([*argv, *env.values()], cwd or "/")
-        env = {**no_proxy_for(hosts or (), os.environ), **env, **faked}
-        pid = self.process.start(argv, env, cwd, os.path.join(self.root, "log", log))
+        env = {**no_proxy_for(hosts or (), os.environ), **env}
+        fuse_disk = self.disk if isinstance(self.disk, FuseDisk) else None
+        pid = self.clock.start(argv, env, cwd, os.path.join(self.root, "log", log), fuse_disk)
         self.limits.started_as(pid)
-        self.clock.started_as(pid)
         return pid
 
     @request("process", within_s=8.0, waits="wait_s")
@@ -259,14 +255,16 @@ class Agent:
             raise RequestError("the process does not run, so its clock cannot be read")
         return self.clock.read(pids, watch_s)
 
-    @request()
-    def why_no_clock_shift(self) -> str:
-        """Probe: return why a running process of the system would ignore libfaketime; "" if none would."""
-        for pid in self.process.members():
-            with contextlib.suppress(OSError):  # it has ended, or this host has no /proc
-                if why := why_not_preloaded(os.readlink(f"/proc/{pid}/exe"), ""):
-                    return why
-        return ""
+    @request("clock")
+    def skip_time(self, seconds: float) -> int:
+        """Move all clocks forward, also that of the disk; return the machine's monotonic time in nanoseconds.
+
+        `clock.stand_still` comes first.
+        """
+        self.clock.skip(seconds)
+        if isinstance(self.disk, FuseDisk) and self.disk.mounted:
+            self.disk.file_system.skip_time(seconds)
+        return time.monotonic_ns()
 
     # -- its data --------------------------------------------------------------------------------------------
     @request("disk", within_s=30.0)

@@ -10,6 +10,7 @@ import signal
 import subprocess
 import sys
 import threading
+from typing import TYPE_CHECKING
 
 from capsize.cluster.agent.host import TOOL_MARK, RequestError, adopt_orphans
 from capsize.cluster.agent.listeners import all_listeners, held_by
@@ -28,6 +29,9 @@ from capsize.cluster.agent.process_table import (
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.agent.results import Listener, ProcessState
 from capsize.cluster.agent.startable import why_not_startable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 EXIT_CODE_WITHIN_S = 0.5
 WHOLE_SYSTEM_SIGNALS = (signal.SIGKILL, signal.SIGSTOP, signal.SIGCONT)
@@ -179,8 +183,18 @@ class Process:
                     if end and main == (pid, stat.start):
                         self._daemon_code = pid, end.si_status if end.si_code == os.CLD_EXITED else -end.si_status
 
-    def start(self, argv: list[str], env: dict[str, str], cwd: str | None, log: str) -> int:
-        """Start the system, which must not run; kill what an earlier main process left, as a service manager would."""
+    def start(
+        self,
+        argv: list[str],
+        env: dict[str, str],
+        cwd: str | None,
+        log: str,
+        before_exec: Callable[[], None] | None = None,
+    ) -> int:
+        """Start the system, which must not run; kill what an earlier main process left, as a service manager would.
+
+        `before_exec` runs in the new process.
+        """
         self.paused = False
         if self.members():  # they still hold its ports and files
             self.kill(EXIT_CODE_WITHIN_S)
@@ -198,6 +212,7 @@ class Process:
                     cwd=cwd or "/",
                     env={**os.environ, **env, "CAPSIZE_RUN": self.label, "CAPSIZE_SYSTEM": self.record},
                     start_new_session=True,
+                    preexec_fn=before_exec,
                 )
             except OSError as error:
                 raise RequestError(f"cannot start {argv[0]}: {error}") from None

@@ -78,9 +78,14 @@ class ClockReading(NamedTuple):
     rate: float
     """The measured speed of the clock; 1 is normal."""
     preloaded: bool
-    """Whether all processes of the system have loaded the clock library."""
+    """Whether all processes of the system have this clock and, as far as that can be seen, one has read it."""
     steps: int = 0
     """The number of jumps by more than 50 ms during the measurement."""
+
+
+def count_steps(offsets_s: list[float]) -> int:
+    """Return `ClockReading.steps` for a series of offsets."""
+    return sum(abs(offsets_s[index] - offsets_s[index - 1]) > 0.05 for index in range(1, len(offsets_s)))
 
 
 class Limits(NamedTuple):

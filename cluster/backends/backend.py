@@ -18,7 +18,7 @@ if TYPE_CHECKING:  # not imported at run time, to start faster
     from capsize.cluster.system import System
 
 CAPABILITIES: tuple[str, ...] = (
-    "processes", "network", "clients", "shape", "disks", "power", "fuse", "clock", "monotonic", "pressure"
+    "processes", "network", "clients", "shape", "disks", "power", "fuse", "clock", "monotonic", "skip", "pressure"
 )  # fmt: skip
 """What backends can do to their nodes. Each fault names the capabilities that it needs."""
 AUTO_DISKS = ("fuse", "ext4")
@@ -65,6 +65,13 @@ class Backend(ABC):
         """Mark these capabilities as missing, with the reason `why`; do nothing if that is ""."""
         if why:
             self.missing |= dict.fromkeys(capabilities, why)
+
+    def miss_clocks(self, why_no_vdso: str, why_no_library: str) -> None:
+        """Mark what is missing without clocks in the vDSO, or without libfaketime. Either can shift a wall clock."""
+        self.miss(why_no_vdso, "skip")
+        self.miss(why_no_library, "monotonic")
+        if why_no_vdso and why_no_library:
+            self.miss(f"{why_no_library}; capsize's own method is impossible, too: {why_no_vdso}", "clock")
 
     def capabilities(self) -> frozenset[str]:
         """Return the available capabilities. `create` may find that some of them are missing."""

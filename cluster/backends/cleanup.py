@@ -27,7 +27,7 @@ from typing import Any
 
 import psutil
 
-from capsize.cluster.agent.clock import remove_shared_clock
+from capsize.cluster.agent.clocks.faketime import remove_shared_clock
 from capsize.cluster.agent.process_table import runs
 from capsize.cluster.agent.sweep import detach, holds, loops, remove_groups, remove_root, thaw
 from capsize.cluster.backends.engine_sockets import engine_sockets

@@ -263,7 +263,7 @@ class DockerBackend(Backend):
         api: Any = self._client.api
         container = f"capsize-{self.label}-{name}"
         self._record("container", name=container)
-        capabilities = ["NET_ADMIN"]
+        capabilities = ["NET_ADMIN", "SYS_PTRACE"]
         more: dict[str, Any] = {}
         if self.disk == "fuse":
             capabilities += ["SYS_ADMIN"]
@@ -312,7 +312,7 @@ class DockerBackend(Backend):
         prepared()
         if name == next(iter(addresses)):  # all nodes have the same kernel and image
             self.miss(node.why_no_shape(), "shape")
-            self.miss(node.why_no_clock(), "clock", "monotonic")
+            self.miss_clocks(node.agent.clock.why_no_vdso(), node.why_no_clock())
             self.miss(node.why_no_pressure(), "pressure")
         return node
 

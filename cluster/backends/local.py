@@ -25,7 +25,8 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, cast
 
 from capsize import version
-from capsize.cluster.agent.clock import Clock
+from capsize.cluster.agent.clocks import vdso_clock
+from capsize.cluster.agent.clocks.faketime import FaketimeClock
 from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.limits import ControlGroup
@@ -170,7 +171,7 @@ class LocalBackend(Backend):
         super().__init__(label, disk)
         no_fuse = why_no_fuse() if disk in ("auto", "fuse") else ""
         self.settle_disk({"fuse": no_fuse, "ext4": _why_no_ext4() if disk == "ext4" or no_fuse else ""})
-        self.miss(_why_no_clock(), "clock", "monotonic")
+        self.miss_clocks(vdso_clock.why_not(), _why_no_clock())
         self.miss(_why_no_pressure(), "pressure")
         self._children: list[subprocess.Popen[bytes]] = []
         self._proxy: Proxy | None = None
@@ -356,11 +357,11 @@ def why_no_fuse() -> str:
 
 
 def _why_no_clock() -> str:
-    """Return why clocks cannot be shifted here; "" if they can."""
+    """Return why libfaketime cannot shift clocks here; "" if it can."""
     if not sys.platform.startswith("linux"):
         return "shifted clocks need Linux; use the docker backend"
-    if not any(list(Path("/").glob(f"{path[1:]}/libfaketimeMT.so.1")) for path in Clock.LIBRARY_FOLDERS):
-        return "shifted clocks need libfaketime, which is not installed (Debian: apt-get install libfaketime)"
+    if not any(list(Path("/").glob(f"{path[1:]}/libfaketimeMT.so.1")) for path in FaketimeClock.LIBRARY_FOLDERS):
+        return "libfaketime is not installed (Debian: apt-get install libfaketime)"
     return ""
 
 

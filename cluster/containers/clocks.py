@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from capsize.cluster.agent.clock import why_not_preloaded
+from capsize.cluster.agent.clocks.programs import why_not_preloaded
 from capsize.cluster.containers.container import Container
 from capsize.cluster.fetch.builds import digest, locked
 from capsize.cluster.fetch.images import USUAL_PATH, copy_file, temporary_container
@@ -19,7 +19,7 @@ GLIBC = "2.34"
 
 
 def why_no_clock(container: Container) -> str:
-    """Return why the server's clock cannot be shifted; "" if it can, or before `examine_clock`."""
+    """Return why libfaketime cannot shift the server's clock; "" if it can, or before `examine_clock`."""
     answer = _answer_file(container)
     return answer.read_text() if answer.exists() else ""
 

@@ -115,7 +115,9 @@ class FileRequests:
             inode.mode = stat.S_IFMT(inode.mode) | stat.S_IMODE(given[11])
         inode.uid = given[13] if valid & fuse.SET_UID else inode.uid
         inode.gid = given[14] if valid & fuse.SET_GID else inode.gid
-        if valid & fuse.SET_MTIME:
+        if valid & fuse.SET_MTIME_NOW:
+            inode.mtime_ns = self.volume.now_ns()
+        elif valid & fuse.SET_MTIME:
             inode.mtime_ns = mtime * 10**9 + mtime_ns
         return self.getattr(inode, body, uid, gid)
 

@@ -36,7 +36,7 @@ ASYNC_READ, BIG_WRITES, PARALLEL_DIROPS, MAX_PAGES = 1, 1 << 5, 1 << 18, 1 << 22
 MAX_WRITE = 1 << 20
 MINOR = 31
 """The protocol version; Linux 5.4 and newer support it."""
-SET_MODE, SET_UID, SET_GID, SET_SIZE, SET_MTIME = 1, 2, 4, 8, 32
+SET_MODE, SET_UID, SET_GID, SET_SIZE, SET_MTIME, SET_MTIME_NOW = 1, 2, 4, 8, 32, 256
 KEEP_SIZE = 1
 WRITE_CACHE = 1
 """A write of pages that were changed through mmap."""

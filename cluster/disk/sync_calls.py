@@ -13,7 +13,7 @@ import fcntl
 import os
 import struct
 import threading
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -42,25 +42,39 @@ class Program(ctypes.Structure):
     _fields_ = (("length", ctypes.c_ushort), ("steps", ctypes.c_char_p))
 
 
-def install() -> int:
-    """Install the filter for programs that this thread starts from now on; return the descriptor for `listen`.
+class Step(NamedTuple):
+    """struct sock_filter: one instruction of a filter. A jump counts the instructions that it leaves out."""
+
+    code: int
+    if_true: int
+    if_false: int
+    value: int
+
+
+def sync_steps() -> list[Step]:
+    """Return the filter for the two system calls."""
+    if os.uname().machine not in SECCOMP:
+        raise OSError(errno.ENOSYS, f"not supported on {os.uname().machine}")
+    steps: list[Step] = []
+    for machine, sync, syncfs in CALLS[os.uname().machine]:
+        steps += [
+            Step(LOAD, 0, 0, 4),
+            Step(IF_EQUAL, 0, 5, machine),
+            Step(LOAD, 0, 0, 0),
+            Step(IF_EQUAL, 2, 0, sync),
+            Step(IF_EQUAL, 1, 0, syncfs),
+            Step(RETURN, 0, 0, ALLOW),
+            Step(RETURN, 0, 0, NOTIFY),
+        ]
+    return [*steps, Step(RETURN, 0, 0, ALLOW)]
+
+
+def install(steps: list[Step] | None = None) -> int:
+    """Install a filter for this thread and the programs that it starts from now on; return the descriptor for `listen`.
 
     Raises OSError if the kernel or the container does not allow it.
     """
-    if os.uname().machine not in SECCOMP:
-        raise OSError(errno.ENOSYS, f"not supported on {os.uname().machine}")
-    steps: list[tuple[int, int, int, int]] = []
-    for machine, sync, syncfs in CALLS[os.uname().machine]:
-        steps += [
-            (LOAD, 0, 0, 4),
-            (IF_EQUAL, 0, 5, machine),
-            (LOAD, 0, 0, 0),
-            (IF_EQUAL, 2, 0, sync),
-            (IF_EQUAL, 1, 0, syncfs),
-            (RETURN, 0, 0, ALLOW),
-            (RETURN, 0, 0, NOTIFY),
-        ]
-    steps.append((RETURN, 0, 0, ALLOW))
+    steps = steps or sync_steps()
     program = Program(len(steps), b"".join(struct.pack("=HBBI", *step) for step in steps))
     library = ctypes.CDLL(None, use_errno=True)
     for _ in range(2):
@@ -95,7 +109,6 @@ def listen(number: int, mount_point: str, sync: Callable[[int], int]) -> None:
     `sync` gets the caller's pid, syncs the disk and returns an error number, or 0. The kernel itself handles `syncfs`
     for file systems other than the one mounted at `mount_point`.
     """
-    numbers = {(machine, syncfs) for machine, _, syncfs in CALLS[os.uname().machine]}
     while True:
         buffer = bytearray(CALL.size)
         try:
@@ -105,14 +118,21 @@ def listen(number: int, mount_point: str, sync: Callable[[int], int]) -> None:
                 continue
             return
         call, pid, _, which, machine, _, first, *_ = CALL.unpack(buffer)
-        syncfs = (machine, which) in numbers
-        if syncfs and elsewhere(pid, first, mount_point):
-            answer = ANSWER.pack(call, 0, 0, CONTINUE)
-        else:
-            failed = sync(pid)
-            answer = ANSWER.pack(call, 0, -failed if syncfs else 0, 0)
+        result = execute(pid, (machine, which), first, mount_point, sync)
+        answer = ANSWER.pack(call, 0, 0, CONTINUE) if result is None else ANSWER.pack(call, 0, result, 0)
         with contextlib.suppress(OSError):
             fcntl.ioctl(number, SEND, answer)
+
+
+def execute(
+    pid: int, which: tuple[int, int], descriptor: int, mount_point: str, sync: Callable[[int], int]
+) -> int | None:
+    """Execute the call `which` (architecture, number); return its result, or None if it is left to the kernel."""
+    syncfs = which in {(machine, syncfs) for machine, _, syncfs in CALLS[os.uname().machine]}
+    if syncfs and elsewhere(pid, descriptor, mount_point):
+        return None
+    failed = sync(pid)
+    return -failed if syncfs else 0
 
 
 def elsewhere(pid: int, descriptor: int, mount_point: str) -> bool:

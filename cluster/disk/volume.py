@@ -55,6 +55,8 @@ class Volume:
         self.name_count = 0
         self.journaled = 0
         """The last name change that is in the journal on disk: any fsync writes all earlier ones."""
+        self.skipped_ns = 0
+        """How far skips have moved the node's clocks."""
         self.full = False
         self.dead = False
         self.failing = 0
@@ -64,6 +66,10 @@ class Volume:
         self.failed = 0
         self.opened: list[Inode] = []
         self.orphans: dict[int, Inode] = {}
+
+    def now_ns(self) -> int:
+        """Return the time for a file that changes."""
+        return time.time_ns() + self.skipped_ns
 
     # -- host files ------------------------------------------------------------------------------------------
     def path_of(self, inode: Inode) -> str:
@@ -129,7 +135,7 @@ class Volume:
         if end > before:
             inode.size = end
         inode.changes.append(Change(offset, length, old, before, inode.size))
-        inode.mtime_ns = time.time_ns()
+        inode.mtime_ns = self.now_ns()
         return length
 
     def resize(self, inode: Inode, size: int) -> None:
@@ -148,7 +154,7 @@ class Volume:
             inode.appended_at = -1
         os.ftruncate(fd, size)
         inode.size = size
-        inode.mtime_ns = time.time_ns()
+        inode.mtime_ns = self.now_ns()
 
     def reserve(self, inode: Inode, start: int, end: int, *, grow: bool) -> None:
         """Reserve space, as fallocate does."""
@@ -248,7 +254,7 @@ class Volume:
                 folder.names[name] = after
                 after.links += 2 if after.folder else 1
                 after.where = (folder, name)
-            folder.mtime_ns = time.time_ns()
+            folder.mtime_ns = self.now_ns()
             folder.edited_at = self.name_count
         self.name_changes.append(NameChange(self.name_count, edits))
 
@@ -276,6 +282,7 @@ class Volume:
             raise OSError(errno.EEXIST, name)
         self.newest += 1
         inode = Inode(self.newest, mode, uid, gid)
+        inode.mtime_ns = self.now_ns()
         inode.target, inode.size = target, len(target)
         self.inodes[inode.number] = inode
         self.edit(Edit(folder, name, None, inode))

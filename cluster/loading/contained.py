@@ -22,7 +22,7 @@ from capsize.cluster.fetch.builds import digest
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Command
 from capsize.cluster.runs_images import RunsImages
-from capsize.cluster.system import System
+from capsize.cluster.system import LIBFAKETIME, System
 from capsize.errors import CapsizeError
 
 NODE_CAPABILITIES = ("SYS_ADMIN", "SYS_PTRACE")
@@ -106,7 +106,7 @@ class ContainedSystem(DescribedSystem, RunsImages):
         with contextlib.suppress(CapsizeError):  # a missing container ends the run itself
             for container in reversed(self.containers):
                 if why := why_no_clock(container):
-                    refused |= dict.fromkeys(("clock", "monotonic"), why)
+                    refused[LIBFAKETIME] = why
                 if no_disk := self._why_no_disk(container):
                     refused |= dict.fromkeys(("disks", "power", "fuse"), no_disk)
         return refused

@@ -18,7 +18,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, ClassVar
 
-from capsize.cluster.agent.clock import why_not_preloaded
+from capsize.cluster.agent.clocks.programs import why_not_preloaded
 from capsize.cluster.agent.startable import why_not_startable
 from capsize.cluster.client import Client
 from capsize.cluster.fetch.command_scope import command_folder
@@ -31,7 +31,7 @@ from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.json_lines import JsonLinesClient, LineClient, ProgramClient
 from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.cluster.protocols.program_pool import PooledClient, ProgramPool
-from capsize.cluster.system import OPTIONAL, System
+from capsize.cluster.system import LIBFAKETIME, OPTIONAL, System
 from capsize.errors import AdapterError
 
 LEFT_OUT: Mapping[str, str] = {
@@ -235,7 +235,7 @@ class DescribedSystem(System):
     def refuses(self, backend: str) -> Mapping[str, str]:
         refused: dict[str, str] = dict(self.description.get("refuses", {}))
         if why := self._why_no_clock():
-            refused["clock"] = why
+            refused[LIBFAKETIME] = why
         if backend == "local" and self.direct_ports and not self._proxied_ports():
             why = "the local backend has no proxy for UDP ports (`direct`), and the nodes use no other port"
             refused |= dict.fromkeys(("network", "shape"), why)
@@ -253,7 +253,7 @@ class DescribedSystem(System):
         ]
 
     def _why_no_clock(self) -> str:
-        """Return why the server's clock cannot be set; "" if it can, or if `build` has not made the server yet."""
+        """Return why the server ignores libfaketime; "" if it does not, or if `build` has not made the server yet."""
         programs = {str(each.argv[0]).removeprefix("{install}/") for each in self.commands() if each.argv}
         servers = [path.resolve() for path in self._files if path.name in programs and path.is_file()]
         for server in servers:

@@ -47,7 +47,7 @@ from capsize.cluster.loading.placeholders import PLACEHOLDER, address_names, pla
 from capsize.cluster.loading.requested_hooks import requested
 from capsize.cluster.loading.typed_values import WrongValueError, convert
 from capsize.cluster.roles import Role
-from capsize.cluster.system import System
+from capsize.cluster.system import LIBFAKETIME, System
 from capsize.errors import AdapterError
 from capsize.history.store import read_given
 
@@ -177,8 +177,8 @@ def _attributes(table: Mapping[str, Any]) -> dict[str, Any]:
     if needs_docker(table):
         implied["only_on"] = "docker"
     if containers:
-        why = "a start script may hide a server whose clock cannot be shifted"
-        implied["unfair"] = {"clock": why, **stated.pop("unfair", {})}
+        why = "a start script may hide a server that ignores libfaketime"
+        implied["unfair"] = {LIBFAKETIME: why, **stated.pop("unfair", {})}
     if table["client"].get("system"):
         implied |= facts_of(table["client"], implied)
         if not containers:  # another server that speaks the same protocol may have many Raft groups

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import struct
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from capsize.cluster.backends.local import LocalNode
@@ -22,7 +22,7 @@ from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.revisions import Versioned, change
 from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.simulated_libraries import canonical_raft
-from capsize.cluster.system import Library, NodeStatus, System, choice
+from capsize.cluster.system import MAP_WORKLOADS, NO_CLOCK_IN_GO, Library, NodeStatus, System, choice
 from capsize.config import INFREQUENT_FAULTS
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, Value, freeze
@@ -82,11 +82,11 @@ class Dqlite(System):
         libraries_from_debian("go-dqlite")
         from_debian(*WRAPPER)
 
+    def _workloads_without_timeouts(self) -> Collection[str]:
+        return (*MAP_WORKLOADS, "queue", "txn-append", "txn-register", "bank")
+
     def refuses(self, backend: str) -> Mapping[str, str]:
-        return {
-            "clock": "its Raft is a C library that never reads the wall clock, and the Go program around it reads "
-            "clocks without the C library"
-        }
+        return NO_CLOCK_IN_GO
 
     def install(self, node: Node) -> None:
         node.upload(from_debian("go-dqlite", "bin/dqlite-demo"), f"{node.install_dir}/dqlite-demo", mode=0o755)

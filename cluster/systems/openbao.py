@@ -12,7 +12,7 @@ import contextlib
 import json
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
@@ -25,7 +25,7 @@ from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError
 from capsize.cluster.protocols.http_connection import HttpConnection
 from capsize.cluster.protocols.revisions import Versioned, change
-from capsize.cluster.system import NO_CLOCK_IN_GO, NodeStatus, System, choice, number
+from capsize.cluster.system import MAP_WORKLOADS, NO_CLOCK_IN_GO, NodeStatus, System, choice, number
 from capsize.cluster.systems import releases
 from capsize.config import INFREQUENT_FAULTS
 from capsize.errors import AdapterError, DefiniteError
@@ -86,6 +86,7 @@ class OpenBao(System):
         if self.users:
             require_at_least(self.version, "2.6.0", "store=users needs `password_hash`")
             self.lacks = frozenset({"get", "put", "cas", "delete", "append", "incr"})
+        self.unfair = {"clock": "its nodes refuse each other's certificates if their clocks differ"}
         self.token = ""
         self._first_token = ""
         """The root token of the first cluster, which every backup contains."""
@@ -98,6 +99,10 @@ class OpenBao(System):
     def _binary(self) -> Path:
         self.provenance = releases.openbao(self.version)
         return self.provenance.path
+
+    def _workloads_without_timeouts(self) -> Collection[str]:
+        """Its root token never expires."""
+        return (*MAP_WORKLOADS, "queue", "txn-append", "txn-register", "bank")
 
     def refuses(self, backend: str) -> Mapping[str, str]:
         return NO_CLOCK_IN_GO

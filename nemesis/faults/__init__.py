@@ -39,6 +39,7 @@ FAMILIES = (
     "disk",
     "damage",
     "clock",
+    "skip_time",
     "pressure",
     "membership",
     "admin_requests",

@@ -1,8 +1,8 @@
-"""Faults of clocks: libfaketime gives a process a different time than its host has.
+"""Faults of clocks: a node's processes get a different time than their host has (`cluster/agent/clocks/`).
 
 Only `time-rate` also changes timers and timeouts; the others change the wall clock, on which Raft must not depend.
-The probe reads the clock in a second process with the same library and settings, and checks that the node's own process
-has loaded the library.
+The probe checks that a process of the node has read the changed clock. With libfaketime it can only check that all of
+them have loaded the library, and reads the clock in a further process with the same settings.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from __future__ import annotations
 import random
 from abc import abstractmethod
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
 from capsize.cluster.agent.results import ClockReading
@@ -33,6 +33,9 @@ STATES["clock"] = State(undo=lambda _, node: node.agent.clock.set(), impairs=Fal
 class ClockFault(StateFault):
     """Base of clock faults: one at a time on each node, and the node must run."""
 
+    if_preloaded: bool = field(default=False, kw_only=True)
+    """Whether to spare a server that ignores libfaketime; see `run/plan/time_faults.py`."""
+
     state = "clock"
     needs = frozenset({"clock"})
     impairs = False
@@ -40,7 +43,15 @@ class ClockFault(StateFault):
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         down, taken = "is down", "already has its clock set by another fault"
-        return self.alone(super().plan(situation, rng, active), active, down=down, taken=taken)
+        plan = self.alone(super().plan(situation, rng, active), active, down=down, taken=taken)
+        if self.if_preloaded and isinstance(plan, Plan):
+            for name in plan.targets:
+                if why := active.node(name).agent.clock.why_not_preloaded():
+                    return Skip(f"{why}; set time_may_jump, or name the fault")
+        return plan
+
+    def to_json(self) -> dict[str, Any]:
+        return {key: value for key, value in super().to_json().items() if key != "if_preloaded" or value}
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         def order(node: Node) -> None:

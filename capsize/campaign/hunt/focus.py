@@ -16,12 +16,14 @@ from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.trial import Trial
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.loading.find import make
-from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES
+from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES, RunConfig
 from capsize.history.cluster import rollbacks
 from capsize.nemesis.families import TYPICAL_FAULTS, family_of
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
+from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.run.plan.planner import explain_left_out, explain_unfair, plan_run, takes_rollbacks
+from capsize.run.plan.time_faults import timer_lengths_s
 from capsize.seed import stream
 
 T = TypeVar("T")
@@ -35,7 +37,7 @@ LOADS: Mapping[str, tuple[Any, ...]] = {
 """Fields of a run's config that are dealt unless the user chose them."""
 PARTNERS = ("kills", "partitions", "power losses", "membership changes")
 """Each run has a fault of these families: what other faults break often shows only after a restart or an election."""
-BESIDE = {"snapshot": (True, False), "transfer-leader": (True, False, False)}
+BESIDE = {"snapshot": (True, False), "transfer-leader": (True, False, False), "skip-time": (True, False)}
 """Requests that cost little, and the runs that send them. They also hide bugs: a new leader ends many a stall."""
 SWARM_EVERY = 4
 """After the first generation, every n-th run has many kinds of faults, once or twice each."""
@@ -94,6 +96,8 @@ class Focus:
                 kinds = [kind for kind in kinds if not _rolls_back(kind)]
         dealt = {name: (deal(LOADS[name], position, seed, name),) for name in LOADS if name in nodes.choices}
         dealt["workload"] = (_deal_workload(workloads, position, seed),)
+        if SkipTime.word in faults and SkipTime not in kinds and _has_timers(base, *dealt["workload"], kinds):
+            kinds.append(SkipTime)
         options = dict(replace(nodes, choices={**nodes.choices, **dealt}).generate(trial.seed).options)
         settings = {**options.get("options", {}), **base.options}
         system = make(base.system, settings)
@@ -103,7 +107,7 @@ class Focus:
         schedule = generate_focused(config, system, kinds, deal(RHYTHMS, position, seed, "rhythm"))
         if nodes.left_out:  # the user named no faults, and some are unfair in one variant only
             schedule = schedule.only([step for step in schedule.steps if not explain_unfair(step.fault, system)])
-        return Trial(trial.seed, options, schedule, trial.generation)
+        return nodes.fit_time_faults(Trial(trial.seed, options, schedule, trial.generation))
 
 
 def _without(names: Sequence[str], left_out: Collection[str]) -> tuple[str, ...]:
@@ -138,8 +142,15 @@ def _deal_faults(names: Sequence[str], position: int, seed: int) -> list[type[Fa
     chosen += [name for name, cards in BESIDE.items() if name in names and deal(cards, position, seed, name)]
     kinds = list(choose(tuple(dict.fromkeys(chosen))))
     if any("monotonic" in kind.needs for kind in kinds):  # a process decides at its start which clocks are shifted
-        return [kind for kind in kinds if "clock" not in kind.needs or "monotonic" in kind.needs]
+        return [kind for kind in kinds if not kind.needs & {"clock", "skip"} or "monotonic" in kind.needs]
     return kinds
+
+
+def _has_timers(base: RunConfig, workload: str, kinds: Sequence[type[Fault]]) -> bool:
+    """Return whether a run should have skips in any case, as its workload waits for timers. Not beside `time-rate`."""
+    if any("monotonic" in kind.needs for kind in kinds):
+        return False
+    return bool(timer_lengths_s(plan_run(replace(base, workload=workload, faults=())).workload))
 
 
 def _rolls_back(kind: type[Fault]) -> bool:

@@ -9,6 +9,7 @@ from capsize.cluster.system import System
 from capsize.config import RunConfig, SchedulePattern
 from capsize.nemesis.brisk import paced
 from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.outage import add_outages
 from capsize.nemesis.schedule import Schedule, Step, by_time, generate_schedule
 from capsize.run.plan.defaults import profile_of
@@ -82,6 +83,7 @@ def generate_focused(config: RunConfig, system: System, kinds: Sequence[type[Fau
 def _generate_queued(config: RunConfig, system: System, kinds: Sequence[type[Fault]], rhythm: Rhythm) -> Sequence[Step]:
     pattern = SchedulePattern(mix="brisk", fault_duration=rhythm.linger_s, quiet_start=QUIET_START_S)
     every_s = {kind.word: stream(config.seed, "every", kind.word).choice(REQUEST_INTERVALS_S) for kind in kinds}
+    every_s.pop(SkipTime.word, None)  # each skip times all open requests out
     every_s.update(profile_of(system).every_s)
     return generate_schedule(config.seed, kinds, config.time_limit_s, pattern=pattern, every_s=every_s).steps
 

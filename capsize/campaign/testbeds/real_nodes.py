@@ -37,6 +37,7 @@ from capsize.run.plan.planner import (
     takes_rollbacks,
 )
 from capsize.run.plan.settings import generate_settings
+from capsize.run.plan.time_faults import fit_skips, only_allowed
 from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.runner import run
@@ -96,7 +97,7 @@ class RealNodes(Testbed):
         if any(map(_rolls_back, kinds)) and not takes_rollbacks(self._config_for(seed, options)):
             kinds = [kind for kind in kinds if not _rolls_back(kind)] or list(choose(("none",)))
         if any("monotonic" in kind.needs for kind in kinds) and stream(seed, "clocks").random() < 0.5:
-            kinds = [kind for kind in kinds if "clock" not in kind.needs or "monotonic" in kind.needs]
+            kinds = [kind for kind in kinds if not kind.needs & {"clock", "skip"} or "monotonic" in kind.needs]
         else:  # a process decides at its start whether its timers follow the wall clock
             kinds = [kind for kind in kinds if "monotonic" not in kind.needs]
         if Upgrade in kinds and stream(seed, "downgrade").random() >= DOWNGRADED:
@@ -106,12 +107,22 @@ class RealNodes(Testbed):
         stages = self._stages(seed, kinds, nodes, system)
         if stages is None:
             schedule = add_rollout(self._swarm(seed, kinds, limit_s, system), kinds, nodes, limit_s, anywhere=True)
-            return Trial(seed, options, schedule)
+            return self.fit_time_faults(Trial(seed, options, schedule))
         if "time_limit_s" in options:
             options["time_limit_s"] = limit_s = max(limit_s, stages.time_limit_s)
         beside = self._swarm(seed, [kind for kind in kinds if kind.claims != "members"], limit_s, system)
         queue = aim_schedule(Schedule(stages.steps, seed), kinds, system)
-        return Trial(seed, options, Schedule(by_time([*beside.steps, *queue.steps]), seed))
+        return self.fit_time_faults(Trial(seed, options, Schedule(by_time([*beside.steps, *queue.steps]), seed)))
+
+    def fit_time_faults(self, trial: Trial) -> Trial:
+        """Return a generated trial with those faults of time that suit its workload and its options."""
+        if not any(step.fault.needs & {"clock", "skip"} for step in trial.schedule.steps):
+            return trial
+        plan = plan_run(replace(self._config_for(trial.seed, trial.options), faults=()))
+        schedule = fit_skips(trial.schedule, plan.workload)
+        if self.left_out:
+            schedule = only_allowed(schedule, plan.config, plan.system, plan.workload)
+        return replace(trial, schedule=schedule)
 
     def _swarm(self, seed: int, kinds: Sequence[type[Fault]], limit_s: float, system: System) -> Schedule:
         """Return the faults of a trial that come at random times, or at rare states."""

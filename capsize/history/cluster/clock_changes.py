@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.timeline import RecordedFault, Timeline
+from capsize.history.json_object import JsonObject
 
 if TYPE_CHECKING:
     from capsize.history.columns import History
@@ -34,6 +37,25 @@ def skips_in(timeline: Timeline) -> list[Skip]:
     """Return the skips of a timeline, in order."""
     began = [fault for fault in timeline.faults.values() if fault.facts.skips_time and _has_begun(fault)]
     return sorted(map(_skip_of, began), key=lambda skip: skip.start_ns)
+
+
+def is_about_skip(event: Mapping[str, Any]) -> bool:
+    """Return whether a line of the nemesis belongs to a skip."""
+    return fault_facts(JsonObject.of(event.get("value")).child("fault").text("fault")).skips_time
+
+
+def without_skips(node_ns: int, of_run: Sequence[Skip]) -> int:
+    """Return the time in the history at which the nodes' clocks, counted from the same start, showed `node_ns`.
+
+    >>> without_skips(65 * 10**9, [Skip(2 * 10**9, 3 * 10**9, 60.0), Skip(8 * 10**9, 9 * 10**9, 5.0)])
+    5000000000
+    """
+    for skip in of_run:
+        length_ns = round(skip.seconds * 1e9)
+        if node_ns < skip.start_ns + length_ns:
+            break
+        node_ns -= length_ns
+    return node_ns
 
 
 def wall_shifts(history: History) -> list[tuple[int, int]]:

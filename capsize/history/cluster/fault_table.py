@@ -175,6 +175,7 @@ FAULT_TABLE: Mapping[str, FaultFacts] = {
     "clock-strobe": _CLOCK,
     "clock-rate": _CLOCK,
     "time-rate": replace(_CLOCK, caveat="lets timers drift more than leases allow, and can make timed waits hang"),
+    "skip-time": FaultFacts("time", _NO_HARM),
     "cpu-limit": FaultFacts("resources", _NO_HARM),
     "memory-limit": FaultFacts("resources", _ENDS),
     "remove-member": _REMOVAL,

@@ -4,7 +4,8 @@ A plan is completed in three steps, as more becomes known:
 
     plan_run                 the system and the workload; the faults, if the user named them
     plan_for_backend         otherwise the default faults that are possible on the backend
-    plan_for_ready_cluster   the faults' targets, because some systems show only now whether they have a leader
+    plan_for_ready_cluster   the faults' targets, because some systems show only now whether they have a leader;
+                             before it, `plan_for_running_servers` drops faults of time that their programs rule out
 
 The schedule is generated once, by the step that knows the faults.
 """
@@ -34,13 +35,14 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, choose, find
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.process import CrashInWrite
+from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.faults.upgrade import Upgrade
 from capsize.nemesis.outage import add_outages
 from capsize.nemesis.rollout import add_rollout, other_kinds
 from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse, step_of
 from capsize.nemesis.target import asks_for_status, check_target
 from capsize.nemesis.trigger import BecomesLeader, Failpoint
-from capsize.run.plan import requirements
+from capsize.run.plan import requirements, time_faults
 from capsize.run.plan.defaults import (
     BRISK_ELECTIONS,
     DefaultFaults,
@@ -151,6 +153,9 @@ def _choose_default_faults(
     if all(find(name).is_outage for name in chosen):
         outages = [(name,) for name in chosen]
         chosen, left_out = _choose_possible([*faults.fallback, *outages], plan, backend)
+    if time_faults.timer_lengths_s(plan.workload) and SkipTime.word not in chosen:
+        skips, no_skips = _choose_possible([(SkipTime.word,)], plan, backend)
+        chosen, left_out = (*chosen, *skips), tuple(dict.fromkeys((*left_out, *no_skips)))
     if plan.upgraded is not None:
         if reason := explain_impossible(Upgrade.word, plan, backend):
             raise Refused(f"--then: {reason}")
@@ -304,7 +309,10 @@ def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
     if kind.is_outage and (reason := explain_no_outage(plan.config, plan.system)):
         return f"{name}: {reason}"
     is_unfair = all(reasons) and name not in UPGRADES  # the user asked for them with --then
-    return f"{name}: {reasons[0]}" if is_unfair else explain_impossible(name, plan, backend, is_default=True)
+    if reason := f"{name}: {reasons[0]}" if is_unfair else explain_impossible(name, plan, backend, is_default=True):
+        return reason
+    reason = time_faults.why_not_chosen(kind, plan.config, plan.system, plan.workload, backend)
+    return reason and f"{name}: {reason}"
 
 
 def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
@@ -321,6 +329,7 @@ def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
         if config.faults == (DEFAULT,) and profile_of(plan.system).pattern is None and not is_slow:
             steps = put_last(steps, SPARE_FAULTS[config.seed % len(SPARE_FAULTS)])
         generated = replace(generated, steps=tuple(steps))
+    generated = time_faults.fit_skips(generated, plan.workload)
     generated = add_outages(generated, faults, config.nodes, config.time_limit_s, outage_length_s(config, plan.system))
     return _adapt_schedule(replace(plan, fault_names=names, faults=faults, generated=generated), generated)
 
@@ -386,6 +395,32 @@ def _extend_past_elections(schedule: Schedule, election_s: float) -> Schedule:
         return replace(step, duration_s=round(max(step.duration_s, led_s + election_s), 3), until=until)
 
     return replace(schedule, steps=tuple(map(extend, schedule.steps)))
+
+
+def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
+    """Return the plan without the default faults of time that do not suit the programs which now run.
+
+    Raises Refused if the user named such a fault. In a given schedule, its steps are skipped with the reason.
+    """
+    kinds = [kind for kind in plan.faults if kind.needs & {"clock", "skip"}]
+    if not kinds or plan.generated is None:
+        return plan
+    refused = requirements.refused_while_running(cluster)
+    not_allowed = time_faults.why_not_allowed(plan.config, plan.system, plan.workload)
+    if plan.default_faults is not None and "monotonic" in refused and not_allowed:
+        refused.setdefault("clock", not_allowed)
+    reasons = {kind.word: refused[need] for kind in kinds for need in kind.needs & refused.keys()}
+    left_out = tuple(f"{name}: {why}" for name, why in reasons.items())
+    if left_out and plan.default_faults is None:
+        raise Refused(f"--faults: {left_out[0]}")
+    return replace(
+        plan,
+        fault_names=tuple(name for name in plan.fault_names if name not in reasons),
+        faults=tuple(kind for kind in plan.faults if kind.word not in reasons),
+        generated=plan.generated.only([step for step in plan.generated.steps if step.kind not in reasons]),
+        schedule=plan.schedule.only([step for step in plan.schedule.steps if step.kind not in reasons]),
+        left_out=(*plan.left_out, *left_out),
+    )
 
 
 def plan_for_ready_cluster(plan: RunPlan) -> RunPlan:

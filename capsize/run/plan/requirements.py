@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.declarative import DescribedSystem, WithOwnClients
-from capsize.cluster.system import OPTIONAL, System, why_without
+from capsize.cluster.system import LIBFAKETIME, OPTIONAL, System, why_without
 from capsize.config import RunConfig, SchedulePattern, is_given
 from capsize.errors import BackendError, Refused, UsageError, no_such
 from capsize.history.cluster import rollbacks
@@ -108,7 +108,7 @@ def check_rollbacks(config: RunConfig, workload: Workload, schedule: Schedule) -
 
 def check_clocks(schedule: Schedule) -> None:
     """Raise Refused if one fault changes a process's timers and another must leave them alone."""
-    clocks = [step for step in schedule.steps if "clock" in step.fault.needs]
+    clocks = [step for step in schedule.steps if step.fault.needs & {"clock", "skip"}]
     timers = [step for step in clocks if "monotonic" in step.fault.needs]
     wall_clocks = [step for step in clocks if "monotonic" not in step.fault.needs]
     if timers and wall_clocks:
@@ -125,7 +125,7 @@ def check_backend(
 
     `fail-fsync` loses data as a power loss does, but cuts no power. So `refuses` bars it only as a default fault.
     """
-    able, refused = backend.capabilities(), system.refuses(backend.name)
+    able, refused = backend.capabilities(), refusals(system.refuses(backend.name), backend)
     for step in schedule.steps:
         for need in sorted(step.fault.needs - able):
             why = backend.why_not(need).removeprefix(f"{backend.name}: ")
@@ -138,14 +138,28 @@ def check_backend(
             )
 
 
+def refusals(stated: Mapping[str, str], backend: Backend) -> dict[str, str]:
+    """Return what a system `refuses` on this backend, and what follows from that for clocks: capability -> why."""
+    refused = dict(stated)
+    if "clock" in refused:
+        refused.setdefault("skip", refused["clock"])
+    if why := refused.pop(LIBFAKETIME, ""):
+        refused.setdefault("monotonic", why)
+        if "skip" not in backend.capabilities():
+            refused.setdefault("clock", f"{why}; capsize's own method is impossible, too: {backend.why_not('skip')}")
+    return refused
+
+
 def refused_while_running(cluster: Cluster) -> dict[str, str]:
     """Return the capabilities that do not work with the running servers: capability -> why.
 
-    Only the running processes show whether a script or the PATH leads to a program whose clock cannot be shifted.
+    Only the running processes show to which program a script or the PATH leads.
     """
-    refused = dict(cluster.system.refuses(cluster.backend.name))
-    if "clock" in cluster.backend.capabilities() and "clock" not in refused:
-        with contextlib.suppress(BackendError):  # a clock fault has a probe of its own
-            if why := cluster.nodes[0].agent.why_no_clock_shift():
-                refused["clock"] = why
-    return refused
+    stated, able = dict(cluster.system.refuses(cluster.backend.name)), cluster.backend.capabilities()
+    with contextlib.suppress(BackendError):  # these faults have probes of their own
+        if "monotonic" in able and (why := cluster.nodes[0].agent.clock.why_not_preloaded()):
+            stated.setdefault(LIBFAKETIME, why)
+        for node in {node.role: node for node in cluster.nodes}.values() if "skip" in able else ():
+            if why := node.agent.clock.why_no_skip():
+                stated.setdefault("skip", why)
+    return refusals(stated, cluster.backend)

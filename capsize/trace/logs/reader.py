@@ -12,13 +12,14 @@ import heapq
 import mmap
 import re
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 from typing import Any, Literal
 
+from capsize.history.cluster.clock_changes import Skip, skips
 from capsize.history.cluster.node_status import integer
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -36,6 +37,8 @@ OUTSIDE_NS = 300 * SECOND_NS
 """Nodes start before the load and stop after it. A timestamp further outside the run is something else."""
 BUFFERED_NS = 60 * SECOND_NS
 """A timestamp that is older than this when its line arrives is not believed."""
+ARRIVAL_NS = SECOND_NS // 10
+"""A line that arrives so soon after a skip may have been written before it."""
 SET_NS = 100_000
 """If the wall clock has moved by more against the monotonic one, it was set."""
 COLOUR = re.compile(r"\x1b\[[\d;]*m")
@@ -71,6 +74,16 @@ class RunClock:
     """The start of the run on the controller's monotonic clock."""
     start_wall_ns: int | None = None
     """The same on the node's wall clock; None if that is unknown or was changed."""
+    skips: Sequence[Skip] = ()
+
+    def skipped_ns(self, time_ns: int | None) -> int | None:
+        """Return how far the node's clock was ahead at a time of the run; None if that is unknown."""
+        if time_ns is None:
+            return None if self.skips else 0
+        begun = [skip for skip in self.skips if skip.start_ns <= time_ns]
+        if not all(skip.is_certain and skip.end_ns + ARRIVAL_NS < time_ns for skip in begun):
+            return None
+        return sum(round(skip.seconds * 1e9) for skip in begun)
 
 
 class NodeLog:
@@ -161,9 +174,10 @@ class NodeLog:
         position = bisect_left(sizes, offset + 1)
         arrived_ns = times[position] if position < len(times) else None
         written = written_time(text)
-        if written is not None and self._day_start_ns is not None:
+        skipped_ns = self.clock.skipped_ns(arrived_ns)
+        if written is not None and self._day_start_ns is not None and skipped_ns is not None:
             near_ns = self.clock.length_ns // 2 if arrived_ns is None else arrived_ns
-            own_ns = nearest(self._day_start_ns + written.of_day_ns, near_ns, DAY_NS)
+            own_ns = nearest(self._day_start_ns + written.of_day_ns - skipped_ns, near_ns, DAY_NS)
             if arrived_ns is None and self._is_in_run(own_ns):
                 return own_ns, "own" if written.step_ns < SECOND_NS else "second"
             if arrived_ns is not None and written.step_ns < arrived_ns - own_ns < BUFFERED_NS:
@@ -226,7 +240,7 @@ def open_logs(folder: Path, run: Mapping[str, Any], history: History) -> list[No
         with suppress(OSError):
             is_log = path.suffix == ".log" or Path(f"{path}{TIMES_SUFFIX}").exists()
             if is_log and path.is_file() and path.resolve().is_relative_to(folder.resolve()):
-                logs.append(NodeLog(node, path, RunClock(history.last_ns, origin_ns, start_wall_ns)))
+                logs.append(NodeLog(node, path, RunClock(history.last_ns, origin_ns, start_wall_ns, skips(history))))
     return [log for log in logs if log.size]
 
 

@@ -12,7 +12,7 @@ import itertools
 import json
 import subprocess
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 from http.client import HTTPException
 from pathlib import Path
@@ -25,7 +25,7 @@ from capsize.cluster.fetch.versions import is_before, is_release, version_option
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpClient, HttpStatusError, get_json
 from capsize.cluster.simulated_libraries import etcd_raft
-from capsize.cluster.system import NO_CLOCK_IN_GO, Library, NodeStatus, RareState, System, choice, number
+from capsize.cluster.system import MAP_WORKLOADS, NO_CLOCK_IN_GO, Library, NodeStatus, RareState, System, choice, number
 from capsize.cluster.systems import releases
 from capsize.cluster.systems.etcd import backups, flags
 from capsize.cluster.systems.etcd.bugs import KNOWN_BUGS
@@ -242,6 +242,10 @@ class Etcd(System):
 
     def refuses(self, backend: str) -> Mapping[str, str]:
         return NO_CLOCK_IN_GO
+
+    def _workloads_without_timeouts(self) -> Collection[str]:
+        """Not its own classes: their leases and tokens must outlast the run."""
+        return (*MAP_WORKLOADS, "queue", "watch", "txn-append", "txn-register", "bank")
 
     def status(self, node: Node) -> NodeStatus:
         try:

@@ -18,7 +18,6 @@ from __future__ import annotations
 import base64
 import contextlib
 import threading
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, NoReturn
@@ -49,7 +48,7 @@ class Lock:
     lease: str
     released: threading.Event
     sure_until_s: float
-    """Until this time of `time.monotonic` the lease cannot expire."""
+    """Until this time of `Node.monotonic` the lease cannot expire."""
     lost_early: bool = False
     """Whether the lock's key disappeared before that time, which etcd promises not to do."""
 
@@ -89,7 +88,7 @@ class EtcdLockClient(Client):
                 return self.map_client.invoke(op)
 
     def _acquire(self, key: Value, keep_s: float) -> Reply:
-        sure_until_s = time.monotonic() + self.ttl_s
+        sure_until_s = self.node.monotonic() + self.ttl_s
         lease = self._lease()
         patient = round(10 * keep_s) % 2 == 1
         self.http.timeout_s = WAIT_LEASES * self.ttl_s if patient else self.timeout_s * WAIT_SHARE
@@ -115,7 +114,7 @@ class EtcdLockClient(Client):
     def _keep(self, lock: Lock, seconds: float) -> None:
         """Keep the lock for so long. Raises TimeoutError if its lease may have expired, or soon will."""
         lock.released.wait(seconds)
-        if not lock.lost_early and time.monotonic() > lock.sure_until_s - SPARE * self.ttl_s:
+        if not lock.lost_early and self.node.monotonic() > lock.sure_until_s - SPARE * self.ttl_s:
             raise TimeoutError("the lease was not renewed in time, so the lock may be lost")
 
     def _lease(self) -> str:
@@ -136,7 +135,7 @@ class EtcdLockClient(Client):
         raise DefiniteError(f"the lock was not granted, and its lease is revoked: {error}") from error
 
     def _keep_alive(self, lock: Lock) -> None:
-        left_s = lock.sure_until_s - time.monotonic()
+        left_s = lock.sure_until_s - self.node.monotonic()
         wait_s = max(0.0, min(self.ttl_s / 3, left_s - self.ttl_s / 2))
         while not lock.released.wait(wait_s):
             with contextlib.suppress(Exception):  # then the lease expires, which is what the workload tests
@@ -145,14 +144,14 @@ class EtcdLockClient(Client):
 
     def _renew(self, lock: Lock) -> None:
         """Renew the lease of a lock; if etcd does not know the lease, look whether the lock is lost too early."""
-        sent_s, address = time.monotonic(), self.node.reach("client")
+        sent_s, address = self.node.monotonic(), self.node.reach("client")
         answer = post_json(address, "/v3/lease/keepalive", {"ID": lock.lease}, timeout_s=self.ttl_s / 3)
         if int(answer.get("result", {}).get("TTL", 0)) > 0:
             lock.sure_until_s = sent_s + self.ttl_s
             return
         kept = post_json(address, "/v3/kv/range", {"key": lock.key}, timeout_s=self.ttl_s / 3)
         released = lock.released.is_set()
-        lock.lost_early |= not kept.get("kvs") and not released and time.monotonic() < lock.sure_until_s
+        lock.lost_early |= not kept.get("kvs") and not released and self.node.monotonic() < lock.sure_until_s
 
     def _release(self, key: Value) -> Reply:
         lock = self.held.pop(key, None)

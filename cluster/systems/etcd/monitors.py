@@ -120,14 +120,14 @@ class LeaseMonitor(Monitor):
         self._lease = ""
 
     def _grant(self) -> None:
-        sent_s = time.monotonic()
+        sent_s = self.node.monotonic()
         answer = self._ask("lease/grant", {"TTL": TTL_S})
         self._ttl_s = float(answer["TTL"])
         self._ask("kv/put", {"key": self._key, "lease": answer["ID"]})
         self._lease, self._renewed_s = str(answer["ID"]), sent_s
 
     def _renew(self) -> None:
-        sent_s = time.monotonic()
+        sent_s = self.node.monotonic()
         answer = self._ask("lease/keepalive", {"ID": self._lease})
         self.has_checked = self.has_checked or "result" in answer
         if int(answer.get("result", {}).get("TTL", 0)) > 0:
@@ -135,7 +135,7 @@ class LeaseMonitor(Monitor):
             return
         lease, self._lease = self._lease, ""
         if not self._ask("kv/range", {"key": self._key}).get("kvs"):
-            after_s = time.monotonic() - self._renewed_s
+            after_s = self.node.monotonic() - self._renewed_s
             self.observe("lease-ended", lease=f"{int(lease):x}", ttl_s=self._ttl_s, after_s=round(after_s, 6))
 
     def _ask(self, path: str, body: dict[str, Any]) -> Any:

@@ -15,7 +15,7 @@ import json
 import re
 import threading
 import time
-from collections.abc import Generator, Mapping
+from collections.abc import Collection, Generator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -25,7 +25,16 @@ from capsize.cluster.fetch.versions import is_older, require_at_least, version_o
 from capsize.cluster.groups import in_group
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError, get_json
-from capsize.cluster.system import NO_CLOCK_IN_GO, GroupStatus, NodeStatus, RareState, System, choice, number
+from capsize.cluster.system import (
+    MAP_WORKLOADS,
+    NO_CLOCK_IN_GO,
+    GroupStatus,
+    NodeStatus,
+    RareState,
+    System,
+    choice,
+    number,
+)
 from capsize.cluster.systems import releases
 from capsize.cluster.systems.nats.bugs import KNOWN_BUGS
 from capsize.cluster.systems.nats.client import LOG_BYTES, MESSAGE_BYTES, STREAM, JetStreamClient, JetStreamError
@@ -147,6 +156,10 @@ class Nats(System):
     def capabilities(self) -> frozenset[str]:
         hooks = super().capabilities()
         return hooks - {"transfer_leadership"} if is_older(self.version, CHOOSES_LEADER) else hooks
+
+    def _workloads_without_timeouts(self) -> Collection[str]:
+        """Not `queue`, whose messages come again after a timeout, and not its own class."""
+        return (*MAP_WORKLOADS, "watch")
 
     def refuses(self, backend: str) -> Mapping[str, str]:
         return NO_CLOCK_IN_GO

@@ -19,8 +19,8 @@ KEPT = 2 * KNOWN
 """How many messages of each subject a stream has to keep: some that got no answer may be newer than the known ones."""
 DEFAULT_WINDOW_S = 120
 """JetStream's default for `duplicate_window`."""
-WINDOW_S = 3600
-"""The window that capsize asks for: a repeated message may wait in a paused server for as long as a fault lasts."""
+WINDOW_S = 10 * 365 * 86_400
+"""The window that capsize asks for: a repeated message may wait in a paused server while days are skipped."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,16 +13,15 @@ import sys
 import threading
 import time
 import zipfile
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import psutil
 import pytest
+from agent_child import WAIT_S, Child, start, wait_until
 
 from capsize.cluster.agent.agent import Agent
 from capsize.cluster.agent.archive import agent_archive
-from capsize.cluster.agent.connection import AgentConnection
 from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.process_table import stat_of
@@ -31,31 +30,6 @@ from capsize.errors import BackendError
 
 pytestmark = pytest.mark.realtime
 
-WAIT_S = 40.0
-"""Only against a hang. Less than the 60 s that the test processes sleep, so that none ends by itself."""
-
-
-class Child:
-    """An agent as a child of the test, without a disk of its own."""
-
-    def __init__(self, root: Path, **more: Any) -> None:
-        config = {"label": "t", "node": "n1", "root": str(root), "ends": True, **more}
-        self.process = subprocess.Popen(
-            command("agent.server", json.dumps(config)),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.PIPE,
-            bufsize=0,
-        )
-        assert self.process.stdin is not None
-        assert self.process.stdout is not None
-        self.stdin = self.process.stdin
-        self.agent: Agent = AgentConnection("n1", self.stdin.write, self.process.stdout).remote
-
-    def end(self) -> int:
-        self.stdin.close()
-        return self.process.wait(WAIT_S)
-
 
 @pytest.fixture
 def child(tmp_path: Path) -> Iterator[Child]:
@@ -63,17 +37,6 @@ def child(tmp_path: Path) -> Iterator[Child]:
     yield child
     if child.process.poll() is None:
         child.end()
-
-
-def start(child: Child, *argv: str) -> int:
-    return child.agent.start(list(argv), {}, None, "node.log")
-
-
-def wait_until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + WAIT_S
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
 
 
 def gone(pid: int, within_s: float = WAIT_S) -> bool:
@@ -293,7 +256,7 @@ def test_a_process_that_is_started_while_memory_is_short_is_ended_before_the_age
 def test_a_clock_is_set_only_where_the_server_behind_a_script_reads_it_too(child: Child) -> None:
     if child.agent.clock.missing_library():
         pytest.skip("libfaketime is not installed")
-    child.agent.clock.prepare(monotonic=False)
+    child.agent.clock.prepare(monotonic=True)
     for server, reads in (("sleep 60", True), ("env -u LD_PRELOAD sleep 60", False)):
         shell = psutil.Process(start(child, "sh", "-c", f"{server} & wait"))
         wait_until(lambda shell=shell: [(p.name(), p.status()) for p in shell.children()] == [("sleep", "sleeping")])
@@ -305,7 +268,7 @@ def test_a_clock_is_set_only_where_the_server_behind_a_script_reads_it_too(child
 def test_the_shifted_clock_of_a_server_that_sets_its_title_is_seen(child: Child) -> None:
     if child.agent.clock.missing_library():
         pytest.skip("libfaketime is not installed")
-    child.agent.clock.prepare(monotonic=False)
+    child.agent.clock.prepare(monotonic=True)
     pid = start(child, "perl", "-e", '$0 = "server" x 10000; sleep 60')
     wait_until(lambda: b"serverserver" in Path(f"/proc/{pid}/environ").read_bytes())
     child.agent.clock.set(3600.0)

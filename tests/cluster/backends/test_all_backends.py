@@ -259,9 +259,6 @@ def test_a_clock_is_set_without_a_restart_read_back_and_right_again_after_the_he
         return
     node.prepare(frozenset({"clock"}))
     node.kill(wait_s=WAIT_S)
-    node.upload(STATIC, f"{node.install_dir}/etcd", mode=0o755)
-    with pytest.raises(BackendError, match=r"etcd is linked statically"):
-        node.start(Command((f"{node.install_dir}/etcd",)))
     restart(cluster, node)
     pid = node.process().pid
 
@@ -277,7 +274,6 @@ def test_a_clock_is_set_without_a_restart_read_back_and_right_again_after_the_he
     node.agent.clock.strobe(10.0, 0.04)
     reads("the jumps", 0.5, lambda seen: seen.steps >= 2)
     assert not cluster.heal()
-    # libfaketime keeps a rate until another one is set.
     reads("the right time", 0.3, lambda seen: abs(seen.offset_s) < 0.1 and abs(seen.rate - 1.0) < 0.1)
     assert node.process().pid == pid
 

@@ -1,4 +1,4 @@
-"""Which programs can be given another clock, and what is said of those that cannot."""
+"""Which programs libfaketime can give another clock, and what capsize writes into its file."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from capsize.cluster.agent.clock import CHANGED_WITHIN_S, Clock, why_not_preloaded
-from capsize.cluster.agent.host import RequestError
+from capsize.cluster.agent.clocks.faketime import CHANGED_WITHIN_S, FaketimeClock
+from capsize.cluster.agent.clocks.programs import why_not_preloaded
 
 
 def elf(*segments: int, more: bytes = b"") -> bytes:
@@ -49,17 +49,9 @@ def test_what_has_a_loader_and_scripts_of_it_are_taken(tmp_path: Path) -> None:
     assert why_not_preloaded("python3", shutil.which("python3") or "") == ""
 
 
-def test_a_process_that_was_started_without_the_library_says_so(tmp_path: Path) -> None:
-    clock = Clock(str(tmp_path))
-    assert clock.environment(["anything"], {}) == {}
-    clock.heal()  # nothing to heal
-    with pytest.raises(RequestError, match="was started without libfaketime"):
-        clock.set(5.0, 1.0)
-
-
 def test_a_rate_counts_from_the_start_of_the_process_and_begins_without_a_leap(tmp_path: Path) -> None:
     (tmp_path / "libfaketime.so.put").write_bytes(b"\0clock_nanosleep\0 \0clock_nanosleep\0")
-    clock = Clock(str(tmp_path))
+    clock = FaketimeClock(str(tmp_path))
     clock.LIBRARY_FOLDERS = ()  # type: ignore[misc]
     clock.prepare(monotonic=False)
     assert (tmp_path / "libfaketime.so").read_bytes() == b"\0_lock_nanosleep\0 \0clock_nanosleep\0"
@@ -72,20 +64,20 @@ def test_a_rate_counts_from_the_start_of_the_process_and_begins_without_a_leap(t
     assert clock.counts_from() - time.monotonic() - 0.001 < float(text.split()[0]) < -99.9
     clock.set(3.0, 1.0)
     assert (tmp_path / "clock").read_text() == "+3.000000 x1\n"
-    clock.heal()
+    clock.set()
     assert (tmp_path / "clock").read_text() == "+0.000000 x1\n"
 
 
 def test_time_that_timers_follow_never_goes_back(tmp_path: Path) -> None:
     (tmp_path / "libfaketime.so.put").write_bytes(b"library")
-    clock = Clock(str(tmp_path))
+    clock = FaketimeClock(str(tmp_path))
     clock.LIBRARY_FOLDERS = ()  # type: ignore[misc]
     clock.prepare(monotonic=True)
     clock.before_start()
     clock.set(0.0, 2.0)
     clock.started -= 10.0
     began = clock.counts_from()
-    clock.heal()
+    clock.set()
     now = time.monotonic()
     assert 10.0 <= clock.offset_at(now) <= now - began + CHANGED_WITHIN_S  # it keeps what it gained, and no more
     assert clock.rate == 1.0
@@ -95,9 +87,9 @@ def test_time_that_timers_follow_never_goes_back(tmp_path: Path) -> None:
 def test_a_process_that_is_started_under_a_rate_begins_at_the_time_that_it_is_and_not_ages_away(
     tmp_path: Path, monotonic: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.cluster.agent.clock.time", SimpleNamespace(monotonic=lambda: 1000.0))
+    monkeypatch.setattr("capsize.cluster.agent.clocks.faketime.time", SimpleNamespace(monotonic=lambda: 1000.0))
     (tmp_path / "libfaketime.so.put").write_bytes(b"library")
-    clock = Clock(str(tmp_path))
+    clock = FaketimeClock(str(tmp_path))
     clock.LIBRARY_FOLDERS = ()  # type: ignore[misc]
     clock.prepare(monotonic)
     clock.before_start()
@@ -111,13 +103,13 @@ def test_a_change_of_the_rate_is_no_step_back_though_the_process_began_later_tha
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "libfaketime.so.put").write_bytes(b"library")
-    clock = Clock(str(tmp_path))
+    clock = FaketimeClock(str(tmp_path))
     clock.LIBRARY_FOLDERS = ()  # type: ignore[misc]
     clock.prepare(monotonic=True)
     clock.before_start()
     time.sleep(0.05)
     began = time.monotonic()
-    monkeypatch.setattr("capsize.cluster.agent.clock.first_read", lambda pid: began)
+    monkeypatch.setattr("capsize.cluster.agent.clocks.faketime.first_read", lambda pid: began)
     clock.pid = 1
 
     def as_read() -> float:

@@ -1,5 +1,5 @@
-"""Shifted clocks: the agent's use of libfaketime."""
-# ruff: noqa: PTH105, PTH108, PTH110, PTH118, PTH119, PTH123, PTH207 (paths are strings here)
+"""Shifted clocks through libfaketime. It alone can change the speed of timers, and it works on any processor."""
+# ruff: noqa: PTH105, PTH108, PTH110, PTH118, PTH123, PTH207 (paths are strings here)
 
 from __future__ import annotations
 
@@ -8,24 +8,22 @@ import ctypes
 import glob
 import mmap
 import os
-import shutil
 import struct
 import subprocess
 import sys
 import threading
 import time
 
+from capsize.cluster.agent.clocks.programs import why_not_preloaded
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
 from capsize.cluster.agent.process_table import stat_of
-from capsize.cluster.agent.protocol import request
-from capsize.cluster.agent.results import ClockReading
+from capsize.cluster.agent.results import ClockReading, count_steps
 
 CHANGED_WITHIN_S = 0.02
-"""The file is certainly written this long after `Clock.set` reads the time: a slower clock counts from then."""
-PT_INTERP = 3
+"""The file is certainly written this long after `FaketimeClock.set` reads the time: a slower clock counts from then."""
 
 
-class Clock:
+class FaketimeClock:
     """The clock that the system's process reads, shifted by libfaketime, which takes the offset from a file.
 
     Only the wall clock is faked, unless `monotonic`. In that mode libfaketime 0.9.10 breaks `clock_nanosleep` with
@@ -46,8 +44,6 @@ class Clock:
         self.pid = 0
         self.pids: list[int] = []
         self.reading_as: tuple[int, subprocess.Popen[bytes]] | None = None
-        self.strobing: threading.Event | None = None
-        self.thread: threading.Thread | None = None
         self.lock, self.reading = threading.RLock(), threading.RLock()
 
     def find(self) -> str:
@@ -58,12 +54,10 @@ class Clock:
         uploaded = self.copy + ".put"
         return uploaded if os.path.exists(uploaded) else ""
 
-    @request()
     def missing_library(self) -> tuple[str, str] | None:
         """Return where the controller can upload the library, and for which processor; None if it is here."""
         return None if self.find() else (self.copy + ".put", os.uname().machine)
 
-    @request("process")
     def prepare(self, monotonic: bool) -> None:
         """Let the next start of the system load the library."""
         library = self.find()
@@ -134,12 +128,8 @@ class Clock:
                 file.write(f"{self.offset_s:+.6f} x{rate:g}\n")  # without a rate, libfaketime would keep the last one
             os.replace(self.file + ".new", self.file)
 
-    @request("clock")
     def set(self, offset_s: float = 0.0, rate: float = 1.0) -> None:
         """Shift the system's clock by `offset_s` and let it run at `rate` times normal speed from now on."""
-        if not self.library:
-            raise RequestError("the process was started without libfaketime, so its clock cannot be set")
-        self.end_strobe()
         if self.pids and (self.reading_as is None or self.reading_as[0] != self.pids[-1]):
             with self.reading, contextlib.suppress(RequestError):
                 self.reader(self.pids[-1])  # it must see every change: see `reader`
@@ -148,32 +138,6 @@ class Clock:
             now += CHANGED_WITHIN_S if rate < self.rate else 0.0
             offset_s = self.offset_at(now)
         self.write(offset_s, rate, now)
-
-    @request("clock")
-    def strobe(self, offset_s: float, period_s: float) -> None:
-        """Let the clock jump by `offset_s` and back, every `period_s`, until `set`."""
-        self.set(offset_s, 1.0)
-        self.strobing = end = threading.Event()
-
-        def beat() -> None:
-            off = True
-            while not end.wait(period_s):
-                off = not off
-                self.write(offset_s if off else 0.0, 1.0, time.monotonic())
-
-        self.thread = threading.Thread(target=beat, daemon=True)
-        self.thread.start()
-
-    def end_strobe(self) -> None:
-        if self.strobing is not None:
-            self.strobing.set()
-            if self.thread is not None:
-                self.thread.join(5.0)
-            self.strobing = None
-
-    def heal(self) -> None:
-        if self.library:
-            self.set(0.0, 1.0)
 
     def sweep(self) -> None:
         """Remove the shared memory that libfaketime leaves behind for processes that have ended."""
@@ -242,9 +206,8 @@ class Clock:
                 time.sleep(0.004)
         offsets = [clock - real for real, clock in seen]
         ran = max(seen[-1][0] - seen[0][0], 1e-6)
-        steps = sum(abs(after - before) > 0.05 for before, after in zip(offsets, offsets[1:]))  # noqa: B905, RUF007
         preloaded = all(reads_through_library(pid) for pid in pids)
-        return ClockReading(offsets[-1], 1.0 + (offsets[-1] - offsets[0]) / ran, preloaded, steps)
+        return ClockReading(offsets[-1], 1.0 + (offsets[-1] - offsets[0]) / ran, preloaded, count_steps(offsets))
 
 
 def first_read(pid: int) -> float:
@@ -287,35 +250,3 @@ def remove_shared_clock(pid: int) -> None:
     for name in (f"faketime_shm_{pid}", f"sem.faketime_sem_{pid}"):
         with contextlib.suppress(OSError):
             os.unlink(os.path.join("/dev/shm", name))
-
-
-def why_not_preloaded(program: str, path: str) -> str:
-    """Return why LD_PRELOAD does not change a program's clock; "" if it does.
-
-    A statically linked program has no loader, and a Go program reads the clock without the C library.
-    """
-    executable = shutil.which(program, path=path)
-    if executable is None:
-        return ""
-    with open(executable, "rb") as file:
-        head = file.read(1 << 16)
-        if head.startswith(b"#!"):
-            words = head[2:].split(b"\n", 1)[0].decode(errors="replace").split()
-            if not words:
-                return ""
-            inner = words[1] if words[0].endswith("/env") and len(words) > 1 else words[0]
-            return why_not_preloaded(inner, path)
-        if not head.startswith(b"\x7fELF"):
-            return f"{program} is not an ELF program"
-        wide, order = head[4] == 2, "<" if head[5] == 1 else ">"
-        at, size, count = (
-            struct.unpack_from(order + "Q", head, 32)[0] if wide else struct.unpack_from(order + "I", head, 28)[0],
-            *struct.unpack_from(order + "HH", head, 54 if wide else 42),
-        )
-        kinds = {struct.unpack_from(order + "I", head, at + size * index)[0] for index in range(count)}
-        if PT_INTERP not in kinds:
-            return f"{os.path.basename(program)} is linked statically, so no library can be loaded into it"
-        file.seek(0)
-        if b"\xff Go buildinf:" in file.read():
-            return f"{os.path.basename(program)} is a Go program, which reads the clock without the C library"
-    return ""

@@ -1,0 +1,77 @@
+"""When capsize chooses faults of time by itself, and how long its skips are.
+
+A test may rely on timeouts that outlast its run. So skips need a workload with timers, or an adapter that allows them.
+So do wall-clock faults that only the vDSO makes possible: adapters were written when such servers had none.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from capsize.cluster.backends.backend import Backend
+from capsize.cluster.system import LIBFAKETIME, System
+from capsize.config import RunConfig
+from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults.clock import ClockFault
+from capsize.nemesis.faults.skip_time import SkipTime
+from capsize.nemesis.schedule import Schedule, Step
+from capsize.run.plan.missing_hooks import is_users_own
+from capsize.seed import stream
+from capsize.workloads import Workload
+
+NO_DISK_TIMES = "new files would look old, except on capsize's own disk (--disk fuse)"
+
+
+def timer_lengths_s(workload: Workload) -> tuple[float, ...]:
+    """Return the lengths of the timers that the workload sets."""
+    return workload._timer_lengths_s()  # pyright: ignore[reportPrivateUsage]
+
+
+def why_not_allowed(config: RunConfig, system: System, workload: Workload) -> str:
+    """Return why this test may depend on time passing as usual; "" if it does not."""
+    if timer_lengths_s(workload) or system.time_may_jump is True:
+        return ""
+    if is_users_own(config.system):
+        return "the workload has no timers, and the adapter does not set time_may_jump"
+    if config.workload in system._workloads_without_timeouts():  # pyright: ignore[reportPrivateUsage]
+        return ""
+    return f"the workload {config.workload} on {config.system} may rely on long timeouts"
+
+
+def why_not_chosen(kind: type[Fault], config: RunConfig, system: System, workload: Workload, backend: Backend) -> str:
+    """Return why a possible fault runs only if the user names it; "" if capsize may choose it."""
+    if "skip" in kind.needs:
+        return why_not_allowed(config, system, workload) or ("" if "fuse" in backend.capabilities() else NO_DISK_TIMES)
+    if "clock" in kind.needs and ("monotonic" not in backend.capabilities() or _lacks_library(system, backend.name)):
+        return why_not_allowed(config, system, workload)
+    return ""
+
+
+def _lacks_library(system: System, backend: str) -> bool:
+    return LIBFAKETIME in system.refuses(backend) or LIBFAKETIME in system.unfair
+
+
+def only_allowed(schedule: Schedule, config: RunConfig, system: System, workload: Workload) -> Schedule:
+    """Return a schedule that capsize has generated without the faults of time that this workload may not get."""
+    if not why_not_allowed(config, system, workload):
+        return schedule
+    unwanted = {"skip", "clock"} if _lacks_library(system, config.backend) else {"skip"}
+    return schedule.only([_if_preloaded(step) for step in schedule.steps if not step.fault.needs & unwanted])
+
+
+def _if_preloaded(step: Step) -> Step:
+    """Only the running process shows whether a start script hides a Go program."""
+    return replace(step, fault=replace(step.fault, if_preloaded=True)) if isinstance(step.fault, ClockFault) else step
+
+
+def fit_skips(schedule: Schedule, workload: Workload) -> Schedule:
+    """Return a generated schedule with skips that meet the workload's timers."""
+    if not (lengths_s := timer_lengths_s(workload)):
+        return schedule
+
+    def fit(step: Step) -> Step:
+        if not isinstance(step.fault, SkipTime):
+            return step
+        return replace(step, fault=SkipTime.for_timers(stream(schedule.seed, "skip", step.nth), lengths_s))
+
+    return replace(schedule, steps=tuple(map(fit, schedule.steps)))

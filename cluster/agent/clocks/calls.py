@@ -1,0 +1,117 @@
+"""Intercepts the system calls of a node's programs that its clocks concern, with a seccomp filter for x86_64.
+
+A program waits in such a call until the agent answers. The kernel allows one such filter for each process, so this one
+also takes the calls of `disk/sync_calls.py`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import struct
+from typing import NamedTuple
+
+from capsize.cluster.disk.sync_calls import (
+    ALLOW,
+    ANSWER,
+    CALL,
+    CONTINUE,
+    IF_EQUAL,
+    LOAD,
+    NOTIFY,
+    RECEIVE,
+    RETURN,
+    SEND,
+    Step,
+    sync_steps,
+)
+
+X86_64 = 0xC000003E
+NANOSLEEP, EXECVE, FUTEX, CLOCK_NANOSLEEP, TIMERFD_SETTIME, EXECVEAT = 35, 59, 202, 230, 286, 322
+FUTEX_WAIT_BITSET, FUTEX_PRIVATE, FUTEX_REALTIME = 9, 128, 256
+ABSOLUTE = 1
+AND, IF_ANY_BIT = 0x54, 0x45
+NUMBER, ARCHITECTURE, FIRST_ARGUMENT = 0, 4, 16
+LET_PASS, INTERCEPT = Step(RETURN, 0, 0, ALLOW), Step(RETURN, 0, 0, NOTIFY)
+IS_VALID = 0x80082102
+SIGNED = struct.Struct("=6q")
+
+
+class Call(NamedTuple):
+    """A system call that waits for the agent's answer."""
+
+    listener: int
+    id: int
+    thread: int
+    number: int
+    architecture: int
+    instruction: int
+    arguments: tuple[int, ...]
+
+    def is_waiting(self) -> bool:
+        """Return False if a signal has interrupted it. It then comes again, as another call."""
+        try:
+            fcntl.ioctl(self.listener, IS_VALID, struct.pack("=Q", self.id))
+        except OSError:
+            return False
+        return True
+
+    def proceed(self) -> None:
+        """Let the kernel execute it."""
+        self._answer(0, 0, CONTINUE)
+
+    def end(self, result: int) -> None:
+        """Let it return `result`, which is negative for an error."""
+        self._answer(max(result, 0), min(result, 0), 0)
+
+    def _answer(self, value: int, error: int, flags: int) -> None:
+        with contextlib.suppress(OSError):  # a signal has interrupted it
+            fcntl.ioctl(self.listener, SEND, ANSWER.pack(self.id, value, error, flags))
+
+
+def receive(listener: int) -> Call | None:
+    """Return the next call; None if it was interrupted meanwhile."""
+    buffer = bytearray(CALL.size)
+    try:
+        fcntl.ioctl(listener, RECEIVE, buffer)
+    except OSError:
+        return None
+    number, thread, _, which, architecture, instruction = CALL.unpack(buffer)[:6]
+    return Call(listener, number, thread, which, architecture, instruction, SIGNED.unpack(buffer[-SIGNED.size :]))
+
+
+def filter_steps(*, skips: bool, syncs: bool) -> list[Step]:
+    """Return the filter. Without `skips`, only deadlines by the wall clock matter.
+
+    Go's runtime makes none of these calls after its start: it only waits for durations, and asks for no remainder.
+    """
+    ignored = FUTEX_PRIVATE | (FUTEX_REALTIME if skips else 0)
+    timed_wait = _when((FUTEX_WAIT_BITSET | FUTEX_REALTIME) & ~ignored, _if_pointer(3))
+    rules = {
+        EXECVE: [INTERCEPT],
+        EXECVEAT: [INTERCEPT],
+        FUTEX: [_load_argument(1), Step(AND, 0, 0, 0xFFFFFFFF & ~ignored), *timed_wait, LET_PASS],
+        CLOCK_NANOSLEEP: [INTERCEPT] if skips else _if_absolute(),
+        TIMERFD_SETTIME: _if_absolute(),
+        **({NANOSLEEP: _if_pointer(1)} if skips else {}),
+    }
+    own = [Step(LOAD, 0, 0, NUMBER), *(step for number, rule in rules.items() for step in _when(number, rule))]
+    others = sync_steps() if syncs else [LET_PASS]
+    return [Step(LOAD, 0, 0, ARCHITECTURE), *_when(X86_64, own), *others]
+
+
+def _when(value: int, steps: list[Step]) -> list[Step]:
+    return [Step(IF_EQUAL, 0, len(steps), value), *steps]
+
+
+def _load_argument(index: int, half: int = 0) -> Step:
+    return Step(LOAD, 0, 0, FIRST_ARGUMENT + 8 * index + 4 * half)
+
+
+def _if_pointer(index: int) -> list[Step]:
+    low, high = _load_argument(index), _load_argument(index, 1)
+    return [low, Step(IF_EQUAL, 0, 3, 0), high, Step(IF_EQUAL, 0, 1, 0), LET_PASS, INTERCEPT]
+
+
+def _if_absolute() -> list[Step]:
+    return [_load_argument(1), Step(IF_ANY_BIT, 1, 0, ABSOLUTE), LET_PASS, INTERCEPT]

@@ -1,0 +1,168 @@
+"""Ends a thread's timed wait when its node's clock reaches the deadline. The kernel only knows the machine's clock.
+
+If the node's clock is ahead, the kernel would wait too long: the wait is interrupted at the right time, and returns as
+after a timeout. If it is behind, the kernel would not wait at all: the call is held back instead.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import math
+import threading
+import time
+from typing import TYPE_CHECKING, NamedTuple
+
+from capsize.cluster.agent.clocks.calls import ABSOLUTE, FUTEX, FUTEX_REALTIME, NANOSLEEP, Call
+from capsize.cluster.agent.clocks.offsets import MONOTONIC, REALTIME, STEADY_CLOCKS, WALL_CLOCKS, SharedOffsets
+from capsize.cluster.agent.clocks.tracee import (
+    CALL_LENGTH,
+    RESTART_BLOCK,
+    RESTART_WITHOUT_HANDLER,
+    RESTARTED,
+    Registers,
+    Tracee,
+    read_time_ns,
+)
+from capsize.cluster.agent.host import read_text
+
+if TYPE_CHECKING:
+    from _thread import LockType
+
+HELD_FUTEX_S = 0.005
+"""A held wait for a futex cannot be woken, so it returns after this time. Programs must expect that, and wait again."""
+
+
+class Wait(NamedTuple):
+    """The last timed wait that a thread has begun. It may be over."""
+
+    call: Call
+    clock: int
+    deadline_ns: int
+    """By the node's clock."""
+    address: int | None
+    """Where the program keeps the deadline; None if it gave a duration."""
+    known_offset_ns: int
+    """The kernel ends the wait in time as long as the node's clock is not further ahead than this."""
+    held_until_s: float | None = None
+
+    @property
+    def result(self) -> int:
+        return -errno.ETIMEDOUT if self.call.number == FUTEX else 0
+
+    def is_in(self, registers: Registers) -> bool:
+        """Return whether an interrupted thread was waiting in such a call."""
+        is_same = (registers.after_call, registers.arguments) == (self.call.instruction, self.call.arguments)
+        return is_same and registers.rax in (RESTART_BLOCK, RESTART_WITHOUT_HANDLER, RESTARTED)
+
+
+class Deadlines:
+    """The waits of one node. One thread calls `begin` and `end_due`. `tracing` is held for every use of ptrace."""
+
+    def __init__(self, offsets: SharedOffsets, tracing: LockType) -> None:
+        self.waits: dict[int, Wait] = {}
+        self.next_due_s = math.inf
+        """When to call `end_due`, by the machine's monotonic clock; also call it when the offsets change."""
+        self._offsets = offsets
+        self._tracing = tracing
+        self._ending: dict[int, Wait] = {}
+
+    def begin(self, call: Call) -> None:
+        """Note the deadline of a call, and answer it unless it must be held back."""
+        self.waits.pop(call.thread, None)
+        self._ending.pop(call.thread, None)
+        try:
+            wait = self._wait_of(call)
+        except OSError:  # the kernel reports a bad address
+            wait = None
+        if wait is None:
+            call.proceed()
+            return
+        if wait.address is not None and self._offsets.offset_ns(wait.clock) < 0:
+            wait = wait._replace(held_until_s=time.monotonic() + (HELD_FUTEX_S if call.number == FUTEX else math.inf))
+        self.waits[call.thread] = wait
+        self.next_due_s = min(self.next_due_s, self._due_s(wait))
+        if wait.held_until_s is None:
+            call.proceed()
+
+    def _wait_of(self, call: Call) -> Wait | None:
+        arguments = call.arguments
+        if call.number == FUTEX:
+            clock, address, is_absolute = REALTIME if arguments[1] & FUTEX_REALTIME else MONOTONIC, arguments[3], True
+        elif call.number == NANOSLEEP:
+            clock, address, is_absolute = MONOTONIC, arguments[0], False
+        else:
+            clock, address, is_absolute = arguments[0] & 0xFFFFFFFF, arguments[2], bool(arguments[1] & ABSOLUTE)
+        if clock not in WALL_CLOCKS and clock not in STEADY_CLOCKS:
+            return None
+        given_ns = read_time_ns(call.thread, address)
+        if is_absolute:
+            return Wait(call, clock, given_ns, address, 0)
+        skipped_ns = self._offsets.current.skipped_ns
+        return Wait(call, MONOTONIC, time.monotonic_ns() + skipped_ns + given_ns, None, skipped_ns)
+
+    def _left_ns(self, wait: Wait) -> int:
+        return wait.deadline_ns - self._offsets.now_ns(wait.clock)
+
+    def _due_s(self, wait: Wait) -> float:
+        """Return when the agent must end a wait; never, if the kernel does so in time."""
+        rate = self._offsets.current.rate if wait.clock in WALL_CLOCKS else 1.0
+        due_s = time.monotonic() + self._left_ns(wait) / rate / 1e9
+        if wait.held_until_s is not None:
+            return min(due_s, wait.held_until_s)
+        return due_s if self._offsets.offset_ns(wait.clock) > wait.known_offset_ns or rate > 1 else math.inf
+
+    def end_due(self) -> None:
+        """End the waits whose time has come."""
+        self.next_due_s = math.inf
+        overslept: list[Wait] = []
+        for thread, wait in list(self.waits.items()):
+            due_s = self._due_s(wait)
+            if due_s > time.monotonic():
+                self.next_due_s = min(self.next_due_s, due_s)
+                continue
+            del self.waits[thread]
+            if wait.held_until_s is not None:
+                wait.call.end(wait.result if self._left_ns(wait) <= 0 else 0)
+            elif _may_be_in(wait.call):
+                self._ending[thread] = wait
+                overslept.append(wait)
+        if overslept:
+            threading.Thread(target=self._wake, args=(overslept,), daemon=True).start()
+
+    def knows(self, thread: int, registers: Registers) -> bool:
+        """Return whether an interrupted thread is in a wait that will be ended in time."""
+        wait = self.waits.get(thread) or self._ending.get(thread)
+        return wait is not None and wait.is_in(registers)
+
+    def _wake(self, waits: list[Wait]) -> None:
+        with self._tracing:
+            tracees: list[tuple[Tracee, Wait]] = []
+            for wait in waits:
+                with contextlib.suppress(OSError):  # it has ended
+                    tracee = Tracee(wait.call.thread)
+                    tracee.interrupt()
+                    tracees.append((tracee, wait))
+            for tracee, wait in tracees:
+                with contextlib.suppress(OSError):
+                    # One that does not stop has left its wait, and waits for the disk.
+                    if tracee.stops_soon() and self._is_overdue(tracee, wait):
+                        tracee.end_call(wait.result)
+                tracee.detach()
+
+    def _is_overdue(self, tracee: Tracee, wait: Wait) -> bool:
+        """Return whether a stopped thread is still in this wait, and not in a later one at the same place."""
+        if self._ending.get(tracee.thread) is not wait or not wait.is_in(tracee.registers()):
+            return False
+        return wait.address is None or read_time_ns(tracee.thread, wait.address) == wait.deadline_ns
+
+
+def _may_be_in(call: Call) -> bool:
+    """Return False if the thread has certainly left the call. That spares it an interruption."""
+    try:
+        fields = read_text(f"/proc/{call.thread}/syscall").split()
+    except PermissionError:
+        return True
+    except OSError:
+        return False
+    return fields == ["running"] or call.instruction - int(fields[-1], 16) in (0, CALL_LENGTH)
