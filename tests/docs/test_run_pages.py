@@ -63,7 +63,7 @@ def test_the_page_of_faults_has_each_fault_under_the_heading_of_its_layer():
         "Shaped links": {"packets", "messages"},
         "Disks": {"disk", "power"},
         "Damaged files": {"files"},
-        "Clocks": {"clock"},
+        "Clocks": {"clock", "time"},
         "CPU and memory": {"resources"},
         "Requests to the system": {"request", "members"},
         "Disaster recovery": {"members"},

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import struct
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -24,11 +23,6 @@ LONG = pytest.mark.long
 WAIT_S = 60.0
 """Only against a hang."""
 
-STATIC = (
-    b"\x7fELF\x02\x01\x01" + bytes(9)
-    + struct.pack("<HHIQQQIHHHHHH", 2, 62, 1, 0, 64, 0, 0, 64, 56, 1, 0, 0, 0) + struct.pack("<I", 1) + bytes(52)
-)  # fmt: skip
-"""The head of a program without a loader."""
 on_any_disk = pytest.mark.parametrize(
     "place",
     [

@@ -37,9 +37,18 @@ def test_without_root_and_fuse_local_has_no_limits_and_no_disks(monkeypatch: pyt
     assert "no fusermount3" in found["disks"]
 
 
-def test_without_the_library_local_has_no_clocks_and_names_the_package(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capsize.cluster.agent.clock.Clock.LIBRARY_FOLDERS", ("/nowhere",))
-    assert "apt-get install libfaketime" in missing_here()["local"]["clock"]
+@pytest.mark.parametrize(
+    ("why_no_vdso", "missing"), [("", {"monotonic"}), ("no ptrace", {"clock", "monotonic", "skip"})]
+)
+def test_without_the_library_wall_clocks_need_the_vdso(
+    monkeypatch: pytest.MonkeyPatch, why_no_vdso: str, missing: set[str]
+) -> None:
+    monkeypatch.setattr("capsize.cluster.agent.clocks.faketime.FaketimeClock.LIBRARY_FOLDERS", ("/nowhere",))
+    monkeypatch.setattr("capsize.cluster.agent.clocks.vdso_clock.why_not", lambda: why_no_vdso)
+    reasons = missing_here()["local"]
+    assert reasons.keys() & {"clock", "monotonic", "skip"} == missing
+    assert all("apt-get install libfaketime" in reasons[need] for need in missing - {"skip"})
+    assert all("no ptrace" in reasons[need] for need in missing - {"monotonic"})
 
 
 def test_the_list_names_every_word_what_it_needs_and_where_it_is_refused(
@@ -64,12 +73,13 @@ def test_the_list_for_one_backend_marks_its_impossible_faults_and_gives_each_rea
 ) -> None:
     monkeypatch.setenv("DOCKER_HOST", "unix:///nowhere/docker.sock")
     monkeypatch.setattr("capsize.cluster.backends.local._why_no_clock", lambda: "no libfaketime")
+    monkeypatch.setattr("capsize.cluster.agent.clocks.vdso_clock.why_not", lambda: "no ptrace")
     assert invoke(["list", "faults", "--backend", backend]) == 0
     shown = capsys.readouterr().out
     assert "no Docker engine" not in shown
     assert shown.count("not on local") > 1
-    assert shown.count("no libfaketime") == 1
-    assert re.search(r"^local cannot inject .*clock.*: no libfaketime$", shown, re.MULTILINE)
+    assert shown.count("no libfaketime;") == 1
+    assert re.search(r"^local cannot inject .*clock.*: no libfaketime; .*no ptrace$", shown, re.MULTILINE)
 
 
 @pytest.mark.parametrize(

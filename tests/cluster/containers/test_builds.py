@@ -79,7 +79,7 @@ def test_a_command_builds_once_and_the_next_one_sees_the_change(folder, toml):
     def digests():
         system = make(describe(folder, BUILT, toml), {})
         system.prepare_images()
-        assert "glibc" in system.refuses("docker")["clock"]
+        assert "glibc" in system.refuses("docker")["libfaketime"]
         return system.image_digests()
 
     Path("Dockerfile").write_text("FROM scratch\nCOPY kv /\n")

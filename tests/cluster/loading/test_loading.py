@@ -238,7 +238,7 @@ def elf(more: bytes = b"") -> bytes:
     return head + struct.pack("<HHIQQQIHHHHHH", 2, 62, 1, 0, 64, 0, 0, 64, 56, 1, 0, 0, 0) + b"\3" + bytes(55) + more
 
 
-def test_the_clock_of_a_described_go_program_is_refused_before_a_run(tmp_path: Path) -> None:
+def test_libfaketime_is_refused_for_a_described_go_program_before_a_run(tmp_path: Path) -> None:
     file, server = tmp_path / "mine.toml", tmp_path / "server"
     file.write_text(
         'name = "mine"\nfiles = ["server"]\n[node]\ncommand = ["{install}/server"]\n[client]\ncommand = ["x"]\n'
@@ -247,8 +247,8 @@ def test_the_clock_of_a_described_go_program_is_refused_before_a_run(tmp_path: P
     server.write_bytes(elf(b"\xff Go buildinf:"))
     server.chmod(0o755)
     refused = load(str(file))().refuses("docker")
-    assert list(refused) == ["clock"]
-    assert re.match(r"server .*Go program", refused["clock"])
+    assert list(refused) == ["libfaketime"]
+    assert re.match(r"server .*Go program", refused["libfaketime"])
     server.write_bytes(elf())
     assert not load(str(file))().refuses("docker")
 

@@ -280,7 +280,7 @@ def test_changes_are_tried_again_only_when_nothing_was_written() -> None:
 @pytest.mark.parametrize("system", [Etcd(), Nats()], ids=["etcd", "nats"])
 def test_clocks_of_go_programs_are_refused_everywhere(system: System) -> None:
     for backend in ("docker", "ssh", "local"):  # a library shifts them on all of them
-        assert "Go program" in system.refuses(backend)["clock"]
+        assert "Go program" in system.refuses(backend)["libfaketime"]
 
 
 def test_a_file_is_found_by_path_or_in_an_archive(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

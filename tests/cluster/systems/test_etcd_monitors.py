@@ -79,8 +79,7 @@ def test_a_lease_has_ended_when_its_key_is_gone(keys: list[Any], ended: bool, mo
     }
     times_s = iter((10.0, 10.5, 10.75))
     monkeypatch.setattr(LeaseMonitor, "_ask", lambda self, path, body: answers[path])
-    monkeypatch.setattr("capsize.cluster.systems.etcd.monitors.time", SimpleNamespace(monotonic=lambda: next(times_s)))
-    lease = LeaseMonitor(cast(Node, Nowhere()))
+    lease = LeaseMonitor(cast(Node, SimpleNamespace(name="n1", monotonic=lambda: next(times_s))))
     lease.step()
     lease.step()
     observation = {"kind": "lease-ended", "number": 1, "lease": "ff", "ttl_s": 2.0, "after_s": 0.75}

@@ -262,7 +262,7 @@ class Limited(Deduplicating):
 
 @pytest.mark.parametrize(
     ("limit_s", "later_s", "repeated"),
-    [(10, 4, True), (10, 6, False), (600, 59, True), (600, 61, False), (1e9, 1700, True), (1e9, 1900, False)],
+    [(10, 4, True), (10, 6, False), (600, 59, True), (600, 61, False), (1e9, 1e8, True), (1e9, 2e8, False)],
 )
 def test_a_message_is_repeated_only_in_the_first_half_of_the_streams_window(
     monkeypatch: pytest.MonkeyPatch, limit_s: float, later_s: float, repeated: bool
