@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable
 from random import Random
 from types import SimpleNamespace
@@ -15,13 +16,13 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError
 from capsize.cluster.system import NodeStatus, System
-from capsize.errors import DefiniteError
+from capsize.errors import CapsizeError, DefiniteError
 from capsize.history.recorder import Recorder
 from capsize.nemesis import cluster_admin
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
 from capsize.nemesis.faults.damage import DamageNotes, FlipBit
-from capsize.nemesis.faults.membership import MembershipNotes, RemoveMember, WipeAndRejoin
+from capsize.nemesis.faults.membership import MembershipNotes, RemoveMember, WipeAndRejoin, readmit
 from capsize.run.teardown import record_refused_members
 
 UNHEALTHY = HttpStatusError(503, "etcdserver: unhealthy cluster")
@@ -269,3 +270,15 @@ def test_damaged_nodes_stay_a_minority_when_voters_leave(system: OneLearner) -> 
     assert plan_of(RemoveMember("n2"), system) == plan_of(FlipBit("n2"), system) == Plan(("n2",))
     system.active.hold("out", 1, ["n4"], lambda node: None)  # its removal is under way
     assert isinstance(plan_of(FlipBit("n2"), system), Skip)
+
+
+def test_a_member_that_is_killed_while_it_is_added_again_stays_down(system: OneLearner) -> None:
+    def kill_meanwhile(through: str, name: str) -> None:
+        if not system.active.held("down", name):
+            system.active.hold("down", 9, [name])
+
+    system.removed("n2")
+    system.error = kill_meanwhile
+    with contextlib.suppress(CapsizeError):  # it cannot become a voter while it is down
+        readmit(system.active, system.active.node("n2"))
+    assert (system.processes["n2"].starts, system.processes["n2"].alive) == (1, False)
