@@ -44,7 +44,6 @@ from capsize.history.edits import with_cells
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict, merge
 from capsize.trace.logs.self_reports import find_reports, find_uncaught
-from capsize.workloads.framework.spec_workload import SpecWorkload
 
 WORKLOAD = "workload"
 
@@ -111,7 +110,7 @@ def _check_workload(evidence: Evidence) -> list[Verdict]:
             f"capsize check {shlex.quote(str(evidence.folder))} --checker {shlex.quote(name)}"
         )
         verdicts.append(Verdict(WORKLOAD, {Axis.SAFETY: Finding("unknown", (reason,))}))
-    if isinstance(evidence.workload, SpecWorkload) and (unsent := evidence.workload.explain_unsent(evidence.history)):
+    if evidence.workload is not None and (unsent := evidence.workload.explain_unsent(evidence.history)):
         verdicts.append(Verdict("operations", {}, figures={"unchecked": unsent}))
     return verdicts
 

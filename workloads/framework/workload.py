@@ -137,6 +137,10 @@ class Workload(ABC):
         """Return queries about these objects whose answers must survive a restart, and be equal on all nodes."""
         return []
 
+    def explain_unsent(self, history: History) -> dict[str, str]:
+        """Return why operations of the load are not in `history`, by their names. The verdict notes each."""
+        return {}
+
     def on_map(self, op: Invocation, held: Any, process: int) -> tuple[Any, Any]:
         """Return the new value of the key after `op`, and the answer to `op`. `held` is the old value, None at first.
 
