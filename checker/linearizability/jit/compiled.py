@@ -17,6 +17,7 @@ import logging
 import os
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache, cached_property, partial
 from pathlib import Path
@@ -37,6 +38,8 @@ UNCOMPILED_FACTOR = 100
 """A history this many times longer than the shortest one worth loading machine code for is worth compiling at once."""
 AT_ONCE_FACTOR = 8
 """A history this many times shorter is worth loading machine code that needs no llvmlite."""
+LOAD_AFTER_S = 0.5
+"""Many short searches add up. After this much processor time in plain Python, loading machine code has paid."""
 
 
 class Kernel:
@@ -53,6 +56,7 @@ class Kernel:
         self._preferred = False
         self._wanted = False
         self._waits = True
+        self._plain_s = 0.0
 
     @property
     def is_compiled(self) -> bool:
@@ -97,12 +101,22 @@ class Kernel:
         if compiled and (run := self._machine_code(arguments)) is not None:
             return run(*arguments)
         self.pass_over(*arguments)
+        began_s = time.thread_time()
         lists = list(map(_as_lists, arguments))
         answer = self.function(*lists)
         for array, values in zip(machine_code.flattened(arguments), machine_code.flattened(lists), strict=True):
             if isinstance(array, np.ndarray) and array.flags.writeable:
                 array[...] = values
+        self._plain_s += time.thread_time() - began_s
         return answer
+
+    def has_run_long(self) -> bool:
+        """Return whether the calls so far make it worth loading machine code. Missing code is compiled later."""
+        if self._plain_s < LOAD_AFTER_S or not compilation_allowed():
+            return False
+        if not self.is_stored:
+            self.want()
+        return self.is_stored
 
     def pass_over(self, *arguments: Any) -> None:
         """Note for which arguments `want` compiles, if other code did the work of this call."""

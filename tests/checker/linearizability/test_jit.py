@@ -7,8 +7,11 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+
+from capsize.checker.linearizability.jit.compiled import Kernel
 
 LOOPS = """
 import collections, resource, sys
@@ -168,3 +171,16 @@ def test_a_long_history_gets_its_verdict_without_numba(tmp_path: Path, read: int
     )  # fmt: skip
 
     assert done.stdout.split(maxsplit=1)[0] == verdict, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("stored", ["", "plain"])
+def test_short_calls_add_up_until_machine_code_is_loaded_or_wanted(monkeypatch, stored):
+    monkeypatch.delenv("CAPSIZE_COMPILE", raising=False)
+    clock = SimpleNamespace(thread_time=iter([0, 0.3, 1, 1.3]).__next__)
+    monkeypatch.setattr("capsize.checker.linearizability.jit.compiled.time", clock)
+    kernel = Kernel(abs)
+    kernel._stored_kind = stored
+    kernel(False, -1)
+    assert not kernel.has_run_long()
+    kernel(False, -1)
+    assert (kernel.has_run_long(), kernel._wanted) == (bool(stored), not stored)
