@@ -96,7 +96,9 @@ def _named_by(sender: Facts, servers: Sequence[Facts]) -> set[int]:
             source = Path(mount["Source"])
             texts += map(read_text, [source, *islice(source.glob("*"), MAX_MOUNTED_FILES)])
         texts.append(mount.get("Content", ""))
-    words = set(re.findall(r"(?:(?<=//)|(?<![\w./-]))[\w.-]+", " ".join(texts)))  # no part of a path
+    text = " ".join(texts)
+    outside_paths = re.findall(r"(?:(?<=//)|(?<![\w./-]))[\w.-]+", text)
+    words = {*outside_paths, *re.findall(r"/([\w.-]+)(?::\d|/tcp/)", text)}
     return {
         index
         for index, each in enumerate(servers)

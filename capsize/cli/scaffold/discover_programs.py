@@ -29,6 +29,7 @@ TOOL_NAME = re.compile(
 )
 SERVER_NAME = re.compile(r"server|daemon|node|agent")
 EXAMPLE_FOLDER = re.compile(r"example|sample|demo|contrib")
+COMMENT_LINE = re.compile(r"^[ \t]*(//|/\*|\* |# ).*", re.MULTILINE)
 LISTENS = re.compile(
     r"\b([Ll]isten(AndServe|TCP|UDP|Packet)?(TLS)?|bind|serve|serve_forever|(create|start)_server|createServer)\("
     r"|ServerSocket|Server(Builder|Bootstrap)|(Http|HTTP|TCP|Rpc|RPC)Server|add_insecure_port|\bacceptor\b|brpc::Server"
@@ -44,7 +45,7 @@ def find_programs(project: Project, dockerfiles: Sequence[Dockerfile] | None = N
 
     @cache
     def has(pattern: re.Pattern[str], file: Path) -> bool:
-        text = "" if re.search(r"\.pb\.|_pb2", file.name) else project.text(file)
+        text = "" if re.search(r"\.pb\.|_pb2", file.name) else _without_comments(project, file)
         for module in filter(None, modules):  # every program of example.org/raftkv imports that name
             text = text.replace(module[1], "")
         return pattern.search(text) is not None
@@ -56,6 +57,8 @@ def find_programs(project: Project, dockerfiles: Sequence[Dockerfile] | None = N
     compiled = compiled or _built_programs(project)
     scripts = [*python_programs(project), *node_programs(project)]
     programs = compiled + [each for each in scripts if not compiled or (shows(RAFT, each) and shows(LISTENS, each))]
+    if any(shows(RAFT, each) for each in programs) or any(RAFT.search(str(file)) for file in project.files):
+        programs = [each for each in programs if shows(RAFT, each) or not EXAMPLE_FOLDER.search(_folders(each))]
     names = {project.root.name.lower(), *(program.name.lower() for program in programs)}
     usual = [dockerfile for dockerfile in dockerfiles if dockerfile.is_usual]
 
@@ -65,8 +68,8 @@ def find_programs(project: Project, dockerfiles: Sequence[Dockerfile] | None = N
         is_daemon = name.endswith("d") and name[:-1] in names  # as sshd beside ssh
         return (
             any(dockerfile.starts(program) for dockerfile in usual),
-            shows(RAFT, program) and not (program.is_script and is_tool(program)),
-            not is_tool(program),
+            shows(RAFT, program) and not (program.is_script and _is_tool(program)),
+            not _is_tool(program),
             not program.is_script,
             any(dockerfile.builds(program) for dockerfile in usual),
             shows(LISTENS, program),
@@ -80,7 +83,20 @@ def find_programs(project: Project, dockerfiles: Sequence[Dockerfile] | None = N
     return sorted(programs, key=likelihood, reverse=True)
 
 
-def is_tool(program: Program) -> bool:
+def doubt_about(project: Project, program: Program) -> str | None:
+    """Return why a program may not be the server; None if nothing speaks against it."""
+    if _is_tool(program):
+        return "its name or folder is that of a tool"
+    if program.code and not any(RAFT.search(_without_comments(project, file)) for file in program.code):
+        return "its source shows no Raft"
+    return None
+
+
+def _without_comments(project: Project, file: Path) -> str:
+    return COMMENT_LINE.sub("", project.text(file))
+
+
+def _is_tool(program: Program) -> bool:
     """Return whether its name or its folder is that of a test, a client or another tool."""
     name = re.sub(r"(?<=[a-z])(?=[A-Z])|_", "-", program.name).lower()
     return TOOL_NAME.search(f"{name} {_folders(program)}") is not None

@@ -6,6 +6,7 @@ import contextlib
 import json
 import posixpath
 import re
+import shlex
 from dataclasses import dataclass
 from itertools import takewhile
 from pathlib import Path
@@ -44,7 +45,7 @@ class Dockerfile:
         config = _config(self.instructions)
         words = [*config.get("Entrypoint", ()), *config.get("Cmd", ())]
         if words[1:2] == ["-c"] and words[0].endswith("sh"):
-            words = " ".join(words[2:3]).removeprefix("exec ").split()
+            words = _shell_words(" ".join(words[2:3]))
         if not words or NO_SERVER.match(" ".join(words)):
             return []
         own = 1
@@ -78,7 +79,7 @@ class Dockerfile:
     def _names(words: list[str], program: Program) -> bool:
         """Return whether the arguments of `go build` name the program's package."""
         path = Path(words[-1] if words and re.fullmatch(r"[\w./*][\w./*-]*", words[-1]) else ".")
-        path = path.parent if path.suffix == ".go" and program.source.suffix != ".go" else path
+        path = path.parent if path.name == "..." or (path.suffix == ".go" and program.source.suffix != ".go") else path
         return path == program.source or (bool(program.source.parts) and f"/{path}".endswith(f"/{program.source}"))
 
     def line(self, project: Project) -> str:
@@ -124,10 +125,17 @@ def _config(instructions: tuple[tuple[str, str], ...]) -> dict[str, Any]:
         elif instruction == "EXPOSE":
             config.setdefault("ExposedPorts", {}).update(dict.fromkeys(re.findall(r"\b\d+(?:/[a-z]+)?", rest)))
         elif instruction in ("ENTRYPOINT", "CMD"):
-            config[instruction.capitalize()] = rest.removeprefix("exec ").split()
+            config[instruction.capitalize()] = _shell_words(rest)
             with contextlib.suppress(ValueError, TypeError):
                 config[instruction.capitalize()] = [str(word) for word in json.loads(rest)]
     return config
+
+
+def _shell_words(command: str) -> list[str]:
+    try:
+        return shlex.split(command.removeprefix("exec "))
+    except ValueError:  # a quote is not closed
+        return command.split()
 
 
 def _instructions(text: str) -> tuple[tuple[str, str], ...]:

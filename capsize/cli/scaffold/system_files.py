@@ -15,7 +15,7 @@ from capsize.cli.scaffold.container_files import unset_variables_note
 from capsize.cli.scaffold.description import DESCRIPTIONS, NO_SERVER, filled, words_for
 from capsize.cli.scaffold.discover_containers import MadeContainers
 from capsize.cli.scaffold.discover_processes import running
-from capsize.cli.scaffold.discover_programs import is_tool
+from capsize.cli.scaffold.discover_programs import doubt_about
 from capsize.cli.scaffold.dockerfiles import Dockerfile
 from capsize.cli.scaffold.operations import SPEC_FILE, SPEC_LINE
 from capsize.cli.scaffold.programs.program import Program
@@ -58,7 +58,7 @@ def init_system(folder: Path, client: ClientFiles, name: str | None, *, spec: bo
         print(f"found  {process.description}; using its flags")
 
     known = server.known if isinstance(server, MadeContainers) and not needs_client else ""
-    notes = [*project.notes, *_notes(server), *([] if known else client.notes)]
+    notes = [*project.notes, *_notes(project, server), *([] if known else client.notes)]
     if known:
         notes.append(f"capsize's own clients ask {known}; to test yours, too, add --lang python, go, rust …")
     for note in dict.fromkeys(notes):
@@ -96,7 +96,7 @@ def init_system(folder: Path, client: ClientFiles, name: str | None, *, spec: bo
     return 0
 
 
-def _notes(server: Server | None) -> Iterator[str]:
+def _notes(project: Project, server: Server | None) -> Iterator[str]:
     """Yield what the user should know about the chosen server."""
     if isinstance(server, MadeContainers):
         yield from filter(None, server.note.splitlines())
@@ -104,8 +104,8 @@ def _notes(server: Server | None) -> Iterator[str]:
     elif isinstance(server, Dockerfile) and not server.is_complete:
         yield f"{server.source} copies files that do not exist yet; make them in `build`"
     elif isinstance(server, Program):
-        if is_tool(server):
-            yield f"{server.name} may be a tool, and no server; if so, name yours with --server FILE"
+        if doubt := doubt_about(project, server):
+            yield f"{server.name} may not be your server: {doubt}. If it is not, name yours with --server"
         if server.start[0] in ("java", "node"):
             yield f"the nodes need `{server.start[0]}`: add --backend local, or name an `image` that has it"
         yield from filter(None, [server.note])

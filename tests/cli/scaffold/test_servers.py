@@ -63,6 +63,25 @@ def test_without_a_candidate_the_line_to_fill_in_is_named(capsys):
     assert described(TWO)["files"] == ["server"], "a later init replaces it"
 
 
+def test_an_example_that_does_not_use_the_librarys_raft_is_no_server(capsys):
+    described({"go.mod": "module kv", "raft/log.go": "package raft", "rpc/examples/echo/a.go": f"{GO}// as in Raft"})
+    assert "no server" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("file", "text", "is_doubtful"),
+    [("a.go", "", True), ("a.go", "raft.New()", False), ("bench/a.go", "raft.New()", True)],
+)
+def test_a_doubt_about_the_only_program_is_printed(file, text, is_doubtful, capsys):
+    described({"go.mod": "module kv", file: GO + text})
+    assert ("may not be your server" in capsys.readouterr().out) is is_doubtful
+
+
+def test_a_go_plugin_is_no_candidate(capsys):
+    described({"go.mod": "module kv", "a.go": GO + "func main() {}", "adder/a.go": GO})
+    assert "adder" not in capsys.readouterr().out
+
+
 def test_the_generated_file_offers_a_cluster_with_one_founder():
     described(TWO)
     file = Path("capsize-tests/system.toml")
@@ -75,6 +94,7 @@ def test_the_generated_file_offers_a_cluster_with_one_founder():
     ('COPY . .\nCMD ["/kv", "serve", "-id", "1"]', ["/kv", "serve"]),
     ('CMD ["sh", "-c", "exec java $OPTS -jar /kv.jar $ID"]', ["java", "-jar", "/kv.jar"]),
     ('COPY dist/kv /kv\nCMD ["/kv"]', ["{install}/server"]),
+    ('CMD "./kv" "--port" "${PORT}"', ["./kv"]),
     ('CMD ["/bin/bash"]', ["{install}/server"]),
     ("CMD go test ./...", ["{install}/server"]),
 ])  # fmt: skip
@@ -113,6 +133,7 @@ def test_a_cluster_deep_in_the_tree_is_used_or_named(file, capsys):
     ({"all": ["single", "--port=7000"]}, {}),
     ({"old1": ["--members=old1,old2"], "old2": ["--members=old1,old2"]}, {}),
     ({"solo": []}, {"command": ["--join=http://kv1:7000"]}),
+    ({"solo": []}, {"command": ["--join=1/kv1:7000"]}),
     ({"solo": []}, {"command": [], "volumes": ["./kv.conf:/etc/kv.conf"]}),
 ])  # fmt: skip
 def test_a_server_beside_the_cluster_is_left_out(others, settings, capsys):

@@ -38,12 +38,15 @@ def go_programs(project: Project) -> Iterator[Program]:
         folders = [by_import[name] for name in re.findall(r'"([^"\s]+)"', head) if name in by_import]
         return [other for folder in folders for other in packages[folder]]
 
+    has_main = any(FUNC_MAIN.search(project.text(file)) for files in packages.values() for file in files)
     for folder, files in packages.items():
         module = _module_of(folder, modules)
         own = [file for file in files if PACKAGE_MAIN.search(project.text(file))]
         if module is None or not own:
             continue
         mains = [file for file in own if FUNC_MAIN.search(project.text(file))]
+        if has_main and not mains:  # a plugin
+            continue
         if len(mains) > 1:  # the package does not compile, so each is built from its file
             shared = [file for file in own if file not in mains]
             parts = [(main.stem, main, [main, *shared], [main, *shared]) for main in mains]
