@@ -8,17 +8,17 @@ Reads of a key at an old revision (`meta.at`) are compared with them, too.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from capsize.checker.explain.anomalies.phrases import client
+from capsize.checker.workloads.deliveries import WATCHES, Deliveries, until
 from capsize.history.columns import History
 from capsize.history.operation import Operation, Value
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import seconds
 
-WATCHES = ("watch", "replay")
 Changes = Mapping[Value, Value]
 """By key, what it was set to; None where it was deleted."""
 
@@ -36,21 +36,18 @@ def every_change_once(history: History) -> Iterator[Anomaly]:
     yield from log.misread([op for op in history if op.f == "read" and op.outcome == "ok"])
 
 
-class _Log:
-    """The revisions that the clients know of."""
+class _Log(Deliveries[Changes]):
+    """The revisions that writes and watches have shown."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.writers: dict[Value, Operation] = {}
         """The write of each value; no value is written twice."""
         self.deleters: dict[Value, list[Operation]] = defaultdict(list)
-        self.known: dict[int, tuple[Changes, Operation]] = {}
-        """By revision, its changes, and the operation that showed them first."""
         self.write_revisions: dict[tuple[int, int], tuple[Operation, int, Operation]] = {}
         """Each write whose revision is known, that revision, and the operation that showed it first."""
         self.learned: list[tuple[int, int, Operation]] = []
         """The time at which a client learned of a revision, that revision, and the operation."""
-        self.watchers: Counter[int] = Counter()
-        """By revision, the number of watches that showed it."""
 
     def add_write(self, op: Operation) -> Iterator[Anomaly]:
         """Add a write, and its revision if the answer names one; yield contradictions with earlier operations."""
@@ -65,42 +62,34 @@ class _Log:
 
     def add_watch(self, watch: Operation) -> Iterator[Anomaly]:
         """Add the revisions of a watch; yield its contradictions, in itself and with earlier operations."""
-        start, ended = _start(watch), watch.meta.get("ended")
+        start, ended = self.start_of(watch), watch.meta.get("ended")
         if isinstance(ended, int):
             yield Anomaly(
                 "watch-ended",
                 (
                     f"Client {client(watch)} had all changes before revision {start}, and watched "
-                    f"until {_until(watch)}.",
+                    f"until {until(watch)}.",
                     f"But {watch.node or 'the server'} ended the watch, because changes "
                     f"before revision {ended} are compacted.",
                 ),
                 (watch,),
             )
-        newest, before = start - 1, set[int]()
-        for revision, changes in _changes(watch):
-            if revision in before:
-                reason = f"got revision {revision} twice, the second time as {_listed(changes)}."
-                yield Anomaly("duplicate-event", (f"Client {client(watch)} {reason}",), (watch,))
-                continue
-            if revision <= newest:
-                reason = (
-                    f"got revision {revision} after revision {newest}"
-                    if newest >= start
-                    else (f"watched from revision {start}, but got revision {revision}")
-                )
-                yield Anomaly("out-of-order", (f"Client {client(watch)} {reason} at {_until(watch)}.",), (watch,))
-            before.add(revision)
-            newest = max(newest, revision)
-            self.watchers[revision] += 1
-            yield from self._revision(revision, changes, watch)
-        if before:
-            self.learned.append((watch.return_ns or 0, max(before), watch))
+        yield from super().add_watch(watch)
+        if revisions := [revision for revision, _ in self.events_of(watch)]:
+            self.learned.append((watch.return_ns or 0, max(revisions), watch))
 
-    def _revision(self, revision: int, changes: Changes, watch: Operation) -> Iterator[Anomaly]:
+    def events_of(self, watch: Operation) -> Iterator[tuple[int, Changes]]:
+        result: Any = watch.result
+        for revision, pairs in result or ():
+            yield revision, dict(pairs)
+
+    def text(self, event: Changes) -> str:
+        return _listed(event)
+
+    def add_event(self, revision: int, changes: Changes, watch: Operation) -> Iterator[Anomaly]:
         writer: Operation | None = None
         for key, value in changes.items():
-            shown = f"Client {client(watch)} got revision {revision} at {_until(watch)}: {_listed({key: value})}."
+            shown = f"Client {client(watch)} got revision {revision} at {until(watch)}: {_listed({key: value})}."
             if anomaly := self._never_written(key, value, shown, watch):
                 yield anomaly
                 return
@@ -109,7 +98,7 @@ class _Log:
             yield Anomaly(
                 "fractured-read",
                 (
-                    f"Client {client(watch)} got revision {revision} at {_until(watch)}: {_listed(changes)}.",
+                    f"Client {client(watch)} got revision {revision} at {until(watch)}: {_listed(changes)}.",
                     f"The whole write of {client(writer)}, called at {seconds(writer.call_ns)}, was: "
                     f"{_listed(changes_of(writer))}.",
                 ),
@@ -128,7 +117,7 @@ class _Log:
         if not asked:
             return Anomaly("garbage-read", (shown, "No client ever tried to write that."), (op,))
         if all(write.outcome == "fail" for write in asked):
-            because = f"{client(asked[0])} tried to write that, but it failed at {_until(asked[0])}."
+            because = f"{client(asked[0])} tried to write that, but it failed at {until(asked[0])}."
             return Anomaly("dirty-read", (shown, because), (*asked, op))
         return None
 
@@ -136,16 +125,8 @@ class _Log:
         self, revision: int, changes: Changes, writer: Operation | None, source: Operation
     ) -> Iterator[Anomaly]:
         """Add the changes of a revision as `source` showed them; yield contradictions with earlier operations."""
-        other, first = self.known.setdefault(revision, (changes, source))
-        if other != changes:
-            yield Anomaly(
-                "diverged-reads",
-                (
-                    f"Client {client(first)} learned at {_until(first)} that revision {revision} is: {_listed(other)}.",
-                    f"{client(source)} learned at {_until(source)} that it is: {_listed(changes)}.",
-                ),
-                self._witness([other, changes], first, source),
-            )
+        if anomaly := self.place(revision, changes, source):
+            yield anomaly
         elif writer is not None:
             _, first_revision, first = self.write_revisions.setdefault(writer.identity, (writer, revision, source))
             if first_revision != revision:
@@ -156,34 +137,8 @@ class _Log:
                         f"That is revision {first_revision} for {client(first)}, but "
                         f"revision {revision} for {client(source)}.",
                     ),
-                    self._witness([changes], first, source),
+                    self.witness([changes], first, source),
                 )
-
-    def lost(self, watch: Operation, revisions: Sequence[int]) -> Iterator[Anomaly]:
-        """Yield an anomaly if a watch missed known revisions before the one from which its client continues."""
-        start, shown = _start(watch), {revision for revision, _ in _changes(watch)}
-        end: Any = watch.meta.get("next", max(shown, default=0) + 1)
-        missing = [
-            revision
-            for revision in revisions[bisect_left(revisions, start) : bisect_left(revisions, end)]
-            if revision not in shown
-        ]
-        if missing:
-            changes, first = self.known[missing[0]]
-            verb = "got it" if first.f in WATCHES else "wrote it, acknowledged"
-            which = "revision" if len(missing) == 1 else f"{len(missing):,} revisions, the first of them"
-            others = self.watchers[missing[0]] - (first.f in WATCHES)
-            yield Anomaly(
-                "lost-event",
-                (
-                    f"Client {client(watch)} watched "
-                    f"revisions {start} to {end - 1} until {_until(watch)}, but did not "
-                    f"get {which} {missing[0]}: {_listed(changes)}.",
-                    f"{client(first)} {verb} at {_until(first)}. {f'{others} other' if others else 'No other'} "
-                    f"watch{'es' if others > 1 else ''} got it.",
-                ),
-                self._witness([changes], first, watch),
-            )
 
     def misread(self, reads: Sequence[Operation]) -> Iterator[Anomaly]:
         """Yield reads with another value than their key had at the requested revision."""
@@ -195,15 +150,15 @@ class _Log:
         for read in reads:
             key, value, at_revision = read.key, read.result, read.meta.get("at")
             assert isinstance(at_revision, int)
-            shown = f"Client {client(read)} read revision {at_revision} at {_until(read)}: {_listed({key: value})}."
+            shown = f"Client {client(read)} read revision {at_revision} at {until(read)}: {_listed({key: value})}."
             if value is not None and (anomaly := self._never_written(key, value, shown, read)):
                 yield anomaly
                 continue
             writer = None if value is None else self.writers[value]
             placed = None if writer is None else self.write_revisions.get(writer.identity)
             if placed is not None and placed[1] > at_revision:
-                because = f"That is revision {placed[1]}, as {client(placed[2])} learned at {_until(placed[2])}."
-                yield Anomaly("diverged-reads", (shown, because), self._witness([{key: value}], placed[2], read))
+                because = f"That is revision {placed[1]}, as {client(placed[2])} learned at {until(placed[2])}."
+                yield Anomaly("diverged-reads", (shown, because), self.witness([{key: value}], placed[2], read))
                 continue
             before = changed[key][: bisect_left(changed[key], at_revision + 1)]
             if not before or (placed is None and (writer is not None or key in unplaced)):
@@ -214,13 +169,13 @@ class _Log:
                     "stale-read",
                     (
                         shown,
-                        f"Revision {before[-1]} had changed that, as {client(first)} learned at {_until(first)}: "
+                        f"Revision {before[-1]} had changed that, as {client(first)} learned at {until(first)}: "
                         f"{_listed(changes)}.",
                     ),
-                    self._witness([changes] if value is None else [changes, {key: value}], first, read),
+                    self.witness([changes] if value is None else [changes, {key: value}], first, read),
                 )
 
-    def _witness(self, revisions: Sequence[Changes], *operations: Operation) -> tuple[Operation, ...]:
+    def witness(self, revisions: Sequence[Changes], *operations: Operation) -> tuple[Operation, ...]:
         """Return `operations` and the writes of `revisions`, each once."""
         changes = (change for revision in revisions for change in revision.items())
         asked = [self.deleters[key][0] if value is None else self.writers[value] for key, value in changes]
@@ -239,11 +194,11 @@ class _Log:
                 yield Anomaly(
                     "revision-went-back",
                     (
-                        f"Client {client(highest)} learned of revision {newest} at {_until(highest)}.",
+                        f"Client {client(highest)} learned of revision {newest} at {until(highest)}.",
                         f"{client(writer)} wrote later, from {seconds(writer.call_ns)} on, "
                         f"but got revision {revision}.",
                     ),
-                    self._witness([], highest, writer, source),
+                    self.witness([], highest, writer, source),
                 )
 
 
@@ -253,23 +208,6 @@ def changes_of(op: Operation) -> Changes:
         parts: Any = op.value
         return {key: value for f, key, value in parts if f == "w"}
     return {op.key: op.value}
-
-
-def _changes(watch: Operation) -> Iterator[tuple[int, Changes]]:
-    """Yield each revision that a watch showed, with its changes."""
-    result: Any = watch.result
-    for revision, pairs in result or ():
-        yield revision, dict(pairs)
-
-
-def _start(watch: Operation) -> int:
-    start = watch.meta.get("from", 1)
-    assert isinstance(start, int)
-    return start
-
-
-def _until(op: Operation) -> str:
-    return seconds(op.return_ns or 0)
 
 
 def _listed(changes: Changes) -> str:
