@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -21,6 +22,13 @@ func newAPI(node *raft.Raft, scheduler *Scheduler) http.Handler {
 	}
 	api.Handle("POST /queues/{queue}/inspect", handler(func(request *http.Request) (any, error) {
 		return scheduler.Inspect(request.PathValue("queue")), nil
+	}))
+	api.Handle("POST /queues/{queue}/watch", handler(func(request *http.Request) (any, error) {
+		var from int
+		if err := json.NewDecoder(request.Body).Decode(&from); err != nil {
+			return nil, errors.Join(errBadRequest, err)
+		}
+		return scheduler.Watch(request.PathValue("queue"), from), nil
 	}))
 	api.Handle("GET /status", handler(func(*http.Request) (any, error) {
 		_, leader := node.LeaderWithID()
@@ -46,7 +54,7 @@ func replicated(node *raft.Raft, name string) handler {
 		if err := json.NewDecoder(request.Body).Decode(&command); err != nil && err != io.EOF {
 			return nil, errors.Join(errBadRequest, err)
 		}
-		command.Name, command.Queue = name, request.PathValue("queue")
+		command.Name, command.Queue, command.Now = name, request.PathValue("queue"), time.Now()
 		if name == "submit" { // the id goes into the log, so that every node gets the same one
 			command.Job = fmt.Sprintf("%012x", rand.Uint64N(1<<48))
 		}

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"flag"
 	"log"
@@ -53,7 +54,17 @@ func main() {
 
 	scheduler := &Scheduler{queues: map[string]*Queue{}}
 	node := must(raft.NewRaft(config, scheduler, store, store, snapshots, transport))
+	go expireClaims(node, scheduler)
 	log.Fatal(http.ListenAndServe(*httpAddress, newAPI(node, scheduler)))
+}
+
+// expireClaims lets the leader end claims through the log, so that all nodes end them at the same index.
+func expireClaims(node *raft.Raft, scheduler *Scheduler) {
+	for range time.Tick(50 * time.Millisecond) {
+		if now := time.Now(); node.State() == raft.Leader && scheduler.IsDue(now) {
+			_ = node.Apply(must(json.Marshal(Command{Name: "expire", Now: now})), timeout).Error() // the next tick tries again
+		}
+	}
 }
 
 // addressBook says where this node reaches each member. The replicated configuration holds only their names.
