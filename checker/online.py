@@ -17,7 +17,6 @@ from capsize.checker.budget import Budget
 from capsize.checker.checker import Checker
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models.model import Model
-from capsize.history.cluster.clock_changes import is_about_skip
 from capsize.history.cluster.rollbacks import WORD as ROLLBACK
 from capsize.history.columns import History
 from capsize.history.value_table import NONE, ValueTable
@@ -66,10 +65,10 @@ class PrefixChecker:
         self._keys = ValueTable()
         self._prefixes: dict[int, Prefix] = {}
         self._open: dict[int, tuple[Prefix, int]] = {}
+        self._faults: list[Mapping[str, Any]] = []
+        """They may skip time or shift clocks."""
         self._operations = 0
         self._kept = 0
-        self._skips: list[Mapping[str, Any]] = []
-        """The lines of all skips of time, which concern every key."""
 
     @property
     def undecided(self) -> int:
@@ -81,8 +80,8 @@ class PrefixChecker:
         process, ends = event.get("process"), event.get("type") != "invoke"
         if type(process) is not int and event.get("f") == ROLLBACK:
             self._roll_back()
-        if type(process) is not int and is_about_skip(event):
-            self._skips.append(event)
+        elif type(process) is not int and isinstance(value := event.get("value"), Mapping) and "phase" in value:
+            self._faults.append(event)
         if self.verdict is not None or type(process) is not int:
             return self.verdict
         if ends and process in self._open:
@@ -160,7 +159,9 @@ class PrefixChecker:
         self.verdict, self.event_at, self.row_at = verdict, prefix.events[illegal - 1], prefix.rows[illegal - 1]
 
     def _verdict(self, events: list[Mapping[str, Any]]) -> Verdict:
-        return self.checker.check(replace(History.from_events(events), faults=tuple(self._skips)), self.budget)
+        return self.checker.check(
+            replace(History.from_events(events), faults=tuple(self._faults), truncated=True), self.budget
+        )
 
 
 def _by_key(checker: Checker) -> bool:

@@ -37,6 +37,7 @@ from capsize.checker.cluster.unsynced_files import check_synced_files
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.liveness.progress import check_progress
 from capsize.checker.survival.verdict import check_survival
+from capsize.checker.timers.evidence import lack_of_timers
 from capsize.checker.workloads.revisions import check_revisions
 from capsize.cluster.roles import client_names
 from capsize.errors import StoreError
@@ -112,6 +113,7 @@ def _check_workload(evidence: Evidence) -> list[Verdict]:
         verdicts.append(Verdict(WORKLOAD, {Axis.SAFETY: Finding("unknown", (reason,))}))
     if evidence.workload is not None and (unsent := evidence.workload.explain_unsent(evidence.history)):
         verdicts.append(Verdict("operations", {}, figures={"unchecked": unsent}))
+    verdicts += [lack for verdict in verdicts if (lack := lack_of_timers(verdict)) is not None]
     return verdicts
 
 

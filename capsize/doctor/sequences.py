@@ -11,16 +11,18 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from capsize.checker.budget import Budget
+from capsize.checker.explain.proof import NOT_LINEARIZABLE
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.spec.text import call_text, json_text
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.timers import last_looks, time_results
 from capsize.doctor.workload_cluster import LAG_S, WorkloadCluster
 from capsize.errors import DefiniteError, UsageError
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Operation, freeze, thaw
-from capsize.history.verdict import Anomaly
+from capsize.history.verdict import Anomaly, Verdict
 from capsize.run.clients.worker import error_text
 from capsize.run.survival.asking import Asker
 from capsize.text.formatting import count
@@ -35,6 +37,7 @@ SETTLE_S = 0.3
 MAX_OBJECTS = 4
 MAX_UNKNOWN = 5
 MAX_SHOWN = 30
+DISAGREE = "the class and the server disagree with one client and no faults; either may be wrong"
 
 Replay = Callable[[Sequence[Operation]], Sequence[Operation]]
 """Sends operations again; returns them up to the first wrong answer, or nothing if all answers are right."""
@@ -51,8 +54,9 @@ def model(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     try:
         wrong = _up_to_wrong_answer(workload, operations)
         result = _report(cluster, workload, wrong) if wrong else None
+        figures = {} if wrong else _check(workload, operations).figures
     except UsageError as error:
-        result = bad(CHECK, f"the class has an error: {error}")
+        result, figures = bad(CHECK, f"the class has an error: {error}"), {}
     answered = [op for op in operations if op.outcome == "ok"]
     sent = f"{count(len(answered), 'operation')} ({', '.join(sorted({op.f for op in answered}))})"
     if result is not None:
@@ -61,6 +65,7 @@ def model(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield good(CHECK, f"the server answered {sent}; the workload has no model to compare them with")
     else:
         yield good(CHECK, f"the class and the server agree on {sent}")
+        yield from time_results(CHECK, JsonObject.of(figures))
 
 
 @contextmanager
@@ -69,14 +74,13 @@ def _client(cluster: WorkloadCluster, operations: list[Operation]) -> Generator[
     asker = Asker(cluster, {}, cluster.timeout_s, threading.Event())
 
     def perform(request: Invocation) -> Operation:
-        at = len(operations)
-        op = Operation(at, request.f, request.key, request.value, 2 * at, 2 * at + 1, "ok")
+        op = Operation(len(operations), request.f, request.key, request.value, time.monotonic_ns(), None, "ok")
         try:
-            op = replace(op, result=freeze(asker.send_anywhere(request)))
+            op = replace(op, result=freeze(asker.send_anywhere(request)), return_ns=time.monotonic_ns())
         except DefiniteError as error:
-            op = replace(op, outcome="fail", error=str(error))
+            op = replace(op, outcome="fail", error=str(error), return_ns=time.monotonic_ns())
         except Exception as error:  # any other exception: the outcome is unknown
-            op = replace(op, outcome="info", return_ns=None, error=error_text(error))
+            op = replace(op, outcome="info", error=error_text(error))
         operations.append(op)
         return op
 
@@ -96,6 +100,9 @@ def _explore(cluster: WorkloadCluster, workload: Workload) -> list[Operation]:
             if time.monotonic() > deadline or sum(each.outcome == "info" for each in operations) >= MAX_UNKNOWN:
                 break
         queries = workload.state_queries(list(dict.fromkeys(op.key for op in operations))[-MAX_OBJECTS:])
+        if isinstance(workload, SpecWorkload) and workload.is_timed:
+            for request in last_looks(workload):
+                perform(request)
         time.sleep(SETTLE_S)
         for query in queries:  # the model checks a local query only now
             perform(query)
@@ -120,11 +127,14 @@ def _history(operations: Sequence[Operation]) -> History:
     return History.of(replace(op, value=freeze(op.value)) for op in operations)
 
 
-def _anomaly(workload: Workload, operations: Sequence[Operation]) -> Anomaly | None:
+def _check(workload: Workload, operations: Sequence[Operation]) -> Verdict:
     """Other checkers than that of the model may need the final reads of a run, so they are not asked."""
-    history = _history(operations)
-    checkers = [checker for checker in workload.judges() if isinstance(checker, Linearizability)]
-    return next((each for checker in checkers for each in checker.check(history, Budget()).anomalies), None)
+    checker = next((each for each in workload.judges() if isinstance(each, Linearizability)), None)
+    return Verdict(CHECK, {}) if checker is None else checker.check(_history(operations), Budget())
+
+
+def _anomaly(workload: Workload, operations: Sequence[Operation]) -> Anomaly | None:
+    return next(iter(_check(workload, operations).anomalies), None)
 
 
 def _up_to_wrong_answer(workload: Workload, operations: Sequence[Operation]) -> Sequence[Operation]:
@@ -185,11 +195,16 @@ def shrink(wrong: Sequence[Operation], replay: Replay, has_time: Callable[[], bo
 
 
 def _report(cluster: WorkloadCluster, workload: Workload, wrong: Sequence[Operation]) -> CheckResult | None:
+    anomaly = _anomaly(workload, wrong)
+    if anomaly is not None and anomaly.name != NOT_LINEARIZABLE:  # a replay would have other times and revisions
+        return replace(bad(CHECK, DISAGREE), lines=anomaly.because)
     deadline = time.monotonic() + SHRINK_S
 
     def replay(operations: Sequence[Operation], settle_s: float = SETTLE_S) -> Sequence[Operation]:
         return _replay(cluster, workload, operations, settle_s)
 
+    if isinstance(workload, SpecWorkload):
+        wrong = [op for op in wrong if op.f in workload.definition.methods]
     of_object: Sequence[Operation] = [op for op in wrong if op.key == wrong[-1].key]
     shortest, remark = of_object, "It did not happen again when the doctor repeated this sequence"
     if again := replay(of_object, LAG_S) or replay(wrong, LAG_S):
@@ -206,8 +221,7 @@ def _report(cluster: WorkloadCluster, workload: Workload, wrong: Sequence[Operat
     shown = [*(f"  {line}" for line in lines[:-1]), f"✗ {lines[-1]}", f"    {_expectation(workload, shortest)}"]
     if isinstance(workload, SpecWorkload) and cluster.has_objects and (has_keys or len(shortest) == 1 < len(wrong)):
         shown.append("Each key must be an object of its own. If the server has one state, declare one_state=True.")
-    message = "the class and the server disagree with one client and no faults; either may be wrong"
-    return replace(bad(CHECK, message), lines=(f"{remark}:", *shown))
+    return replace(bad(CHECK, DISAGREE), lines=(f"{remark}:", *shown))
 
 
 def _line(op: Operation) -> str:

@@ -13,6 +13,7 @@ from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
 from capsize.report.survival_text import survival_notes
+from capsize.report.timers_text import timer_notes
 from capsize.text.formatting import count, terminal_line, visible
 from capsize.text.joining import joined
 from capsize.text.wrapping import wrapped
@@ -116,6 +117,7 @@ def render(
         return "\n".join(failure_lines(summary, facts, ending))
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
     lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note, NOTE_LINES)]
+    lines += [line for note in timer_notes(verdict) for line in wrapped("  time    ", note, NOTE_LINES)]
     if verdict.valid is True and report is not None:
         lines += [line for note in warnings(verdict, run) for line in note_lines(note)]
         untested = JsonObject.of(verdict.figures.get("untested"))

@@ -25,7 +25,9 @@ from capsize.run.results import proves_stall
 from capsize.run.session import ClusterSession
 from capsize.run.stacks import collect_at_end
 from capsize.run.teardown import compare_replicas, detect_starvation, recover, unreachable
+from capsize.run.timer_wait import TimerWait
 from capsize.text.progress_lines import warning
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +63,7 @@ class Ending:
             Step(self._session.quiesce, always=True),
             Step(self._recover),
             Step(self._send_failing_changes),
+            Step(self._await_timers),
             Step(self._let_settle),
             Step(self._read_finally),
             Step(self._ask_for_duties),
@@ -115,6 +118,12 @@ class Ending:
         self._session.show("last write")
         if not self._last.send(self._session.groups.current(), only_failing=only_failing):
             self._catch_up_s = 0.0  # the replicas have had their time
+
+    def _await_timers(self) -> None:
+        session, workload = self._session, self._session.plan.workload
+        can_go_on = session.clients.loads and not self._was_stopped and not session.liveness.has_stalled
+        if can_go_on and isinstance(workload, SpecWorkload) and workload.is_timed:
+            TimerWait(session, workload).run()
 
     def _let_settle(self) -> None:
         if settles_s := self._session.plan.workload.settles_s:

@@ -12,12 +12,13 @@ import logging
 import shlex
 import threading
 import time
-from collections.abc import Generator
+from collections.abc import Generator, Mapping
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from capsize.checker.cluster.trouble import COPY_LACKS
 from capsize.checker.liveness.limits import ELECTIONS
@@ -68,6 +69,7 @@ from capsize.run.teardown import (
 )
 from capsize.run.voter_watch import VoterWatch
 from capsize.text.progress_lines import backend_line, left_out_line, warning
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 logger = logging.getLogger(__name__)
 
@@ -235,7 +237,7 @@ class ClusterSession:
         self.nemesis = Nemesis(
             self.plan.schedule,
             active,
-            record=self.recorder.nemesis,
+            record=self._record_fault,
             leader=admin.leader,
             clock=self.clock,
             running_clock=self.watch,
@@ -255,6 +257,11 @@ class ClusterSession:
             self._prepare_survival()
         self.recorder.phase("load")
         in_background("imports", preload)
+
+    def _record_fault(self, word: str, value: Mapping[str, Any]) -> None:
+        self.recorder.nemesis(word, value)
+        if value.get("phase") == "intend" and isinstance(self.plan.workload, SpecWorkload):
+            self.plan.workload.on_fault()
 
     def _prepare_survival(self) -> None:
         self.survival = SurvivalExperiment(

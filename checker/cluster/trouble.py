@@ -82,16 +82,21 @@ def trouble_after_heal(timeline: Timeline) -> Trouble | None:
 def find_troubles(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -> list[Trouble]:
     """Return the first trouble of each kind in the closed interval. Shortages come first: they slow a machine, too."""
     first: dict[Kind, Trouble] = {}
-    for trouble in (
+    for trouble in every_trouble(timeline, start_ns, end_ns):
+        first.setdefault(trouble.kind, trouble)
+    return list(first.values())
+
+
+def every_trouble(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -> list[Trouble]:
+    """Return all trouble in the closed interval."""
+    troubles = (
         *_shortages(timeline),
         *_stops(timeline),
         *_starvation(timeline, start_ns, end_ns),
         *_copies(timeline),
         *_stale_clients(timeline),
-    ):
-        if trouble.start_ns <= end_ns and start_ns <= trouble.end_ns:
-            first.setdefault(trouble.kind, trouble)
-    return list(first.values())
+    )
+    return [trouble for trouble in troubles if trouble.start_ns <= end_ns and start_ns <= trouble.end_ns]
 
 
 def list_troubles(timeline: Timeline) -> list[Verdict]:

@@ -16,7 +16,7 @@ from capsize.checker.explain.anomalies.case import MAX_STEPS, Case, Match
 from capsize.checker.explain.anomalies.phrases import counted, sentence
 from capsize.checker.explain.minimize.ddmin import Item, SearchBudget, smallest
 from capsize.checker.explain.minimize.generic import cut_off
-from capsize.checker.linearizability.best_first import decide_best_first
+from capsize.checker.linearizability.object_search import searched
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.linearizability.transitions import transitions_of
 from capsize.checker.models.model import Model
@@ -24,6 +24,7 @@ from capsize.checker.spec.ids import can_be_id
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.paths import paths_in
 from capsize.checker.spec.text import assertion_of, brief, call_text
+from capsize.checker.spec.timers import RUN_TIMER
 from capsize.history.columns import History
 from capsize.history.operation import Operation, thaw
 
@@ -101,19 +102,24 @@ def find_failure(items: Sequence[Item], model: Model[Any], until: int, budget: S
 def _legal_order(items: Sequence[Item], model: Model[Any], budget: SearchBudget) -> list[Item] | None:
     ordered = sorted(items, key=lambda item: (item.checked.call_ns, item.checked.call))  # as the rows of the history
     history = History.of(item.checked for item in ordered)
-    outcome = decide_best_first(history, model, Budget(steps=max(1, SEARCH_STEPS * budget.left // 2)))
+    search, outcome = searched(history, model, Budget(steps=max(1, SEARCH_STEPS * budget.left // 2)))
     budget.spend(outcome.steps // SEARCH_STEPS)
-    return [ordered[row] for row in outcome.order or ()] if isinstance(outcome, Legal) else None
+    if not isinstance(outcome, Legal):
+        return None
+    return [ordered[step] if isinstance(step, int) else Item(step, step) for step in search.steps_taken()]
 
 
 def as_assertion(name: str, failure: Failure, case: Case, model: Model[Any], budget: SearchBudget) -> Match:
     """Return the failure with the operations that matter; of very many, the last ones."""
-    needed = _needed(failure, model, budget)
+    steps = _needed(failure, model, budget)
+    needed = [item for item in steps if item.shown.f != RUN_TIMER]
     shown = [*needed[1 - MAX_STEPS :], failure.wrong]
     because = [failure.summary(case, model), sentence(f"State before that answer: {failure.state}")]
     if not isinstance(model, SpecModel):  # the sentences take names such as "delete" for the built-in operations
         because += case.steps(*(item.shown for item in shown[-MAX_DESCRIBED:]))
-    if needless := len(failure.order) - len(needed):
+    if timers := len(steps) - len(needed):
+        because.append(f"Between these operations, {counted(timers, 'timer')} ran.")
+    if needless := sum(item.shown.f != RUN_TIMER for item in failure.order) - len(needed):
         because.append(f"Left out: {counted(needless, 'operation')} without which the model expects the same.")
     if earlier := len(needed) + 1 - len(shown):
         because.append(f"Not shown: {counted(earlier, 'earlier operation')} that led to this state.")

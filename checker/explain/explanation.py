@@ -17,6 +17,7 @@ from capsize.checker.explain.roles import ROLES, RoleHistory
 from capsize.checker.models import as_delivered
 from capsize.checker.models.model import Model, plain
 from capsize.checker.rollbacks.eras import surviving
+from capsize.checker.spec.model import SpecModel
 from capsize.history.cluster.active_faults import faults_between
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -92,6 +93,8 @@ def explain(
     """
     if anomaly.name != NOT_LINEARIZABLE or not anomaly.operations:
         return anomaly
+    if isinstance(model, SpecModel):
+        model.note_run(history)
     part = history if anomaly.key is None else history.only(anomaly.key)
     if "era" in anomaly.details:  # what a rollback may have lost proves nothing
         part = surviving(part, rollbacks_in(history), anomaly.details["era"])

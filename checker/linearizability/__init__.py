@@ -101,7 +101,10 @@ def _verdict(history: History, model: Model[Any], outcomes: list[KeyOutcome]) ->
     unknown: list[dict[str, Any]] = []
     for item in outcomes:
         outcome = item.outcome
-        if isinstance(outcome, Illegal):
+        if isinstance(outcome, Illegal) and outcome.anomaly is not None:
+            because.append(f"{_of(item.key)}{outcome.anomaly.because[0]}")
+            anomalies.append(replace(outcome.anomaly, key=item.key))
+        elif isinstance(outcome, Illegal):
             sentence = SENTENCES.get(outcome.kind, outcome.kind)
             because.append(f"{_of(item.key)}{sentence}")
             operations = tuple(history[_index(history, row)] for row in sorted(outcome.rows))
@@ -148,6 +151,17 @@ def _verdict(history: History, model: Model[Any], outcomes: list[KeyOutcome]) ->
     }
     if unknown:
         stats["unknown"] = unknown
+    if timed := {
+        each.key: each.outcome.time for each in outcomes if isinstance(each.outcome, Legal) and each.outcome.time
+    }:
+        stats["timers"] = {
+            "started": sum(each.started for each in timed.values()),
+            "seen": sum(each.seen for each in timed.values()),
+        }
+        stats["events"] = {
+            "received": sum(each.received for each in timed.values()),
+            "undelivered_keys": [key for key, each in timed.items() if each.has_undelivered],
+        }
     if history.backwards:
         stats["clock_ran_back"] = history.backwards
     return Verdict(NAME, {Axis.SAFETY: Finding(validity, tuple(because))}, tuple(anomalies), stats)

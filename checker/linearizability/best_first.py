@@ -18,19 +18,19 @@ from __future__ import annotations
 
 import heapq
 from bisect import bisect_left
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import accumulate, count
 from typing import Any, NamedTuple
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome, Suspect
-from capsize.checker.linearizability.transitions import SpecTransitions, Transitions, transitions_of
-from capsize.checker.models.model import Model, TooManyStates
-from capsize.checker.spec.model import SpecModel
-from capsize.checker.spec.state import OrderMatters
+from capsize.checker.linearizability.transitions import Transitions
+from capsize.checker.models.model import TooManyStates
 from capsize.gc_pause import uncollected
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
+from capsize.history.operation import Operation
 
 SOON = 12
 """An unknown operation takes effect late if more commands than this have returned since its call."""
@@ -52,7 +52,7 @@ STRATEGIES = (Strategy(2, 16, 0.05), Strategy(2, 1000, 0.25), Strategy(60, 60, 1
 """The first suits effects that show at once, the second those that show much later, and the last all others."""
 
 
-class _Configuration(NamedTuple):
+class Configuration(NamedTuple):
     """All operations before `first` in the order of returns took effect, and so did those in the bitsets.
 
     `done` counts from `first`, and `used` has the unknown operations. `order` is a linked list, last operation
@@ -69,28 +69,6 @@ class _Configuration(NamedTuple):
     order: Any
 
 
-def decide_best_first(history: History, model: Model[Any], budget: Budget) -> Outcome:
-    """Decide the history of one object. A legal outcome has its order, and an undecided one its suspect answer.
-
-    The outcome for a `Spec` is not yet confirmed: see `confirmation`.
-    """
-    return searched(history, model, budget)[1]
-
-
-def searched(history: History, model: Model[Any], budget: Budget) -> tuple[Search, Outcome]:
-    """Return the finished search with its outcome."""
-    while True:
-        if isinstance(model, SpecModel):
-            search = Search(history, SpecTransitions(model, model.new_machine(ignores_order=True)), budget)
-        else:
-            search = Search(history, transitions_of(model), budget)
-        try:
-            return search, search.decide()
-        except OrderMatters as seen:
-            assert isinstance(model, SpecModel)
-            model.unordered.discard(seen.args[0])
-
-
 class Search:
     """One search. `furthest` is the configuration that has explained the most answers."""
 
@@ -104,7 +82,8 @@ class Search:
         self.operations, self.rows = [op for op, _ in kept], [row for _, row in kept]
         """The answered operations by their returns, then the unknown ones by their calls."""
         returns = [op.ret for op in self.operations if op.ret is not None]
-        self.answered = len(returns)
+        self.answered = self.goal = len(returns)
+        """The search ends when it has explained `goal` answers."""
         self.kinds = [transitions.kind(op) for op in self.operations]
         self.is_query = [transitions.is_query(op) for op in self.operations]
         self.commands_before = [0, *accumulate(not is_query for is_query in self.is_query)]
@@ -120,8 +99,8 @@ class Search:
         """The classes of equal unknown operations."""
         for index in range(self.answered, len(kept)):
             self.unknown.setdefault(self._class_of(index), []).append(index)
-        self.start = self.furthest = _Configuration(0, 0, 0, 0, 0, 0, None)
-        self.queue: list[tuple[float, int, int, int, _Configuration]] = []
+        self.start = self.furthest = Configuration(0, 0, 0, 0, 0, 0, None)
+        self.queue: list[tuple[float, int, int, int, Configuration]] = []
         self.visited: dict[tuple[int, int, int], list[int]] = {}
         self.tickets = count()
 
@@ -143,7 +122,11 @@ class Search:
 
     @property
     def bytes(self) -> int:
-        return self.transitions.bytes + BYTES_PER_CONFIGURATION * len(self.visited)
+        return self.transitions.bytes + BYTES_PER_CONFIGURATION * self._configurations
+
+    @property
+    def _configurations(self) -> int:
+        return len(self.visited)
 
     def decide(self) -> Outcome:
         """Try one strategy after the other."""
@@ -160,24 +143,33 @@ class Search:
         """Search from the start; return None if the strategy's share of the budget brings no progress."""
         transitions, most, most_bytes = self.transitions, self.budget.steps_in_python, self.budget.bytes_or_all
         without_progress = strategy.share * (most if strategy.share == 1 else min(most, Budget().steps_in_python))
-        self.queue, self.visited = [], {}
+        self._restart()
         self._visit(self.start, strategy)
         reached, limit = -1, 0.0
-        while self.queue and self.furthest.first < self.answered:
+        while self.queue and self.furthest.first < self.goal:
             *_, move, configuration = heapq.heappop(self.queue)
             if configuration.first > reached:
                 reached, limit = configuration.first, min(most, transitions.steps + without_progress)
             if transitions.steps > limit or self.bytes > most_bytes:
                 return None
-            if configuration.used not in self.visited[configuration[:3]]:
-                continue
-            if move >= 0:
-                self._try_answered(configuration, move, strategy)
-            else:
-                self._try_unknown(configuration, move, strategy)
-        return self._legal() if self.furthest.first == self.answered else self._illegal()
+            if self._is_current(configuration):
+                self._try(configuration, move, strategy)
+        return self._legal() if self.furthest.first >= self.goal else self._illegal()
 
-    def _push(self, configuration: _Configuration, move: int, penalty: float = 0) -> None:
+    def _restart(self) -> None:
+        self.queue, self.visited = [], {}
+
+    def _follow(self, first: int, state: int, index: int) -> Sequence[int]:
+        """Return the states after an operation, while all returns before `first` are explained."""
+        return self.transitions.follow(state, self.kinds[index])
+
+    def _try(self, configuration: Configuration, move: int, strategy: Strategy) -> None:
+        if move >= 0:
+            self._try_answered(configuration, move, strategy)
+        else:
+            self._try_unknown(configuration, move, strategy)
+
+    def _push(self, configuration: Configuration, move: int, penalty: float = 0) -> None:
         priority = configuration.penalty + penalty - self.commands_before[configuration.first]
         heapq.heappush(self.queue, (priority, -configuration.first, -next(self.tickets), move, configuration))
 
@@ -186,21 +178,21 @@ class Search:
         earlier = self.predecessors.get(index, -1)
         return not done >> (index - first) & 1 and (earlier < first or bool(done >> (earlier - first) & 1))
 
-    def _try_answered(self, configuration: _Configuration, move: int, strategy: Strategy) -> None:
+    def _try_answered(self, configuration: Configuration, move: int, strategy: Strategy) -> None:
         """Apply the next open operation that is possible, and queue the others."""
         first, done, state, used, prompt, penalty, order = configuration
         candidates = self.open[first]
         for number, index in enumerate(candidates[move:], move + 1):
-            if self._can_start(index, first, done) and (states := self.transitions.follow(state, self.kinds[index])):
+            if self._can_start(index, first, done) and (states := self._follow(first, state, index)):
                 if number < len(candidates):
                     self._push(configuration, number)
                 done |= 1 << (index - first)
                 for after in reversed(states):
                     longer = index, after, order
-                    self._visit(_Configuration(first, done, after, used, prompt, penalty, longer), strategy)
+                    self._visit(Configuration(first, done, after, used, prompt, penalty, longer), strategy)
                 return
 
-    def _try_unknown(self, configuration: _Configuration, move: int, strategy: Strategy) -> None:
+    def _try_unknown(self, configuration: Configuration, move: int, strategy: Strategy) -> None:
         """Apply one operation of each class with a recent call, or of each other class."""
         first, done, state, used, prompt, penalty, order = configuration
         penalty += strategy.late if move == _LATE else strategy.soon
@@ -217,28 +209,41 @@ class Search:
             if bool(recent) == (move == _SOON):
                 now_prompt = prompt | 1 << (recent[0] - self.answered) if recent else prompt
                 now_used = used | 1 << (left[0] - self.answered)
-                for after in self.transitions.follow(state, self.kinds[left[0]]):
+                for after in self._follow(first, state, left[0]):
                     if after != state:
                         longer = left[0], after, order
-                        self._visit(_Configuration(first, done, after, now_used, now_prompt, penalty, longer), strategy)
+                        self._visit(Configuration(first, done, after, now_used, now_prompt, penalty, longer), strategy)
 
-    def _visit(self, configuration: _Configuration, strategy: Strategy) -> None:
+    def _visit(self, configuration: Configuration, strategy: Strategy) -> None:
         configuration = self._with_queries(configuration)
-        used = configuration.used
-        others = self.visited.setdefault(configuration[:3], [])
-        self.transitions.steps += 1 + len(others) // 32
-        if any(other & used == other for other in others):
+        if not self._is_new(configuration):
             return
-        others[:] = [used, *(other for other in others if other & used != used)]
+        used = configuration.used
         if (configuration.first, -used.bit_count()) > (self.furthest.first, -self.furthest.used.bit_count()):
             self.furthest = configuration
         self.transitions.steps += 2
+        self._push_moves(configuration, strategy)
+
+    def _is_new(self, configuration: Configuration) -> bool:
+        """Remember a configuration, unless one with only some of its unknown operations is known."""
+        used, others = configuration.used, self.visited.setdefault(configuration[:3], [])
+        self.transitions.steps += 1 + len(others) // 32
+        if any(other & used == other for other in others):
+            return False
+        others[:] = [used, *(other for other in others if other & used != used)]
+        return True
+
+    def _is_current(self, configuration: Configuration) -> bool:
+        """Return whether no better configuration has replaced this one."""
+        return configuration.used in self.visited[configuration[:3]]
+
+    def _push_moves(self, configuration: Configuration, strategy: Strategy) -> None:
         if self.unknown:
             self._push(configuration, _LATE, strategy.late)
             self._push(configuration, _SOON, strategy.soon)
         self._push(configuration, 0)
 
-    def _with_queries(self, configuration: _Configuration) -> _Configuration:
+    def _with_queries(self, configuration: Configuration) -> Configuration:
         """Apply every query that fits the state, and move on to the first return that is still unexplained."""
         first, done, state, used, prompt, penalty, order = configuration
         tried = 0
@@ -246,13 +251,13 @@ class Search:
             for index in () if done & 1 else self.open[first]:
                 tried += 1
                 is_ready = self.is_query[index] and self._can_start(index, first, done)
-                if is_ready and state in self.transitions.follow(state, self.kinds[index]):
+                if is_ready and state in self._follow(first, state, index):
                     done, order = done | 1 << (index - first), (index, state, order)
             if not done & 1:
                 break
             first, done = first + 1, done >> 1
         self.transitions.steps += tried // 8
-        return _Configuration(first, done, state, used, prompt, penalty, order)
+        return Configuration(first, done, state, used, prompt, penalty, order)
 
     def best_order(self) -> list[tuple[int, int]]:
         """Return the way to the furthest configuration: the index of each operation, and the state after it."""
@@ -263,6 +268,18 @@ class Search:
             steps.append((index, state))
         return steps[::-1]
 
+    def path(self) -> list[tuple[int, int]]:
+        """Return the same way for the transitions: the kind of each step, and the model's state after it."""
+        return [(self.kinds[index], state) for index, state in self.best_order()]
+
+    def steps_taken(self) -> list[int | Operation]:
+        """Return the same way for the model: the row of each operation, or an operation that no client sent."""
+        return [self.rows[index] for index, _ in self.best_order()]
+
+    def model_state(self, state: int) -> int:
+        """Return the number that the transitions have for the state of a configuration."""
+        return state
+
     def refused(self) -> list[int]:
         """Return the operations whose answers are impossible in the furthest configuration."""
         first, done, state = self.furthest[:3]
@@ -270,14 +287,16 @@ class Search:
         return [index for index in ready if not self.transitions.follow(state, self.kinds[index])]
 
     def _legal(self) -> Legal:
-        return Legal(tuple(self.rows[index] for index, _ in self.best_order()), self.transitions.steps, self.bytes)
+        return Legal(
+            tuple(row for row in self.steps_taken() if isinstance(row, int)), self.transitions.steps, self.bytes
+        )
 
     def suspect(self) -> Suspect | None:
         """Return the answer at which the search is stuck.
 
         A wrong command may return after an answer that has seen its effect. Then the command is the suspect.
         """
-        first, state = self.furthest.first, self.furthest.state
+        first, state = self.furthest.first, self.model_state(self.furthest.state)
         follow, refused = self.transitions.follow, self.refused()
         if first not in refused:
             return None

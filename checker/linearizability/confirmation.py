@@ -10,8 +10,11 @@ instance accepts proves the history legal. Anything else is an error that names 
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from capsize.checker.budget import Budget
-from capsize.checker.linearizability.best_first import Search, searched
+from capsize.checker.linearizability.best_first import Search
+from capsize.checker.linearizability.object_search import searched, searched_on
 from capsize.checker.linearizability.outcome import Illegal, Legal, Outcome
 from capsize.checker.linearizability.transitions import SpecTransitions
 from capsize.checker.models.model import SpecError, TooManyStates
@@ -20,6 +23,10 @@ from capsize.checker.spec.definition import error_in
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.ordinary import Replay
 from capsize.checker.spec.text import brief
+from capsize.checker.timers.events import EventLog
+from capsize.checker.timers.evidence import figures_of
+from capsize.checker.timers.failure import broken_promise
+from capsize.checker.timers.search import TimedSearch
 from capsize.history.columns import History
 
 SECOND_SEARCH_STEPS = 20_000
@@ -32,7 +39,9 @@ ADVICE = (
 
 def decide_confirmed(history: History, model: SpecModel, budget: Budget) -> Outcome:
     """Return the outcome for one object. Raises SpecError if the class has an error, or cannot be confirmed."""
-    model.note_id_types(history)
+    if contradictions := EventLog(op for op in history if op.f in model.watches).anomalies:
+        return Illegal(contradictions[0].name, (), anomaly=contradictions[0])
+    model.note_id_types(op for op in history if op.f not in model.watches)
     with model.shared.watched():
         try:
             outcome = _on_copies(history, model, budget)
@@ -57,17 +66,25 @@ def _on_copies(history: History, model: SpecModel, budget: Budget) -> Outcome:
         model.takes_shortcuts = False
         model.shared.keep_containers()
         return _on_copies(history, model, budget)
+    return _with_time(search, outcome, history, model)
+
+
+def _with_time(search: Search, outcome: Outcome, history: History, model: SpecModel) -> Outcome:
+    """Add what the search has shown about timers and events."""
+    if isinstance(search, TimedSearch) and isinstance(outcome, Legal):
+        return replace(outcome, time=figures_of(search))
+    if isinstance(search, TimedSearch) and isinstance(outcome, Illegal):
+        return replace(outcome, anomaly=broken_promise(search, history, model))
     return outcome
 
 
 def _without_copies(history: History, model: SpecModel, budget: Budget, error: SpecError) -> Outcome:
     """Return a legal order of an ordinary instance; without one, raise `error`."""
-    search = _ordinary_search(history, model, budget)
+    search, outcome = _ordinary_search(history, model, budget)
     try:
-        outcome = search.decide()
         if isinstance(outcome, Legal):
             _repeat(search, model, is_guarded=False)
-            return outcome
+            return _with_time(search, outcome, history, model)
     except _Disagreement:
         pass
     _refuse_shared_state(model)
@@ -78,8 +95,8 @@ class _Disagreement(SpecError):
     """An ordinary instance behaves differently from the copies."""
 
 
-def _ordinary_search(history: History, model: SpecModel, budget: Budget) -> Search:
-    return Search(history, SpecTransitions(model, model.ordinary_machine(model.new_table())), budget)
+def _ordinary_search(history: History, model: SpecModel, budget: Budget) -> tuple[Search, Outcome]:
+    return searched_on(lambda: model.ordinary_machine(model.new_table()), history, model, budget)
 
 
 def _transitions(search: Search) -> SpecTransitions:
@@ -89,7 +106,7 @@ def _transitions(search: Search) -> SpecTransitions:
 
 def _repeat(search: Search, model: SpecModel, *, is_guarded: bool) -> list[Step]:
     """Return the steps of the best order, if an ordinary instance gives their answers."""
-    steps = _transitions(search).steps_along((search.kinds[index], state) for index, state in search.best_order())
+    steps = _transitions(search).steps_along(search.path())
     try:
         mismatch = Replay(model.definition, model.shared, steps, {}, is_guarded=is_guarded).mismatch()
     except SpecError as error:
@@ -116,9 +133,10 @@ def _repeat_refusals(search: Search, model: SpecModel, steps: list[Step]) -> Non
 
 def _search_again(search: Search, history: History, model: SpecModel) -> None:
     """Check that no other order explains more answers on an ordinary instance, as far as a short search shows."""
-    second = _ordinary_search(history, model, Budget(steps=SECOND_SEARCH_STEPS))
-    second.decide()
+    second, _ = _ordinary_search(history, model, Budget(steps=SECOND_SEARCH_STEPS))
     if second.furthest.first > search.furthest.first:
+        if search.operations[search.furthest.first].f in model.watches:
+            raise _Disagreement(f"{model.name} emits other events on an ordinary instance than on copies; {ADVICE}")
         request, actual = _transitions(search).call(search.kinds[search.furthest.first])
         problem = f"{request} may answer {brief(actual)} on an ordinary instance, but not on capsize's copies"
         raise _Disagreement(str(error_in(request.method.function, f"{problem}; {ADVICE}")))

@@ -65,7 +65,7 @@ def check_keys(
                 for outcome in check_keys(part, model, budget, progress=progress)
             ]
     if encoded is None:
-        return check_apart(list(model.partition(history)), model, budget, progress)
+        return check_apart(history, model, budget, progress)
     return _Keys(history, model, *encoded).decide(budget, progress or (lambda done, total: None))
 
 

@@ -39,7 +39,7 @@ class KeyOutcome:
 
 
 def check_apart(
-    parts: list[tuple[Value, History]],
+    history: History,
     model: Model[Any],
     budget: Budget,
     progress: Callable[[int, int], None] | None,
@@ -48,7 +48,9 @@ def check_apart(
     from capsize.checker.linearizability.objects.deciders import decide_object, is_decided
     from capsize.checker.spec.model import SpecModel
 
+    parts = list(model.partition(history))
     if isinstance(model, SpecModel):
+        model.note_run(history)
         return _check_spec(parts, model, budget, progress)
     done: list[KeyOutcome] = []
     spent = 0

@@ -15,10 +15,22 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
+
+from capsize.history.verdict import Anomaly
 
 LAST_SHOWN = 8
 """This many configurations explain a "no-configuration"."""
+
+
+class TimeFigures(NamedTuple):
+    """Of a legal order: the timers that it `started`, those whose effect was `seen`, and the events `received`."""
+
+    started: int
+    seen: int
+    received: int
+    has_undelivered: bool
+    """Whether the class has emitted an event that no watcher has received yet."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +43,7 @@ class Legal:
     order: tuple[int, ...] | None = None
     steps: int = 0
     bytes: int = 0
+    time: TimeFigures | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +62,8 @@ class Illegal:
     reason: Mapping[str, Any] = field(default_factory=dict[str, Any])
     steps: int = 0
     bytes: int = 0
+    anomaly: Anomaly | None = None
+    """The anomaly, if the engine has named and explained it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -122,6 +122,11 @@ class SpecTransitions(Transitions):
             self._calls[kind] = self._model.request(self._examples[kind]), self._model.actual(self._examples[kind])
         return self._calls[kind]
 
+    def state(self, number: int) -> State:
+        """Return a state by its number."""
+        state: State = self._states[number]
+        return state
+
     def steps_along(self, path: Iterable[tuple[int, int]]) -> list[Step]:
         """Return the steps from `__init__` on, given the kind of each operation and the state after it."""
         steps, before = [self._states[0].step], 0

@@ -119,6 +119,11 @@ class Limits:
             else max(self.usual_s, self.recovery_s, elections_s(self.unknown_election_s))
         )
 
+    @property
+    def silence_s(self) -> float:
+        """How long a watcher may wait for an event: as long as a node may take to serve after the last heal."""
+        return self.after_heal_s(of_cluster=False) + self.rejoin_s
+
     def after_heal_s(self, *, of_cluster: bool) -> float:
         """Return the limit after the last heal."""
         return max(self.recovery_s, self.cluster_s if of_cluster else self.node_s)

@@ -15,6 +15,7 @@ from capsize.checker.spec.ids import Bindings, UnknownId, for_class, is_less, un
 from capsize.checker.spec.ledger import Ledger
 from capsize.checker.spec.state import OrderMatters, looked_at
 from capsize.checker.spec.text import call_text
+from capsize.checker.spec.timers import FINISH_STEP, RUN_TIMER
 from capsize.history.operation import Invocation, thaw
 
 T = TypeVar("T")
@@ -34,7 +35,8 @@ class Request:
     id_kinds: Mapping[str, Collection[str]]
 
     def __str__(self) -> str:
-        return call_text(Invocation(self.method.name, None, self.arguments))
+        name = self.method.name
+        return name if name in (RUN_TIMER, FINISH_STEP) else call_text(Invocation(name, None, self.arguments))
 
 
 class Choice(NamedTuple):
@@ -125,6 +127,10 @@ class Call:
         self.new_ids.append(new)
         self.ledger = ledger.with_new(new)
         return self.value_of(new)
+
+    def require_command(self, name: str) -> None:
+        if self.request is None or self.request.method.is_query:
+            raise TypeError(f"only a command or a timer can call {name}")
 
     def value_of(self, unknown: UnknownId) -> Any:
         """Return what the class gets for a new id."""

@@ -13,9 +13,10 @@ from types import MemberDescriptorType
 from typing import Any, ClassVar, Protocol, TypeVar, overload
 
 from capsize.checker.models.model import SpecError
-from capsize.checker.spec.answers import without_ignored
+from capsize.checker.spec.answers import as_answer, without_ignored
 from capsize.checker.spec.arguments import Arguments, Generator, Supply, as_generator
 from capsize.checker.spec.source import Constants, constants_of, has_body
+from capsize.checker.spec.timers import EVENTS, Delay, cancel_timer, start_timer
 from capsize.class_loader.scope import once_per_call
 from capsize.errors import in_words, line_of
 
@@ -33,6 +34,9 @@ class Server(Protocol):
     def new_id(self, kind: str, *, increasing: bool) -> Any: ...
 
     def choose(self, options: Iterable[T]) -> T: ...
+
+    def require_command(self, name: str) -> None:
+        """Raise TypeError in a query or in `__init__`."""
 
 
 class Spec:
@@ -53,6 +57,10 @@ class Spec:
         cls.__defined_in__ = current_thread(), copy_context()
         if one_state is not None:
             cls.__one_state__ = one_state
+        for name in ("after", "cancel_timer", "emit"):  # a later base class may have its own
+            own = next((vars(base)[name] for base in cls.__mro__ if base is not Spec and name in vars(base)), None)
+            if own is not None and inspect.getattr_static(cls, name) is not own:
+                setattr(cls, name, own)
 
     def new_id(self, kind: str = "id", *, increasing: bool = False) -> Any:
         """Return an id that the server chooses. It must differ from all earlier ids of this kind in this object.
@@ -64,6 +72,32 @@ class Spec:
     def choose(self, options: Iterable[T]) -> T:
         """Return the option that the server chooses. Each of them is correct."""
         return self.__server__.choose(options)
+
+    def after(
+        self,
+        seconds: float,
+        method: Callable[..., object],
+        *arguments: Any,
+        late: float | None = None,
+        monotonic: bool = False,
+    ) -> None:
+        """Call a method of this class after `seconds`, and at most `late` seconds later.
+
+        This replaces a timer with the same method and arguments. A shifted wall clock excuses the timer, unless it is
+        `monotonic`.
+        """
+        self.__server__.require_command("after")
+        start_timer(self, method, arguments, Delay(seconds, late, bool(monotonic)))
+
+    def cancel_timer(self, method: Callable[..., object], *arguments: Any) -> None:
+        """Cancel the timer with this method and these arguments, if there is one."""
+        self.__server__.require_command("cancel_timer")
+        cancel_timer(self, method, arguments)
+
+    def emit(self, event: Any) -> None:
+        """Expect every watcher of this object to get the event next. It is written like an answer."""
+        self.__server__.require_command("emit")
+        vars(self).setdefault(EVENTS, []).append(as_answer(event))
 
 
 @overload

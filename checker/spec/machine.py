@@ -19,6 +19,7 @@ from capsize.checker.spec.matching import Matcher
 from capsize.checker.spec.shared import SharedState
 from capsize.checker.spec.source import constants_at_ids
 from capsize.checker.spec.state import Saver, Snapshot, restore
+from capsize.checker.spec.timers import FINISH_STEP, RUN_TIMER
 
 CALL_COST, COMPARISON_COST = 80, 6
 """The time to call a method and to compare two values, in copied leaves."""
@@ -173,7 +174,7 @@ class Machine:
     def _meanings(self, ledger: Ledger, request: Request) -> list[Meaning]:
         """Return what the arguments may be. A value that is no known id may be any unknown one, or no id."""
         meanings: list[Meaning] = [({}, ledger)]
-        if not ledger.unknown:
+        if not ledger.unknown or request.method.name in (RUN_TIMER, FINISH_STEP):
             return meanings
         for name, argument in request.arguments.items():
             kinds = {each.kind for each in ledger.unknown}

@@ -16,6 +16,10 @@ from capsize.checker.spec.rehearsal import rehearse
 from capsize.checker.spec.shared import SharedState
 from capsize.checker.spec.state import restore
 from capsize.checker.spec.text import brief, call_text, expectation
+from capsize.checker.spec.time_steps import time_steps, uses_time
+from capsize.checker.spec.timers import EVENTS, TIMERS, WATCH, timers_of
+from capsize.checker.timers.clock import RunClock
+from capsize.history.columns import History
 from capsize.history.operation import Operation, thaw
 
 MAX_ALTERNATIVES = 3
@@ -38,6 +42,29 @@ class SpecModel(Model[frozenset[State]]):
         self.unordered = {name for name, _ in self.machine.start().snapshot}
         """The attributes whose dicts the class has never iterated over, as far as the search has seen."""
         self.takes_shortcuts = True
+        self.watches = frozenset({WATCH} - self.definition.methods.keys())
+        """The name of the requests for events; empty if the class has an operation of that name."""
+        self.is_timed = False
+        """Whether a search has met a timer or an event."""
+        self._methods = {**self.definition.methods, **time_steps(self.definition)}
+        self._run: History | None = None
+        self._clock: RunClock | None = None
+
+    def note_run(self, history: History) -> None:
+        """Take the whole history whose objects are checked next. What happened to the others also delays timers."""
+        if history is not self._run:
+            self._run, self._clock = history, None
+
+    def clock(self, part: History) -> RunClock:
+        """Return the clock for the timers in a part of the run."""
+        if self._run is None:
+            return RunClock(part, self.watches)
+        self._clock = self._clock or RunClock(self._run, self.watches)
+        return self._clock
+
+    def refuse_unknown(self, history: History) -> None:
+        if unknown := history.asked - self.words - self.watches:
+            raise self.unknown(history, sorted(unknown))
 
     def new_table(self) -> IdTable:
         """Return a table for the ids of one search."""
@@ -69,13 +96,15 @@ class SpecModel(Model[frozenset[State]]):
             return state
         request, actual = self.request(op), self.actual(op)
         after = frozenset(following for one in state for following in self.machine.successors(one, request, actual))
-        if len(after) > MAX_STATES:
+        if len(after) > MAX_STATES or any(map(uses_time, after)):  # only `checker/timers` knows when a timer runs
             raise TooManyStates
         return after or Inconsistent(f"expected {self.expected(self.machine, state, op)}")
 
     def checks(self, op: Operation) -> bool:
         """Return whether the class says anything about `op`. A local query may lag until its answer has settled."""
-        method = self.definition.methods[op.f]
+        if op.f in self.watches:
+            return False
+        method = self._methods[op.f]
         if method.is_query and op.outcome != "ok":
             return False
         return method.has_body and (not method.is_local or op.meta.get("settled") is True)
@@ -86,21 +115,25 @@ class SpecModel(Model[frozenset[State]]):
 
     def is_query(self, op: Operation) -> bool:
         """Return whether `op` leaves the object as it is."""
-        return self.definition.methods[op.f].is_query
+        return op.f in self.watches or self._methods[op.f].is_query
+
+    def needs_leader(self, op: Operation) -> bool:
+        """Return whether an answer to `op` shows that the object had a working leader."""
+        return op.f not in self.watches and self._methods[op.f].has_body and not self._methods[op.f].is_local
 
     def request(self, op: Operation) -> Request:
         """Return the call for `op`. In a history from another tool, a single argument needs no name."""
-        method, value = self.definition.methods[op.f], thaw(op.value)
+        method, value = self._methods[op.f], thaw(op.value)
         arguments = _as_arguments(value)
         if arguments is None and len(method.arguments) == 1:
             arguments = dict.fromkeys(method.arguments, value)
         if arguments is None:
             raise error_in(method.function, f"the history has {call_text(op)}; expected an object with its arguments")
-        return Request(method, arguments, self._id_kinds[op.f])
+        return Request(method, arguments, self._id_kinds.get(op.f, {}))
 
     def actual(self, op: Operation) -> Any:
         """Return the answer to `op` without its ignored fields; `ANY` if it was lost."""
-        return self.definition.methods[op.f].without_ignored(thaw(op.result)) if op.outcome == "ok" else ANY
+        return self._methods[op.f].without_ignored(thaw(op.result)) if op.outcome == "ok" else ANY
 
     def expected(self, machine: Machine, states: Iterable[State], op: Operation) -> str:
         """Return the answers that the class gives to `op` in these states, as text."""
@@ -121,8 +154,13 @@ class SpecModel(Model[frozenset[State]]):
         return " or ".join(sorted(set(map(self._attributes_text, state)))[:MAX_ALTERNATIVES])
 
     def _attributes_text(self, state: State) -> str:
-        attributes = vars(restore(self.definition.cls, state.snapshot))
-        return ", ".join(f"{name}={_shown(value, state.ledger.table)}" for name, value in attributes.items())
+        instance, table = restore(self.definition.cls, state.snapshot), state.ledger.table
+        texts = [
+            f"{name}={_shown(value, table)}" for name, value in vars(instance).items() if name not in (TIMERS, EVENTS)
+        ]
+        for timer in timers_of(instance):
+            texts.append(f"timer {timer.method}({', '.join(_shown(each, table) for each in timer.arguments)})")
+        return ", ".join(texts)
 
 
 def _as_arguments(value: Any) -> dict[str, Any] | None:

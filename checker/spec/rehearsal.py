@@ -21,14 +21,17 @@ from capsize.checker.spec.ids import Id, IdTable, IdValue, TextWithIds, UnknownI
 from capsize.checker.spec.machine import Branch, Machine, State
 from capsize.checker.spec.paths import Path, paths_in, values_at
 from capsize.checker.spec.shared import CLASS_ATTRIBUTE, SharedState
+from capsize.checker.spec.state import restore
 from capsize.checker.spec.text import json_text
+from capsize.checker.spec.time_steps import TimeUse, time_steps, uses_time
+from capsize.checker.spec.timers import FINISH_STEP, RUN_TIMER, timers_of
 from capsize.class_loader.scope import once_per_call
 from capsize.seed import stream
 
 WALKS, STEPS = 6, 100
 REPEATS, GROWTHS = 24, 7
 """A command accumulates if the state grows this often while the command is repeated."""
-LOST_SHARE = 0.1
+LOST_SHARE, TIMER_SHARE = 0.1, 0.2
 FIRST_NUMBER = 900_000_000
 """Ids that are numbers start here, so that they differ from the other numbers in an answer."""
 
@@ -49,6 +52,8 @@ class Rehearsal:
 
     def __init__(self, definition: Definition, *, has_text_ids: bool) -> None:
         self.accumulating: set[str] = set()
+        self.time = TimeUse()
+        self._time_steps = time_steps(definition)
         self.has_text_ids = has_text_ids
         self.shared = SharedState(definition.cls)
         self._definition = definition
@@ -112,8 +117,8 @@ class Rehearsal:
     def effects(self, method: Method, arguments: Any) -> tuple[bool, bool]:
         """Return whether a command changes a new object, and whether it changes it again when it is repeated."""
         request = Request(method, arguments, {})
-        once = self._machine.successors(self._start, request, ANY)[0]
-        return once != self._start, self._machine.successors(once, request, ANY)[0] != once
+        once = self._unanswered(self._start, request)
+        return once != self._start, self._unanswered(once, request) != once
 
     def _walk(self) -> None:
         seen: dict[str, list[Any]] = {}
@@ -127,7 +132,21 @@ class Rehearsal:
                 self.accumulating.update(each.name for each in ready if self._accumulates(each, state, supply))
             (method,) = self._rng.choices(ready, [weights[each] for each in ready])
             request = Request(method, method.generate(supply), {})
-            state = self._step(state, request, seen)
+            state = self._finished(self._step(state, request, seen), state, request)
+            if uses_time(state) and self._rng.random() < TIMER_SHARE:
+                position = self._rng.randrange(len(timers_of(restore(self._definition.cls, state.snapshot))))
+                request = Request(self._time_steps[RUN_TIMER], {"position": position}, {})
+                state = self._finished(self._step(state, request, seen), state, request)
+
+    def _finished(self, state: State, before: State, request: Request) -> State:
+        """Note what a request did with timers and events, and return the state without its traces."""
+        if not uses_time(state) and not uses_time(before):
+            return state
+        self.time.note(request, *(restore(self._definition.cls, each.snapshot) for each in (before, state)))
+        return self._machine.successors(state, Request(self._time_steps[FINISH_STEP], {"count": 0}, {}), ANY)[0]
+
+    def _unanswered(self, state: State, request: Request) -> State:
+        return self._finished(self._machine.successors(state, request, ANY)[0], state, request)
 
     def _step(self, state: State, request: Request, seen: dict[str, list[Any]]) -> State:
         """Return the next state. Unless the answer is lost, learn from it."""
@@ -207,7 +226,7 @@ class Rehearsal:
             return False
         growths, largest = 0, state.size
         for _ in range(REPEATS):
-            state = self._machine.successors(state, Request(method, method.generate(supply), {}), ANY)[0]
+            state = self._unanswered(state, Request(method, method.generate(supply), {}))
             growths += state.size > largest
             largest = max(largest, state.size)
         return growths >= GROWTHS

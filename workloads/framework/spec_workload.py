@@ -10,16 +10,20 @@ from collections.abc import Iterable, Iterator, Sequence
 from random import Random
 from typing import Any, ClassVar
 
+from capsize.checker.models.model import SpecError
 from capsize.checker.spec.arguments import Arguments, Supply
 from capsize.checker.spec.definition import Definition, Method, Spec
 from capsize.checker.spec.model import model_of
 from capsize.checker.spec.rehearsal import rehearse
+from capsize.checker.spec.timers import WATCH
 from capsize.checker.survival.rules import QueryRule
 from capsize.errors import no_such
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Outcome, Value, thaw
 from capsize.seed import stream
 from capsize.workloads.framework.spec_objects import COMMAND_SHARE, MAX_UNKNOWN, ServerObject
+from capsize.workloads.framework.spec_timers import MAX_SHORT_S, Look, TimerLoad
+from capsize.workloads.framework.spec_watchers import Watchers
 from capsize.workloads.framework.workload import LIVE_KEYS, Workload
 
 OLD_SHARE = 0.1
@@ -30,6 +34,8 @@ LASTING_COMMANDS, LASTING_UNKNOWN = 200, 6
 """Among independent objects, even the lasting one is replaced after this many commands or unknown outcomes."""
 MAX_STATE_QUERIES, MAX_FINAL_READS = 64, 4
 """The most combinations of arguments for one query about one object."""
+WATCH_SHARE = 0.5
+"""The share of watches among the requests of a client that only reads; half of that if no client does."""
 SPARE_KEYS = 1 << 30
 """The keys of probes start here."""
 
@@ -71,6 +77,70 @@ class SpecWorkload(Workload):
         self._objects: dict[Value, ServerObject] = {each.key: each for each in self._live}
         self._troubled: set[int] = set()
         """The nodes whose last request did not succeed."""
+        self._time = self._rehearsal.time
+        self.timers = TimerLoad([method.name for method in self._load_queries])
+        self.watchers = Watchers()
+        self.is_winding_down = False
+        """Whether the load only looks at timers and waits for events."""
+        self._looks: dict[int, Look] = {}
+        """By thread, the look that is under way."""
+        if self._time.has_events and WATCH in self.definition.methods:
+            raise SpecError(
+                f"{type(self).__name__} emits events, so capsize needs the name {WATCH}; rename that method"
+            )
+
+    @property
+    def is_timed(self) -> bool:
+        """Whether the class has timers or events."""
+        return bool(self._time.delays) or self._time.has_events
+
+    def _timer_lengths_s(self) -> tuple[float, ...]:
+        return tuple(sorted({delay.seconds for delays in self._time.delays.values() for delay in delays}))
+
+    def _on_skip(self, seconds: float) -> None:
+        with self._lock:
+            self.timers.skipped_s += seconds
+
+    def on_fault(self) -> None:
+        """Leave the timers alone that were started just before the fault that begins now."""
+        with self._lock:
+            for target in filter(self.timers.has_young_timer, [] if self.is_winding_down else list(self._live)):
+                if target.is_lasting:
+                    self.timers.hold(target, MAX_SHORT_S / 2)
+                elif not self.timers.is_held(target):
+                    self._replace(target)
+
+    def wind_down(self, count: int) -> list[ServerObject]:
+        """Send no more commands; return up to `count` of the objects whose timers were started last."""
+        with self._lock:
+            self.is_winding_down = True
+            self.watchers.forget_failures()
+            for target in self._live:
+                self.timers.follow(target)
+            return self.timers.followed[-count:]
+
+    def look_at(self, targets: Sequence[ServerObject]) -> None:
+        """Query these objects next."""
+        with self._lock:
+            self.timers.look_now(targets)
+
+    @property
+    def has_open_looks(self) -> bool:
+        """Whether a query that is due has no answer yet."""
+        with self._lock:
+            return self.timers.has_due_looks or bool(self._looks)
+
+    def await_events(self, keys: Iterable[Value]) -> bool:
+        """Let the watchers wait for the next event of these objects; return whether any watcher has to wait."""
+        with self._lock:
+            self.watchers.await_events(keys)
+            return self.watchers.is_anyone_waiting
+
+    @property
+    def is_a_watcher_waiting(self) -> bool:
+        """Whether a watcher still lacks an event."""
+        with self._lock:
+            return self.watchers.is_anyone_waiting
 
     def requests(self, thread: int) -> Iterator[Invocation]:
         rng = stream(self.seed, "workload", self.name, thread)
@@ -83,6 +153,12 @@ class SpecWorkload(Workload):
 
     def on_answer(self, thread: int, op: Invocation, outcome: Outcome, result: Any) -> None:
         with self._lock:
+            if op.f not in self.definition.methods:
+                if thread >= 0:
+                    self.watchers.note(thread, op, outcome, result)
+                return
+            if outcome == "ok":
+                self._looks.pop(thread, None)
             if thread >= 0 and outcome == "ok":
                 self._troubled.discard(self._node_of(thread))
             elif thread >= 0:
@@ -105,19 +181,29 @@ class SpecWorkload(Workload):
                 # The model skips local queries, so it would not know an id that only such a query has shown.
                 if not self.definition.methods[op.f].is_local or source.partition(".")[0] == op.f:
                     target.remember(source, value)
+            if op.f in self._time.delays:
+                arguments = thaw(op.value)
+                ids = (value for _, value in self._rehearsal.seen_in(op.f, result))
+                self.timers.note_start(target, self._time.delays_of(op.f, arguments), [*arguments.values(), *ids])
             if target in self._live and self._is_worn(target):
-                new = ServerObject(len(self._objects), target.is_lasting)
-                self._objects[new.key] = self._live[self._live.index(target)] = new
-                self._old.append(target)
+                self._replace(target)
+
+    def _replace(self, target: ServerObject) -> None:
+        """Put a new object in place of a live one, whose timers then run out."""
+        new = ServerObject(len(self._objects), target.is_lasting)
+        self._objects[new.key] = self._live[self._live.index(target)] = new
+        self._old.append(target)
+        self.timers.follow(target)
 
     def skip_operations(self, names: str) -> None:
         super().skip_operations(names)
-        if unknown := self.skipped_operations - self.definition.methods.keys():
+        if unknown := self.skipped_operations - {*self.definition.methods, WATCH}:
             raise no_such("operation", min(unknown), self.definition.methods, flag="--skip-operations")
 
     def takes_rollbacks(self) -> bool:
-        """Return False for a model with one state: the search across a restore needs short histories."""
-        return super().takes_rollbacks() and not (self.definition.one_state and self.definition.has_model)
+        """Return False for a model with one state or with time: the search across a restore can check neither."""
+        has_one_model = self.definition.one_state and self.definition.has_model
+        return super().takes_rollbacks() and not has_one_model and not self.is_timed
 
     def final_reads(self, keys: Iterable[Value]) -> list[Invocation]:
         return [
@@ -147,6 +233,8 @@ class SpecWorkload(Workload):
 
     def recordable_repetition(self, op: Invocation) -> Invocation:
         """Return `op` with new values for its `unique()` arguments."""
+        if op.f not in self.definition.methods:
+            return op
         generators, arguments = self.definition.methods[op.f].arguments, Arguments(thaw(op.value))
         with self._lock:
             seen = self._objects[op.key].seen if op.key in self._objects else {}
@@ -197,6 +285,8 @@ class SpecWorkload(Workload):
     def _next_request(self, thread: int, rng: Random) -> Invocation | None:
         for each in self._live:  # the last request may never have been sent
             each.open.pop(thread, None)
+        if self.is_timed and (op := self._look(thread, rng) or self._watch(thread, rng)):
+            return op
         if (
             self._old
             and rng.random() < OLD_SHARE
@@ -204,7 +294,7 @@ class SpecWorkload(Workload):
         ):
             return op
         target = rng.choice(self._live)
-        share = 0.0 if self.only_reads(thread) else COMMAND_SHARE
+        share = 0.0 if self.only_reads(thread) or self.is_winding_down else COMMAND_SHARE
         if share and self.definition.has_model and self.threads > 1:
             share = target.command_share(is_troubled=self._node_of(thread) in self._troubled)
         op = None
@@ -213,10 +303,36 @@ class SpecWorkload(Workload):
                 op = rng.choice(target.to_repeat)
             else:
                 op = self._generate(self._commands, target, rng, target.accumulating_weight())
+            if op is not None and op.f in self._time.stoppers and self.timers.is_held(target):
+                op = None
         op = op or self._generate(self._load_queries, target, rng) or self._without_query(target, rng)
         if op is not None and op.f not in self.reads:
             target.open[thread] = op.f in self._rehearsal.accumulating
         return op
+
+    def _look(self, thread: int, rng: Random) -> Invocation | None:
+        """Return a query that is due because of a timer. A client whose node refuses takes one only now and then."""
+        if (unanswered := self._looks.pop(thread, None)) is not None:
+            self.timers.put_back(unanswered)
+        if self._node_of(thread) in self._troubled and rng.random() >= OLD_SHARE:
+            return None
+        while (look := self.timers.take_look()) is not None:
+            if op := self._generate([self.definition.methods[look.query]], look.target, rng, like=look.values):
+                self._looks[thread] = look
+                return op
+        return None
+
+    def _watch(self, thread: int, rng: Random) -> Invocation | None:
+        if not self._time.has_events or WATCH in self.skipped_operations:
+            return None
+        if self.clients_per_node > 1 and not self.only_reads(thread):
+            return None
+        share = WATCH_SHARE if self.clients_per_node > 1 else WATCH_SHARE / 2
+        if self.is_winding_down and (op := self.watchers.request(thread, (), rng)):
+            return op
+        if rng.random() >= share:
+            return None
+        return self.watchers.request(thread, [each.key for each in (*self._live, *self._old[-LIVE_KEYS:])], rng)
 
     def _without_query(self, target: ServerObject, rng: Random) -> Invocation | None:
         """Return a request while no query about `target` is possible, as when all need an id, and there is none yet.
@@ -231,9 +347,14 @@ class SpecWorkload(Workload):
         return self._generate(self._load_queries, target, rng) or self._generate(self._commands, target, rng)
 
     def _generate(
-        self, methods: Sequence[Method], target: ServerObject, rng: Random, accumulating_weight: float = 1.0
+        self,
+        methods: Sequence[Method],
+        target: ServerObject,
+        rng: Random,
+        accumulating_weight: float = 1.0,
+        like: Sequence[Any] = (),
     ) -> Invocation | None:
-        """Return a request for one of `methods`; None if none of them can be sent now."""
+        """Return a request for one of `methods`, if possible with values of `like`; None if none can be sent now."""
         supply = Supply(rng, self._numbers, target.seen)
         ready = [each for each in methods if each.name not in self.skipped_operations and each.is_ready(supply)]
         accumulating = self._rehearsal.accumulating
@@ -242,16 +363,17 @@ class SpecWorkload(Workload):
             return None
         (method,) = rng.choices(ready, weights)
         arguments = method.generate(supply)
-        if method.is_query and arguments and target.doubtful and not target.open:
-            doubtful = list(target.doubtful.popleft().values())
-            for name in arguments:
-                same = [value for value in method.arguments[name].examples(supply) if value in doubtful]
-                arguments[name] = rng.choice(same or [arguments[name]])
+        if not like and method.is_query and arguments and target.doubtful and not target.open:
+            like = list(target.doubtful.popleft().values())
+        for name in arguments if like else ():
+            same = [value for value in method.arguments[name].examples(supply) if value in like]
+            arguments[name] = rng.choice(same or [arguments[name]])
         return _invocation(method, target.key, arguments)
 
     def _is_worn(self, target: ServerObject) -> bool:
         if not target.is_lasting:
             is_kept = self.kept_keys is not None and target.key in self.kept_keys.keys
+            is_kept |= self.timers.is_held(target)
             return target.unknown >= MAX_UNKNOWN or (target.answers >= self.ops_per_key and not is_kept)
         if self.definition.one_state or not self.definition.has_model:
             return False
@@ -305,7 +427,7 @@ def workload_of(cls: type[Spec], name: str = "") -> type[SpecWorkload]:
         "__module__": cls.__module__,
         "definition": definition,
         "name": name or cls.__name__.lower(),
-        "reads": tuple(method.name for method in queries),
+        "reads": (*(method.name for method in queries), *({WATCH} - definition.methods.keys())),
         "model": model_of(cls) if definition.has_model else None,
     }
     return type(cls.__name__, (SpecWorkload,), attributes)

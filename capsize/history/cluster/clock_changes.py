@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.timeline import RecordedFault, Timeline
-from capsize.history.json_object import JsonObject
 
 if TYPE_CHECKING:
     from capsize.history.columns import History
@@ -37,11 +35,6 @@ def skips_in(timeline: Timeline) -> list[Skip]:
     """Return the skips of a timeline, in order."""
     began = [fault for fault in timeline.faults.values() if fault.facts.skips_time and _has_begun(fault)]
     return sorted(map(_skip_of, began), key=lambda skip: skip.start_ns)
-
-
-def is_about_skip(event: Mapping[str, Any]) -> bool:
-    """Return whether a line of the nemesis belongs to a skip."""
-    return fault_facts(JsonObject.of(event.get("value")).child("fault").text("fault")).skips_time
 
 
 def without_skips(node_ns: int, of_run: Sequence[Skip]) -> int:

@@ -53,6 +53,7 @@ from capsize.report.summary import summarize
 from capsize.report.survival_text import survival_notes
 from capsize.report.templates import templates
 from capsize.report.text import ShownAxis, axes_of, remarks, suspect_client, unchecked
+from capsize.report.timers_text import timer_notes
 from capsize.text.formatting import command_line, count, name_text, several_lines, value_text, visible
 from capsize.trace.logs.reader import open_logs
 from capsize.trace.node_timeline import node_timelines
@@ -170,7 +171,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         summary=summary,
         known_bugs=matches(order),
         diagnosis=[(visible(label, 80), shown(text)) for label, text in clues if text],
-        unchecked=[*survival_notes(verdict), *unchecked(verdict)],
+        unchecked=[*survival_notes(verdict), *timer_notes(verdict), *unchecked(verdict)],
         repeat=command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
         remarks=tried(partial(remarks, verdict, run.facts), notes, "No remarks are shown"),
         logs=logs,

@@ -99,11 +99,16 @@ class Load:
         """Start all client threads."""
         for thread in range(len(self._workers)):
             self._launch(thread)
-        threading.Thread(target=self._replace_stuck, name="load", daemon=True).start()
+        threading.Thread(target=self._replace_stuck, args=(self._ending,), name="load", daemon=True).start()
 
-    def _replace_stuck(self) -> None:
+    def resume(self) -> None:
+        """Start again after `stop`, with the same clients."""
+        self._ending = threading.Event()
+        self.start()
+
+    def _replace_stuck(self, ending: threading.Event) -> None:
         """Abandon clients that do not return, and start new threads for them."""
-        while not self._ending.wait(POLL_S):
+        while not ending.wait(POLL_S):
             for thread, worker in enumerate(self._workers):
                 if worker.abandon_if_stuck():
                     log.info("client %d on %s did not come back: abandoned", thread, worker.node)

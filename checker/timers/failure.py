@@ -1,0 +1,252 @@
+"""Name the promise about time that an illegal history breaks.
+
+The search is repeated with one promise waived. If it then gets well past the answer at which it was stuck, its order
+shows the timer or the event. Otherwise the answer is simply wrong, whatever the timers did.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from capsize.checker.budget import Budget
+from capsize.checker.explain.anomalies.phrases import client
+from capsize.checker.linearizability.best_first import STRATEGIES
+from capsize.checker.models.model import SpecError, TooManyStates
+from capsize.checker.spec.answers import as_answer, leaves
+from capsize.checker.spec.ids import can_be_id
+from capsize.checker.spec.model import SpecModel
+from capsize.checker.spec.text import brief, call_text
+from capsize.checker.spec.timers import Timer
+from capsize.checker.timers.clock import ROUNDING_NS
+from capsize.checker.timers.search import Promise, TimedSearch, Turn
+from capsize.checker.timers.transitions import UNCOUNTED
+from capsize.history.columns import History
+from capsize.history.operation import Operation, thaw
+from capsize.history.verdict import Anomaly
+from capsize.text.formatting import seconds
+
+FURTHER_ANSWERS = 10
+"""A waived promise must explain this many answers after the impossible one."""
+STEPS = 60_000
+"""The budget for each promise: about a second."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Pending:
+    """A timer in an order. `starter` is the operation that started it, or that started the timer which did."""
+
+    timer: Timer
+    starter: Operation
+    is_direct: bool
+
+
+def broken_promise(stuck: TimedSearch, history: History, model: SpecModel) -> Anomaly | None:
+    """Return the anomaly for a search that has found no order; None if no promise about time explains that."""
+    goal = min(stuck.answered, stuck.furthest.first + 1 + FURTHER_ANSWERS)
+    for promise, describe in _DESCRIBE.items():
+        search = TimedSearch(history, model, model.new_machine(), Budget(steps=STEPS), promise, stuck.most_emitted)
+        search.goal = goal
+        try:
+            search.run(STRATEGIES[0]._replace(share=1.0))
+        except (SpecError, TooManyStates):  # the class need not cope with a broken promise
+            continue
+        if search.furthest.first >= goal and (anomaly := describe(search, stuck.operations[stuck.furthest.first])):
+            rows = {op.identity: row for op, row in zip(search.operations, search.rows, strict=True)}
+            wrong = anomaly.operations[-1]
+            facts = {"row": rows.get(wrong.identity), "process": wrong.process, "f": wrong.f, "node": wrong.node}
+            facts |= {"call_ns": wrong.call_ns, "return_ns": wrong.return_ns}
+            return replace(anomaly, details={**anomaly.details, "wrong": facts, "model": model.name})
+    return None
+
+
+def _turns(search: TimedSearch) -> Iterator[tuple[Turn, list[_Pending]]]:
+    """Yield each turn of the order, with the timers before it."""
+    pending: list[_Pending] = []
+    for turn in search.turns():
+        yield turn, pending
+        if turn.move is not None:
+            is_direct = turn.step >= 0
+            starter = search.operations[turn.step] if is_direct else pending[~turn.step].starter
+            pending = [
+                _Pending(timer, starter, is_direct) if origin is None else replace(pending[origin], timer=timer)
+                for origin, timer in zip(turn.move.origins, search.transitions.timers(turn.move.state), strict=True)
+            ]
+
+
+def _early_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:
+    for turn, pending in _turns(search):
+        if turn.step >= 0:
+            continue
+        earliest_ns, each = turn.before.windows[~turn.step].earliest_ns, pending[~turn.step]
+        if earliest_ns - ROUNDING_NS > search.horizon_ns(turn.first, turn.before):
+            shown_ns = wrong.return_ns or 0
+            if earliest_ns - ROUNDING_NS <= shown_ns:
+                wrong = search.operations[turn.first]
+                shown_ns = wrong.return_ns or 0
+            elapsed_s, subject = (
+                search.clock.most_elapsed_s(each.starter.call_ns, shown_ns),
+                _subject(search, turn, each),
+            )
+            expected_s = each.timer.delay.seconds
+            if not each.is_direct:  # count from the command at the start of the chain
+                expected_s = round(search.clock.most_elapsed_s(each.starter.call_ns, earliest_ns), 3)
+            because = (
+                f"{subject} expired after at most {_rounded(elapsed_s, expected_s)} s; "
+                f"expected at least {expected_s:g} s.",
+                _start(each, each.starter.call_ns, "sent"),
+                f"{_answer(wrong)}, which is possible only if {_call(search, each.timer)} has run.",
+            )
+            return _timer_anomaly("early-timer", because, each, wrong, elapsed_s)
+    return None
+
+
+def _late_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:
+    overdue: list[tuple[bool, int, Turn, _Pending, Operation]] = []
+    for turn, pending in _turns(search):
+        if turn.step < 0 or turn.move is None:
+            continue
+        op = search.operations[turn.step]
+        for position, (window, each) in enumerate(zip(turn.before.windows, pending, strict=True)):
+            if window.latest_ns < op.call_ns:
+                overdue.append((_fits_after_timer(search, turn, position), op.ret or 0, turn, each, op))
+    if not overdue:
+        return None
+    _, _, turn, each, wrong = min(overdue, key=lambda item: item[:2])
+    answered_ns = each.starter.return_ns or each.starter.call_ns
+    elapsed_s, delay = search.clock.least_elapsed_s(answered_ns, wrong.call_ns), each.timer.delay
+    expected_s = delay.seconds + (delay.late or 0)
+    because = (
+        f"{_subject(search, turn, each)} had not expired after {_rounded(elapsed_s, expected_s)} s; "
+        f"expected at most {expected_s:g} s.",
+        _start(each, answered_ns, "answered" if each.starter.outcome == "ok" else "sent"),
+        f"{_answer(wrong)}, but {_call(search, each.timer)} should have run before, even if each fault and each "
+        "election started it again.",
+    )
+    return _timer_anomaly("late-timer", because, each, wrong, elapsed_s)
+
+
+def _fits_after_timer(search: TimedSearch, turn: Turn, position: int) -> bool:
+    """Return whether the answer of a turn is also possible after a timer, so that it does not show the delay."""
+    transitions = search.transitions
+    moves = transitions.moves(turn.before.state, transitions.timer_kind(position), UNCOUNTED)
+    return any(transitions.follow(move.state, search.kinds[turn.step]) for move in moves)
+
+
+def _silent_watch(search: TimedSearch, _: Operation) -> Anomaly | None:
+    for turn, pending in _turns(search):
+        for count in range(turn.before.emitted, turn.after.emitted):
+            first, last = search.silences.get(count, (None, None))
+            if first and last and search.horizon_ns(turn.first, turn.before) < first.call_ns:
+                cause, origin = _origin(search, turn, pending)
+                event = _events(search, turn)[count - turn.before.emitted]
+                because = (
+                    f"A watch fell silent: client {client(last)} got nothing from {seconds(first.call_ns)} to "
+                    f"{seconds(last.return_ns or 0)}; expected {event}.",
+                    f"{origin} had emitted that event before.",
+                )
+                return Anomaly("silent-watch", because, (cause, first, last))
+    return None
+
+
+def _wrong_event(search: TimedSearch, _: Operation) -> Anomaly | None:
+    for turn, pending in _turns(search):
+        if turn.after.emitted == UNCOUNTED:
+            cause, origin = _origin(search, turn, pending)
+            expected, start = _events(search, turn), turn.before.emitted
+            received = [brief(event) for event in search.log.events[start : start + len(expected)]]
+            pairs = enumerate(zip(expected, received, strict=False))
+            offset = next((offset for offset, (one, other) in pairs if one != other), 0)
+            watch = search.log.receivers[start + offset]
+            because = (
+                f"Client {client(watch)} got the event {received[offset]}; expected {expected[offset]}.",
+                f"{origin} had emitted that event, and watchers must get it first.",
+            )
+            return Anomaly("wrong-event", because, (cause, watch))
+    return None
+
+
+def _further_event(search: TimedSearch, _: Operation) -> Anomaly | None:
+    for turn, _pending in _turns(search):
+        if turn.after.emitted == UNCOUNTED:
+            count = turn.before.emitted
+            watch, event = search.log.receivers[count], brief(search.log.events[count])
+            sentence = (
+                f"Client {client(watch)} got the event {event} at {seconds(watch.return_ns or 0)}; expected none."
+            )
+            earlier = [each for each in search.log.receivers[:count][-1:] if each is not watch]
+            return Anomaly("wrong-event", (sentence, "No command or timer can have emitted it."), (*earlier, watch))
+    return None
+
+
+_DESCRIBE: Mapping[Promise, Callable[[TimedSearch, Operation], Anomaly | None]] = {
+    Promise.NOT_EARLY: _early_timer,
+    Promise.NOT_LATE: _late_timer,
+    Promise.NO_SILENCE: _silent_watch,
+    Promise.RIGHT_EVENTS: _wrong_event,
+    Promise.NO_FURTHER_EVENTS: _further_event,
+}
+
+
+def _timer_anomaly(name: str, because: Sequence[str], each: _Pending, wrong: Operation, elapsed_s: float) -> Anomaly:
+    delay = each.timer.delay
+    timer = {"method": each.timer.method, "seconds": delay.seconds, "late": delay.late, "elapsed_s": elapsed_s}
+    operations = (wrong,) if wrong is each.starter else (each.starter, wrong)
+    return Anomaly(name, tuple(because), operations, details={"timer": timer})
+
+
+def _subject(search: TimedSearch, turn: Turn, each: _Pending) -> str:
+    """Return what the timer is about: an id among its arguments, or in the answer that started it, or else its call."""
+    ledger = search.transitions.state(turn.before.state).ledger
+    values = each.timer.arguments or (tuple(leaves(thaw(each.starter.result))) if each.is_direct else ())
+    for value in filter(can_be_id, values):
+        for kind, known in ledger.known(value).items():
+            return f"{kind} {brief(known)}"
+    return f"the timer {_call(search, each.timer)}"
+
+
+def _call(search: TimedSearch, timer: Timer) -> str:
+    return f"{timer.method}({', '.join(_text(search, each) for each in timer.arguments)})"
+
+
+def _text(search: TimedSearch, value: Any) -> str:
+    try:
+        return brief(search.transitions.machine.table.marked(as_answer(value)))
+    except TypeError:
+        return f"<{type(value).__name__}>"
+
+
+def _events(search: TimedSearch, turn: Turn) -> list[str]:
+    """Return the events of a turn as texts. Its answer may have shown their ids."""
+    assert turn.move is not None
+    return [_text(search, event) for event in search.transitions.events(turn.move.path[0][1])]
+
+
+def _origin(search: TimedSearch, turn: Turn, pending: Sequence[_Pending]) -> tuple[Operation, str]:
+    """Return the operation that led to a turn, and the turn in words."""
+    if turn.step >= 0:
+        op = search.operations[turn.step]
+        return op, f"{call_text(op)}, sent at {seconds(op.call_ns)},"
+    each = pending[~turn.step]
+    return each.starter, f"The timer {_call(search, each.timer)}"
+
+
+def _start(each: _Pending, time_ns: int, verb: str) -> str:
+    timers = "the timer" if each.is_direct else "the timers that led to it"
+    return f"{call_text(each.starter)}, {verb} at {seconds(time_ns)}, started {timers}."
+
+
+def _answer(op: Operation) -> str:
+    request = "a watch" if isinstance(op.value, int) else call_text(op)
+    return f"At {seconds(op.return_ns or op.call_ns)}, client {client(op)} got {brief(op.result)} for {request}"
+
+
+def _rounded(elapsed_s: float, limit_s: float) -> str:
+    """Return a duration with one decimal, or with as many as it takes to differ from the limit.
+
+    >>> _rounded(1.234, 2), _rounded(1.972, 2)
+    ('1.2', '1.97')
+    """
+    decimals = next((count for count in (1, 2) if round(elapsed_s, count) != limit_s), 3)
+    return f"{elapsed_s:.{decimals}f}"
