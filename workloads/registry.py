@@ -44,6 +44,7 @@ WORKLOADS: dict[str, type[Workload]] = {
 }
 SYSTEM_SPECS = {
     "etcd-leases": "capsize.workloads.etcd_leases:Leases",
+    "etcd-expiry": "capsize.workloads.etcd_expiry:Expiry",
     "etcd-auth": "capsize.workloads.etcd_auth:Auth",
     "nats-streams": "capsize.workloads.nats_streams:Streams",
 }

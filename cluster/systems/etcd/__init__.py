@@ -30,6 +30,7 @@ from capsize.cluster.systems import releases
 from capsize.cluster.systems.etcd import backups, flags
 from capsize.cluster.systems.etcd.bugs import KNOWN_BUGS
 from capsize.cluster.systems.etcd.client import EtcdClient
+from capsize.cluster.systems.etcd.expiry_client import ExpiryClient, FirstRevisions
 from capsize.cluster.systems.etcd.gateway import Gateway
 from capsize.cluster.systems.etcd.lock import EtcdLockClient
 from capsize.cluster.systems.etcd.monitors import LeaseMonitor, Monitor, WatchMonitor, list_unchecked
@@ -104,6 +105,7 @@ class Etcd(System):
         self.snapshot_count = number(options, "snapshot_count", 10_000, least=1, most=10_000_000)
         self.lock_lease_s = self.lease_s = number(options, "lease_s", 2, least=0, most=3600)
         self._gateway = Gateway()
+        self._first_revisions = FirstRevisions()
         self._is_monitored = True
         self._monitors: dict[str, tuple[Monitor, ...]] = {}
         self._turns: dict[int, Iterator[int]] = {}
@@ -234,6 +236,8 @@ class Etcd(System):
         )
 
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
+        if workload == "etcd-expiry":
+            return ExpiryClient(node, self._gateway, self._end_monitoring, self._first_revisions)
         if workload in SPEC_CLIENTS:
             return SPEC_CLIENTS[workload](node, self._gateway, opened=self._end_monitoring)
         if workload != "lock" or not self.lease_s:

@@ -67,8 +67,8 @@ class SpecClient(Client):
     def _range(self, key: str) -> dict[str, str]:
         """Return the fields of a request that name one key of the object, or all of them for `*`."""
         if key == "*":
-            return {"key": _encode(self._prefix), "range_end": _encode(self._prefix + "~")}
-        return {"key": _encode(self._prefix + key)}
+            return {"key": encode(self._prefix), "range_end": encode(self._prefix + "~")}
+        return {"key": encode(self._prefix + key)}
 
     def _key(self, encoded: str) -> str:
         return _decode(encoded).removeprefix(self._prefix) or "*"
@@ -87,11 +87,12 @@ class LeasesClient(SpecClient):
     def revoke(self, lease: int) -> None:
         self._post("lease/revoke", ID=str(lease))
 
-    def put(self, key: str, value: str, lease: int = 0) -> None:
-        self._post("kv/put", **self._range(key), value=_encode(value), lease=str(lease))
+    def put(self, key: str, value: str, lease: int = 0) -> object:
+        self._post("kv/put", **self._range(key), value=encode(value), lease=str(lease))
+        return None
 
     def update(self, key: str, value: str) -> None:
-        self._post("kv/put", **self._range(key), value=_encode(value), ignore_lease=True)
+        self._post("kv/put", **self._range(key), value=encode(value), ignore_lease=True)
 
     def delete(self, key: str) -> int:
         return int(self._post("kv/deleterange", **self._range(key)).get("deleted", 0))
@@ -151,14 +152,14 @@ class AuthClient(SpecClient):
         self._post("auth/role/revoke", role=self._prefix + role, **self._range(keys))
 
     def put(self, key: str, value: str) -> None:
-        self._post("kv/put", **self._range(key), value=_encode(value))
+        self._post("kv/put", **self._range(key), value=encode(value))
 
     def put_as(self, user: str, password: str, key: str, value: str) -> str | None:
         with logging_in():
             token = self._token(user, password)
         if token is None:
             return TRY_AGAIN
-        send(self._node, "kv/put", {**self._range(key), "value": _encode(value)}, self.timeout_s, token)
+        send(self._node, "kv/put", {**self._range(key), "value": encode(value)}, self.timeout_s, token)
         return None
 
     def get_user(self, user: str) -> list[str]:
@@ -189,7 +190,8 @@ class AuthClient(SpecClient):
 SPEC_CLIENTS: Mapping[str, type[SpecClient]] = {"etcd-leases": LeasesClient, "etcd-auth": AuthClient}
 
 
-def _encode(text: str) -> str:
+def encode(text: str) -> str:
+    """Return a key or a value as the gateway takes it."""
     return base64.b64encode(text.encode()).decode()
 
 

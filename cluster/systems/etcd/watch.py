@@ -31,10 +31,14 @@ MAX_MESSAGES = 2000
 
 
 class EtcdWatch:
-    """All changes from a revision on. A call that continues where the last one ended uses the same stream."""
+    """The changes from a revision on. A call that continues where the last one ended uses the same stream.
 
-    def __init__(self, address: tuple[str, int]) -> None:
+    `keys` has the fields `key` and `range_end` of a request; by default, all keys are watched.
+    """
+
+    def __init__(self, address: tuple[str, int], keys: Mapping[str, str] | None = None, wait_s: float = WAIT_S) -> None:
         self.address = address
+        self._keys, self._wait_s = keys or {"key": ALL_KEYS, "range_end": ALL_KEYS}, wait_s
         self.next = 0
         """The first revision that `changes` has not covered yet."""
         self._stream: Stream | None = None
@@ -49,7 +53,7 @@ class EtcdWatch:
         if self._stream is None or start != self.next:
             self._begin(start, timeout_s)
         changes: list[Value] = []
-        wait_s = WAIT_S
+        wait_s = self._wait_s
         for _ in range(MAX_MESSAGES):
             try:
                 message = self._message(wait_s)
@@ -86,7 +90,7 @@ class EtcdWatch:
         """Open a new stream of changes from `start` on."""
         self.close()
         self._stream = Stream(self.address, timeout_s)
-        create = {"key": ALL_KEYS, "range_end": ALL_KEYS, "start_revision": str(start)}
+        create = {**self._keys, "start_revision": str(start)}
         body = json.dumps({"create_request": create}) + json.dumps({"progress_request": {}})
         self._stream.send(f"POST /v3/watch HTTP/1.0\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
         status = self._stream.line().decode(errors="replace")
