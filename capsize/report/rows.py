@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum, auto
-from typing import Literal
+from typing import Any, Literal
 
 from capsize.diagnosis.recorded import row_of
 from capsize.diagnosis.root_cause.consequences import ENDS
@@ -256,6 +256,15 @@ def _restarts(fault: RecordedFault) -> bool:
     return fault.facts.kills or fault.facts.rolls_back_to is not None
 
 
+def skip_text(name: str, plan: Mapping[str, Any]) -> str:
+    """Return a skip of time with its length. The times of a report leave it out.
+
+    >>> skip_text("skip-time", {"seconds": 3597.5})
+    'skip-time: all clocks +3,597.5 s'
+    """
+    return f"{name}: all clocks +{JsonObject.of(plan).number('seconds') or 0:,.12g} s"
+
+
 def _fault_text(fault: RecordedFault, suspects: Collection[str], is_timed: bool) -> str:
     """Return a fault's name, and the unsynced data that it destroyed, or else its end."""
     lost = JsonObject.of(fault.detail("probe")).child("lost")
@@ -264,6 +273,8 @@ def _fault_text(fault: RecordedFault, suspects: Collection[str], is_timed: bool)
         sizes = [file.array("size") for file in files if file.whole("lost") or file.whole("torn")]
         if cut := sum(max(0, pair[0] - pair[1]) for pair in sizes if len(pair) == 2):
             return f"{fault.name}; {node} lost {size(cut)} that were not synced"
+    if fault.facts.skips_time:
+        return skip_text(fault.name, fault.plan)
     heal_ns = fault.time_ns("heal")
     # Another tool's action whose end capsize does not recognise is stored as a moment, but it may have lasted.
     is_open = fault.recorded and fault.facts.layer is None

@@ -253,7 +253,7 @@ class Agent:
         pids = self.process.members()
         if not pids or not self.process.state().alive:
             raise RequestError("the process does not run, so its clock cannot be read")
-        return self.clock.read(pids, watch_s)
+        return self.clock.read(pids, watch_s, is_held=self.process.paused or self.disk.frozen)
 
     @request("clock")
     def skip_time(self, seconds: float) -> int:

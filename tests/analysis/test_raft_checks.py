@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 from mentions import mentions_only
+from nemesis_lines import skip
 
 from capsize.analysis.evidence import Evidence
 from capsize.analysis.raft_checks import check_invariants
@@ -73,6 +74,17 @@ def test_logs_that_show_no_election_say_so(tmp_path: Path, monkeypatch: pytest.M
         monkeypatch.setitem(LOGS, node, ((1, "only warnings are logged"),))
     verdict = judged(tmp_path)["elections"]
     assert (dict(verdict.axes), list(verdict.figures["unchecked"])) == ({}, ["Raft's rules for elections"])
+
+
+@pytest.mark.parametrize("landed", [True, False])
+def test_skips_are_taken_out_of_the_times_of_votes(tmp_path, monkeypatch, landed):
+    for node, lines in LOGS.items():
+        monkeypatch.setitem(LOGS, node, tuple((ms + 500 * (ms >= 20), text) for ms, text in lines))
+    judged(tmp_path, (25, 24), (38, 20), (50, 45))
+    events = [HEADER, *skip(0.008, 0.009, 0.5, landed=landed)]
+    (tmp_path / "history.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events))
+    verdicts = check_invariants(Evidence(tmp_path, RUN))
+    assert [anomaly.details["at_s"] for verdict in verdicts for anomaly in verdict.anomalies] == [0.035] * landed
 
 
 def test_a_vote_that_its_candidate_gets_before_an_fsync_is_found(tmp_path: Path) -> None:

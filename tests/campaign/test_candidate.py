@@ -37,3 +37,11 @@ def test_a_candidate_keeps_its_tries_after_it_was_stored():
     candidate = Candidate(CHAIN, 12, {"x": "1"}, {"nodes": 3}, 4)
     assert Candidate.from_json(json.loads(json.dumps(candidate.to_json()))).digest == candidate.digest
     assert candidate.with_options(nodes=5).digest != candidate.digest
+
+
+def test_a_skip_gets_shorter_ones_the_shortest_first():
+    step = {"at_s": 1, "duration_s": 0, "fault": {"fault": "skip-time", "seconds": 70}}
+    long = Candidate(parse(json.dumps({"steps": [step]}), where="test"), 10.0)
+    shorter = list(long.with_milder("skip-time"))
+    assert [candidate.schedule.steps[0].fault.seconds for candidate in shorter] == [1, 5, 15, 65]
+    assert [each.complexity for each in (*shorter, long)] == sorted({each.complexity for each in (*shorter, long)})

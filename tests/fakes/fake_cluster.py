@@ -77,6 +77,7 @@ class FakeNode:
     """A node, its agent and all parts of the agent in one object."""
 
     role = None
+    skips = ()
     wipes = 0
     assigned_ports = frozenset()
 
@@ -167,6 +168,12 @@ class FakeNode:
     def strobe(self, offset_s: float, period_s: float) -> None:
         self._order("strobe")
         self.world.clocks[self.name] = ClockReading(offset_s, 1.0, True, 4)
+
+    def why_no_skip(self) -> str:
+        return "it runs Erlang" if "erlang" in self.world.bugs else ""
+
+    def why_not_preloaded(self) -> str:
+        return "it is a Go program" if "go" in self.world.bugs else ""
 
     def read_clock(self, *, watch_s: float = 0.3) -> ClockReading:
         return self.world.clocks.get(self.name, ClockReading(0.0, 1.0, True))

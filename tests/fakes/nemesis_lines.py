@@ -19,3 +19,14 @@ def fault(name: str, nodes: str, start_s: float, end_s: float | None, *, landed=
     if end_s is not None:
         lines += [line(end_s, name, phase="heal", **head), line(end_s, name, phase="heal-probe", landed=healed, **head)]
     return lines
+
+
+def skip(start_s: float, end_s: float, seconds: float, *, landed=True):
+    """Return the lines of a skip of time, during which the nodes stood still."""
+    head = {"id": f"skip {start_s}", "fault": {"fault": "skip-time", "seconds": seconds}, "targets": ["n1", "n2"]}
+    return [
+        line(start_s, "skip-time", phase="intend", **head),
+        line(end_s, "skip-time", phase="inject", **head),
+        line(end_s, "skip-time", phase="probe", landed=landed, **head),
+        line(end_s, "skip-time", phase="heal-probe", landed=True, **head),
+    ]

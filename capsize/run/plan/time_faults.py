@@ -31,11 +31,10 @@ def why_not_allowed(config: RunConfig, system: System, workload: Workload) -> st
     """Return why this test may depend on time passing as usual; "" if it does not."""
     if timer_lengths_s(workload) or system.time_may_jump is True:
         return ""
-    if is_users_own(config.system):
+    sound = () if is_users_own(config.system) else system._workloads_without_timeouts()  # pyright: ignore[reportPrivateUsage]
+    if not sound:
         return "the workload has no timers, and the adapter does not set time_may_jump"
-    if config.workload in system._workloads_without_timeouts():  # pyright: ignore[reportPrivateUsage]
-        return ""
-    return f"the workload {config.workload} on {config.system} may rely on long timeouts"
+    return "" if config.workload in sound else f"the workload {config.workload} has no timers, and may rely on timeouts"
 
 
 def why_not_chosen(kind: type[Fault], config: RunConfig, system: System, workload: Workload, backend: Backend) -> str:

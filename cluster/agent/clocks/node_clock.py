@@ -113,8 +113,10 @@ class Clock:
         if self._vdso is not None or self.faketime.library:
             self.set(0.0, 1.0)
 
-    def read(self, pids: list[int], watch_s: float) -> ClockReading:
-        return (self._vdso or self.faketime).read(pids, watch_s)
+    def read(self, pids: list[int], watch_s: float, *, is_held: bool) -> ClockReading:
+        if self._vdso is None:
+            return self.faketime.read(pids, watch_s)
+        return self._vdso.read(pids, watch_s, is_held=is_held)
 
     def _source(self) -> VdsoClock | FaketimeClock:
         if self._vdso is None and not self.faketime.library:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import threading
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -270,6 +271,22 @@ def test_a_clock_is_set_without_a_restart_read_back_and_right_again_after_the_he
     assert not cluster.heal()
     reads("the right time", 0.3, lambda seen: abs(seen.offset_s) < 0.1 and abs(seen.rate - 1.0) < 0.1)
     assert node.process().pid == pid
+
+
+@on_any_disk
+def test_a_server_reads_the_skipped_time_and_its_host_does_not(cluster: Cluster) -> None:
+    node = cluster.nodes[0]
+    if "skip" not in cluster.backend.capabilities():
+        pytest.skip(cluster.backend.why_not("skip"))
+    node.prepare(frozenset({"skip"}))
+    node.kill(wait_s=WAIT_S)
+    restart(cluster, node)
+    node.agent.clock.stand_still()
+    node.skip_time(3600.0)
+    node.agent.clock.go_on()
+    eventually(lambda: bool(answers(node) and node.agent.clock.has_seen_skip()), "the new time")
+    assert node.monotonic() - time.monotonic() == pytest.approx(3600, abs=300)
+    assert int(node.run(["date", "+%s"]).out) == pytest.approx(time.time(), abs=300)
 
 
 @on_any_disk

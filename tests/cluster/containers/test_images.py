@@ -1,5 +1,6 @@
 """A description names an image or a Dockerfile."""
 
+import os
 import re
 import shutil
 import subprocess
@@ -24,6 +25,22 @@ def test_a_dockerfile_goes_from_init_to_a_verdict_with_shifted_clocks(folder):
     run_valid(
         "capsize-tests/system.toml", ["power-loss", "clock-jump", "pause-process"], "--nodes=3", "--time-limit=20"
     )
+
+
+@pytest.mark.program("go")
+def test_a_go_program_of_another_user_in_an_empty_image_gets_its_clocks(folder):
+    source = ROOT / "tests/cluster/agent/clocks/programs/timers.go"
+    subprocess.run(["go", "build", "-o", "timers", source], check=True, env={**os.environ, "CGO_ENABLED": "0"})
+    Path("Dockerfile").write_text('FROM scratch\nCOPY timers /\nUSER 1234\nENTRYPOINT ["/timers"]\n')
+    with created(describe(folder, {"kv": {"build": "."}}, 'compose = "compose.yaml"')) as cluster:
+        cluster.prepare(frozenset({"skip"}))
+        cluster.start()
+        (node,) = cluster.nodes
+        log_with(node, "ways 4")
+        node.agent.clock.stand_still()
+        node.skip_time(3600)
+        node.agent.clock.go_on()
+        log_with(node, "sleep 0.05")
 
 
 PEBBLE = ROOT / "examples/pebble"

@@ -37,7 +37,7 @@ HOLD_S = 0.3
 OF_BACKENDS = ["minority", "random-cuts", "flapping", "swizzle"] + [
     name
     for name, fault in FAULTS.items()
-    if fault.__module__.rpartition(".")[2] in ("clients", "shaping", "damage", "clock", "pressure")
+    if fault.__module__.rpartition(".")[2] in ("clients", "shaping", "damage", "clock", "skip_time", "pressure")
 ]
 """What is done to links, files, clocks and limits: the rest needs nothing of the backend but processes."""
 OF_OUR_DISK = [name for name, fault in FAULTS.items() if "fuse" in fault.needs]
@@ -66,7 +66,7 @@ class Bench:
         self.timers = False
         self.written = 0
         self.ending = threading.Event()
-        self.prepare(frozenset({"clients", "clock", "pressure"}))
+        self.prepare(frozenset({"clients", "clock", "skip", "pressure"}))
         self.cluster.start()
         self.cluster.wait_ready(60.0)
         self.fill()
@@ -79,7 +79,7 @@ class Bench:
         if timers is self.timers:
             return
         self.timers = timers
-        self.prepare(frozenset({"clients", "clock", "pressure"} | ({"monotonic"} if timers else set())))
+        self.prepare(frozenset({"clients", "clock", "pressure"} | ({"monotonic"} if timers else {"skip"})))
         self.cluster.at_once(lambda node: node.kill())
         self.cluster.at_once(self.cluster.restart)
 
@@ -176,8 +176,8 @@ def left_on(node: Node, *, timers: bool) -> list[str]:
     left += [name for name in others if name.startswith("capsize-")]
     if node.address != "127.0.0.1":
         left += [rule for rule in node.run(["iptables", "-w", "-S"]).out.splitlines() if rule.startswith("-A CAPSIZE-")]
-    clock = node.run(["cat", f"{node.root}/run/clock"]).out.strip()
-    if not clock.endswith(" x1") or (clock != "+0.000000 x1" and not timers):  # with timers it keeps what it gained
+    clock = node.agent.read_clock(watch_s=0.3)
+    if abs(clock.rate - 1) > 0.2 or (clock.offset_s and not timers):  # with timers it keeps what it gained
         left.append(f"clock {clock}")
     if "kept" in node.run(["ls", f"{node.root}/run"]).out.split():
         left.append("a copy of the data")
@@ -201,7 +201,7 @@ def test_every_fault_of_the_backend_lands_on_local_nodes_or_is_refused_with_a_re
     backend = local.cluster.backend
     missing = FAULTS[name].needs - backend.capabilities()
     if missing:
-        assert missing <= {"clients", "clock", "monotonic"}
+        assert missing <= {"clients", "clock", "monotonic", "skip"}
         assert all(
             backend.why_not(need).startswith("local: ") and "there" not in backend.why_not(need) for need in missing
         )

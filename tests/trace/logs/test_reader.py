@@ -5,6 +5,7 @@ import pytest
 
 from capsize.cluster.agent.log_times import LogTimes
 from capsize.cluster.agent.polling import wait_until
+from capsize.history.cluster.clock_changes import Skip
 from capsize.history.columns import History
 from capsize.trace.logs.levels import Level, level_of
 from capsize.trace.logs.reader import NodeLog, RunClock, merged, open_logs
@@ -56,6 +57,14 @@ def test_a_line_without_a_timestamp_has_the_time_of_the_one_before(tmp_path):
 def test_arrival_dates_lines_unless_their_own_timestamp_is_better(tmp_path):
     log = log_of(tmp_path, "up\n23:59:55 a\n23:59:56.250 b\n00:09:00.000 c\n", [(1, 3), (5.5, 14), (9, 29), (9.5, 44)])
     assert timed(log) == [(1, "arrival"), (5.5, "arrival"), (6.25, "own"), (9.5, "arrival")]
+
+
+@pytest.mark.parametrize(("is_certain", "last"), [(True, (8, "own")), (False, (9, "arrival"))])
+def test_skips_are_taken_out_of_timestamps(tmp_path, is_certain, last):
+    clock = RunClock(30 * S, ORIGIN, START_S * S, [Skip(3 * S, 4 * S, 7.0, is_certain)])
+    text = "23:59:51.000 a\n23:59:52.000 b\n00:00:05.000 c\n"
+    log = log_of(tmp_path, text, [(1.5, 15), (4, 30), (9, 45)], clock)
+    assert timed(log) == [(1, "own"), (4, "arrival"), last]
 
 
 def test_timestamps_of_a_node_with_a_shifted_clock_are_not_believed(tmp_path):

@@ -10,6 +10,7 @@ from typing import Any
 
 from capsize.history.json_object import JsonObject
 from capsize.report.html.timeline.faults import FaultRow
+from capsize.report.rows import skip_text
 
 
 def bands(faults: Sequence[FaultRow], last_us: int) -> list[dict[str, Any]]:
@@ -46,6 +47,8 @@ def _band(group: Sequence[FaultRow], last_us: int) -> dict[str, Any]:
     name, text = first.name, " ".join([first.name, *first.targets])
     if _disturbs_messages(first):
         name, text = "network", f"network: {_disturbances([JsonObject(fault.plan) for fault in group])}"
+    elif first.facts.skips_time and first.landed:
+        text = skip_text(name, first.plan)
     elif first.state == "skipped":
         text = f"– skipped: {text if len(group) == 1 else f'{len(group)} faults'}"
     elif not first.landed:

@@ -180,6 +180,9 @@ def test_a_shift_is_seen_only_if_a_process_reads_the_clock(node):
     start(node, sys.executable, "-c", "import time\nfor _ in range(6000): time.sleep(0.01)")
     wait_until(lambda: node.agent.read_clock(watch_s=0.05).preloaded)
     assert node.agent.read_clock(watch_s=0.05).offset_s == DAY_S
+    node.agent.process.signal("SIGSTOP")
+    node.agent.clock.set(HOUR_S)
+    assert node.agent.read_clock(watch_s=0.05).preloaded
 
 
 def test_no_thread_runs_while_the_node_stands_still_even_if_it_is_resumed(node):
