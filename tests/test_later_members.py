@@ -42,7 +42,7 @@ RELEASED = {
         transfer_leadership unchecked unfair workloads
     """,
     Client: """
-        close invoke keeps_s open start_s timeout_s
+        close invoke keeps_s open reuses_program start_s timeout_s
     """,
     Fault: """
         beside_s claims does draw drawn during examples exclusive heal heal_probe heal_within_s hits hooks impairs

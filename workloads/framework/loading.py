@@ -36,6 +36,7 @@ TRIAL_REQUESTS = 200
 """How many requests of a user's workload are tried out."""
 LATER_MEMBERS: LaterMembers = {
     "answers_refusals": lambda value: value in (True, False),
+    "explain_unsent": None,
     "kept_keys": lambda value: False,
     "load_requests": None,
     "on_answer": None,

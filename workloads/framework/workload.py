@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from capsize.checker.survival.rules import QueryRule
     from capsize.cluster.node import Node
     from capsize.cluster.system import System
+    from capsize.history.columns import History
 
 LIVE_KEYS = 4
 ROLES_FROM = 3

@@ -36,7 +36,7 @@ def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStac
     nodes = [node.name for node in cluster.client_nodes]
     for node, timeout_s in client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s):
         client = plan.system.client(cluster.node(node), READY_PROCESS)
-        if not client.reuses_program:
+        if client.reuses_program is not True:  # an older client may use the name for something else
             BoundedClient(client, timeout_s).close()  # its constructor may have connected
             return
         client.timeout_s = timeout_s

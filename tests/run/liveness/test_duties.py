@@ -344,3 +344,18 @@ def test_that_a_change_must_succeed_is_inferred_unless_a_model_or_the_workload_s
 )
 def test_only_a_transaction_of_reads_is_a_read(f, value, is_read):
     assert duties_of([]).is_read(Invocation(f, 1, value)) is is_read
+
+
+@pytest.mark.parametrize(("keys", "kinds"), [(3, []), (4, ["buy"])])
+def test_a_rare_kind_is_dependable_if_several_new_keys_took_it_but_it_may_still_be_refused(keys, kinds):
+    duties = unknown_model([request for key in range(keys) for request in ok(on(BUY, key))])
+    assert duties.dependable_kinds() == duties.dependable_kinds(on_new_keys=True) == kinds
+    assert not duties.needs_new_key(Duty("buy"))
+
+
+@pytest.mark.parametrize(("between", "never_waits"), [("fail", True), ("info", False)])
+def test_a_request_with_an_unknown_outcome_may_have_released_a_lock(between, never_waits):
+    duties = unknown_model([])
+    for op, node, outcome in [(BUY, "n1", "ok"), (REFUND, "n2", between)] * 10:
+        duties.add(op, node, outcome, 1, "", not_leader=False)
+    assert (Duty("buy", key=0) in duties.owed(100, by_hand=False)) is never_waits
