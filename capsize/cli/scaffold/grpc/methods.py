@@ -26,7 +26,8 @@ ADMIN_METHOD = re.compile(
     r"|compact(ion)?|defragment|downgrade|reconfigure|(conf|config)_change|change_config(uration)?|membership)(_|$)"
     r"|^(add|remove|delete|promote|demote|list|get|join|leave)_(members?|nodes?|servers?|replicas?)$"
     r"|^members?(_|$)|^(join|leave|restore|stop|restart|kill|crash|pause|resume|isolate|partition|disconnect)$"
-    r"|^(get_)?((node|server)_)?(status|metrics|health(_check)?|ping|version|info)$|^(get_)?(node|server)_stat(e|s)$"
+    r"|^(get_)?((node|server)_)?(status|metrics|ping|version|info)$|^(get_)?(node|server)(_stat[es])?$"
+    r"|^(health|liveness|readiness|ready)(_?check)?$"
 )
 NODE_STATE = re.compile(r"^(current_)?term$|^(is_leader|role|commit_index)$")
 ADDRESS = re.compile(r"(^|_)(addr|address|url|uri|host|hostname|endpoint|port|ip|peer)(e?s)?(_|$)")
