@@ -56,9 +56,9 @@ def _generate(
     compiled = compile_services(project, services, names)
     notes, todo = compiled.notes, list[str]()
     for_clients = [method for method in compiled.methods if not is_for_peers(method)]
+    if compiled.is_complete and for_clients != compiled.methods and all(map(why_switched_off, for_clients)):
+        return None  # gRPC seems to be only for the nodes and their operators
     if not for_clients:
-        if compiled.is_complete:
-            return None
         return replace(EMPTY, notes=(*notes, "no client was written: correct that, then run this command again"))
     if for_peers := [method.name for method in compiled.methods if method not in for_clients]:
         notes.append(f"left out, because Raft's nodes call them: {', '.join(for_peers)}")

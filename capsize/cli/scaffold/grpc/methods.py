@@ -16,16 +16,17 @@ PEER_METHOD = re.compile(
     r"request_(pre_)?votes?|pre_vote|append_entr(y|ies)|install_(full_)?snapshot|timeout_now|raft_(message|msg)"
     r"|^(forward|propagate|replicate)(_|$)"
 )
-PEER_SERVICE = re.compile(r"(^|_)(peers?|transport|internal|replication|gossip)(_|$)")
+PEER_SERVICE = re.compile(r"(^|_)(peers?|transport|internal|inner|replication|gossip)(_|$)")
 RAFT_SERVICE = re.compile(r"raft|consensus|paxos")
 PEER_METHOD_OF_RAFT = re.compile(r"(^|_)(vote|heart_?beat|step|snapshot|send|messages?|msg|read_index)(_|$)")
 PEER_FIELD = re.compile(r"leader|candidate|^(prev|last)_(log|included)|^entries$|^vote|^from$|commit")
 ADMIN_SERVICE = re.compile(r"(^|_)(admin|cluster|maintenance|membership|management|debug|health|auth|control)(_|$)")
 ADMIN_METHOD = re.compile(
-    r"(^|_)(peers?|(non_?)?voters?|learners?|leader(ship)?|cluster|raft|snapshots?|backup|shutdown|bootstrap"
+    r"(^|_)(peers?|(non_?)?voters?|learners?|leader(ship)?|cluster|raft|snapshots?|backup|shut_?down|bootstrap"
     r"|compact(ion)?|defragment|downgrade|reconfigure|(conf|config)_change|change_config(uration)?|membership)(_|$)"
     r"|^(add|remove|delete|promote|demote|list|get|join|leave)_(members?|nodes?|servers?|replicas?)$"
-    r"|^members?(_|$)|^(join|leave|restore|stop|restart|kill|crash|pause|resume|isolate|partition|disconnect)$"
+    r"|^members?(_|$)|^(join|leave|restore|stop|restart|kill|crash|pause|resume|isolate|partition|disconnect|drain)"
+    r"(_(node|server|process))?$"
     r"|^(get_)?((node|server)_)?(status|metrics|ping|version|info)$|^(get_)?(node|server)(_stat[es])?$"
     r"|^(health|liveness|readiness|ready)(_?check)?$"
 )

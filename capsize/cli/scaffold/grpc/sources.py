@@ -36,6 +36,8 @@ class Source:
     """As Service.Method."""
     http_gets: set[str] = field(default_factory=set[str])
     """The methods that are annotated as HTTP GET, which declares that they change nothing."""
+    has_other_rpc: bool = False
+    """Whether it asks for C++'s generic services, as brpc does. gRPC's compiler refuses such a file."""
 
 
 def find_protos(project: Path) -> list[str]:
@@ -55,7 +57,8 @@ def _is_searched(folder: str) -> bool:
 def own_services(project: Path, names: Sequence[str]) -> list[Source]:
     """Return the files that define the project's services. Those of examples and tests count only without others."""
     sources = [read_source(project, name) for name in names if FOREIGN.isdisjoint(name.split("/"))]
-    own = [each for each in sources if each.methods and not each.package.startswith(FOREIGN_PACKAGES)]
+    services = [each for each in sources if each.methods and not each.has_other_rpc]
+    own = [each for each in services if not each.package.startswith(FOREIGN_PACKAGES)]
     return [each for each in own if SECONDARY.isdisjoint(each.name.split("/"))] or own
 
 
@@ -93,6 +96,8 @@ def read_source(project: Path, name: str) -> Source:
                 pass
             case ["rpc", method, "(", *_]:
                 source.methods.append(f"{service}.{method}")
+            case ["option", "cc_generic_services", "=", "true", ";"]:
+                source.has_other_rpc = True
             case ["option", "(", option, *rest]:
                 if option == "google.api.http" and source.methods and {"get", ".get"} & set(rest):
                     source.http_gets.add(source.methods[-1])

@@ -29,6 +29,12 @@ METHODS = {
 }
 NOT_LEADER = []
 """Parts of the errors with which a follower refuses. List one only if the server sends it before it logs anything."""
+# @IF SPEC@
+SPEC = Path(__file__).with_name("spec.py")
+QUERIES = re.findall(r"(?ms)^ +@query\b.*?^ +def (\w+)", SPEC.read_text(encoding="utf-8") if SPEC.exists() else "")
+# @ELSE@
+QUERIES = ["read"]
+# @END@
 
 
 def request_for(f, key, value):
@@ -100,17 +106,15 @@ def outcome_of_error(f, code, text, reply=None):
     # @IF SPEC@
     if (code == "OK" or code in ABOUT_THE_STATE) and not ABOUT_THE_CLUSTER.search(words):
         return {"type": "ok", "result": reply or {"error": code}}  # the application's refusal is an answer
-    has_no_effect = code in REJECTED | ABOUT_THE_STATE
     # @ELSE@
     is_absent = code == "NOT_FOUND" or re.search(r"not.?found|no.?(such.)?key|not.exist", words, re.IGNORECASE)
     if f == "read" and is_absent and code != "UNIMPLEMENTED" and not ABOUT_THE_CLUSTER.search(words):
         return {"type": "ok", "result": None}
     if f == "read" and reply and not ABOUT_THE_CLUSTER.search(words):
         text += " (if this only means that the key is absent, change reports_error in client.py)"
-    has_no_effect = code in REJECTED | ABOUT_THE_STATE or f == "read"
     # @END@
     is_like_not_leader = LIKE_NOT_LEADER.search(words) is not None
-    if has_no_effect:
+    if code in REJECTED | ABOUT_THE_STATE or f in QUERIES:
         return {"type": "fail", "error": text, "not_leader": is_like_not_leader}
     advice = " (if a follower refused, add this error to NOT_LEADER in client.py)" if is_like_not_leader else ""
     return {"type": "info", "error": text + advice}

@@ -1,5 +1,6 @@
 """The generated gRPC client reports the right outcomes, and keeps every kind of value."""
 
+import re
 import subprocess
 import sys
 from contextlib import ExitStack, closing
@@ -56,12 +57,13 @@ UNSURE = (
 
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
-    """It has both clients: keys.py and spec.py."""
+    """It has both clients, keys.py and operations.py, and a class in which `get` is a query."""
     folder = tmp_path_factory.mktemp("grpc")
     (folder / "shelf.proto").write_text(PROTO)
-    for name in ("keys", "spec"):
-        files = grpc_client(folder, folder, None, spec=name == "spec")
+    for name in ("keys", "operations"):
+        files = grpc_client(folder, folder, None, spec=name == "operations")
         (folder / f"{name}.py").write_text(files.texts["client.py"])
+    (folder / "spec.py").write_text(re.sub(r"@command(.*# a query)", r"@query\1", files.texts["spec.py"]))
     (folder / "api.binpb").write_bytes(files.generated["api.binpb"])
     return folder
 
@@ -95,7 +97,7 @@ def keys(folder, port):
 @pytest.fixture(scope="module")
 def spec(folder, port):
     with ExitStack() as stack:
-        yield connect(stack, folder, "spec", port)
+        yield connect(stack, folder, "operations", port)
 
 
 def write(client, key):
@@ -151,6 +153,11 @@ def test_for_a_class_a_refusal_about_the_state_is_an_answer(spec):
     assert {put(spec, code)[0] for code in (*REJECTED, "NOT_FOUND leader")} == {"fail"}
     assert {put(spec, code)[0] for code in (*UNSURE, "error wrong leader", "error timed out")} == {"info"}
     assert put(spec, "error sold out") == ("ok", {"key": "", "value": "", "error": "sold out"})
+
+
+def test_a_follower_may_refuse_a_marked_query_with_any_code(spec):
+    assert outcome(spec, Invocation("get", 0, {"key": "UNKNOWN node is not the leader"}))[0] == "not leader"
+    assert put(spec, "UNKNOWN node is not the leader")[0] == "info"
 
 
 def test_every_kind_of_field_comes_back_as_it_was_sent(spec):

@@ -47,7 +47,7 @@ def switched_off(files):
 def client_of(files):
     """Return the client's functions and constants, without its connection and its loop."""
     body = ast.parse(files.texts["client.py"].replace("sys.argv[1]", '""')).body[:-2]
-    names = {}
+    names = {"__file__": "/absent/client.py"}
     exec(compile(ast.Module([each for each in body if not isinstance(each, ast.Try)], []), "client", "exec"), names)
     return SimpleNamespace(**names)
 
@@ -56,6 +56,8 @@ def test_a_project_without_a_service_for_clients_gets_no_grpc_client(generate):
     assert generate({}) is None
     assert generate({"log.proto": HEAD + "message Entry {} // service Old { rpc Put(Entry) returns (Entry); }"}) is None
     assert generate({"raft.proto": HEAD + RAFT, "vendor/other/shelf.proto": HEAD + SHELF}) is None
+    assert generate({"brpc.proto": f"{HEAD}option cc_generic_services = true;{SHELF}"}) is None
+    assert generate({"raft.proto": HEAD + RAFT + "service Node { rpc Join(Id) returns (Id); } message Id {}"}) is None
 
 
 def test_another_language_gets_its_http_client_and_a_way_on(generate):
