@@ -1,7 +1,7 @@
 """Quirks: behaviour that is unusual and correct. capsize must call a run with a quirk valid.
 
 Like a mutant, a quirk is a subclass that overrides a few methods. Every module of this package is loaded, and
-`with_quirks(cls, names)` adds the quirks to a class. docs/reference/reference-raft.md shows how to write one.
+`with_quirks(cls, names)` adds the quirks to a class. README.md in this folder shows how to write one.
 """
 
 from __future__ import annotations
