@@ -14,12 +14,12 @@ from capsize.cluster.fetch.unpacking import unpack
 @pytest.fixture(params=["with Python's filter", "as on 3.11.2"])
 def python(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.param == "as on 3.11.2":
-        unfiltered = {"filter": "fully_trusted"} if hasattr(tarfile, "data_filter") else {}
+        monkeypatch.setattr(tarfile.TarFile, "extraction_filter", lambda _, member, __: member, raising=False)
         monkeypatch.delattr(tarfile, "data_filter", raising=False)
         before = tarfile.TarFile.extractall
 
         def extractall(self: tarfile.TarFile, path: str = ".", members: object = None, *, numeric_owner: bool = False):
-            return before(self, path, members, numeric_owner=numeric_owner, **unfiltered)
+            return before(self, path, members, numeric_owner=numeric_owner)
 
         monkeypatch.setattr(tarfile.TarFile, "extractall", extractall)
     elif not hasattr(tarfile, "data_filter"):
