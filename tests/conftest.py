@@ -8,6 +8,7 @@ from __future__ import annotations
 import functools
 import gc
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -42,7 +43,9 @@ hypothesis.settings.load_profile("untimed")
 collect_ignore = ["compat"]  # `make compat` runs the kits, whose own tests are data
 
 NEEDS = ("docker", "current_engine", "root", "fuse", "browser", "download")
-SLOW_S = 4.0
+FAST = "not slow and not long"
+SLOW_FILE = re.compile(r"^pytestmark = (\[[^\]]*)?pytest\.mark\.slow\b", re.MULTILINE)
+SLOW_S = 2.0
 """A test function that takes longer on a quiet machine, all its parameters together, is marked `slow`."""
 
 
@@ -129,13 +132,20 @@ def shelf(own_cache: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
 
 
 @pytest.hookimpl(optionalhook=True)
-def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
-    """Return a worker for each core, and spare ones that compute while other tests wait.
+def pytest_xdist_auto_num_workers() -> int:
+    """Return a worker for each core, and one that computes while another test waits.
 
-    Slow tests get only one spare worker: more would starve their real nodes.
+    More would starve real nodes, and each has to import all tests first.
     """
-    only_fast = "not slow" in config.getoption("markexpr")
-    return (os.cpu_count() or 1) + (2 if only_fast else 1)
+    return (os.cpu_count() or 1) + 1
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Do not let `make test` import a file whose tests are all slow."""
+    is_test_file = collection_path.match("test_*.py")
+    if is_test_file and config.getoption("markexpr") == FAST and SLOW_FILE.search(collection_path.read_text("utf-8")):
+        return True
+    return None
 
 
 @pytest.hookimpl(tryfirst=True)

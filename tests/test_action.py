@@ -52,6 +52,7 @@ def run_step(
     return done, dict(line.split("=", 1) for line in outputs.read_text().splitlines())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("run", "words"),
     [
@@ -73,6 +74,7 @@ def test_the_job_ends_with_the_verdicts_exit_code_and_a_quote_that_is_left_open_
     assert re.match(r"capsize: .*input 'run'.*quoted.*No closing quotation", done.stderr)
 
 
+@pytest.mark.slow
 def test_jobs_of_a_matrix_and_steps_of_a_job_have_artifacts_of_their_own(tmp_path: Path) -> None:
     names = [run_step(tmp_path / str(number), "run", index=number // 2)[1]["artifact"] for number in range(4)]
     assert len(set(names)) == 4
@@ -80,6 +82,7 @@ def test_jobs_of_a_matrix_and_steps_of_a_job_have_artifacts_of_their_own(tmp_pat
     assert run_step(tmp_path / "named", "run", artifact="mine")[1]["artifact"] == "mine"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("run", "store"), [("run", "store"), ("run --store 'my runs'", "my runs"), ("hunt --store=a", "a")]
 )

@@ -30,6 +30,7 @@ def without_links(tmp_path: Path) -> Path:
     return tree
 
 
+@pytest.mark.slow
 def test_a_wheel_holds_every_file_also_when_built_without_the_links(without_links: Path) -> None:
     argv = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", "dist"]
     subprocess.run(argv, cwd=without_links, check=True, capture_output=True, timeout=60)
@@ -57,6 +58,7 @@ def test_each_package_at_the_top_is_linked() -> None:
         assert (ROOT / "capsize" / link).resolve() == ROOT / link
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_nodes_start_beside_a_folder_named_capsize_which_python_takes_for_the_package(tmp_path: Path) -> None:
     (tmp_path / "capsize").mkdir()

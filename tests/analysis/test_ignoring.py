@@ -98,6 +98,7 @@ def test_a_run_that_passes_says_so_everywhere(
     assert (answer["valid"], answer["ignored"], answer["exit_code"]) == (False, ["old-reads"], 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("last", "word", "code"), [((), "IGNORED", 0), ((KNOWN, NEW), "INVALID", 1)])
 def test_a_campaign_passes_a_known_bug_and_still_sees_a_new_one(
     capfd: pytest.CaptureFixture[str],

@@ -5,9 +5,12 @@ from __future__ import annotations
 import importlib
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).resolve().parents[2]
 
 
+@pytest.mark.slow
 def test_a_series_continues_and_skips_what_cannot_be_simulated(monkeypatch, tmp_path, capsys):
     monkeypatch.syspath_prepend(ROOT / "bench")
     bench = importlib.import_module("quirks")

@@ -5,9 +5,12 @@ from __future__ import annotations
 import importlib
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).resolve().parents[2]
 
 
+@pytest.mark.slow
 def test_the_table_of_the_docs_is_that_of_the_figures(monkeypatch, capsys):
     monkeypatch.syspath_prepend(ROOT / "bench")
     monkeypatch.setattr("sys.argv", ["survey.py"])

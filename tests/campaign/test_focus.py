@@ -104,6 +104,7 @@ def test_a_workload_is_left_out_only_if_it_never_worked(tmp_path: Path) -> None:
     assert list(tried.left_out_workloads) == ["queue"]
 
 
+@pytest.mark.slow
 def test_each_trial_passes_the_plan_of_its_run_and_stops_early_if_its_workload_can(tmp_path, monkeypatch):
     plans = []
 

@@ -105,6 +105,7 @@ def run_until_first_finding(made: Hunt) -> str:
     raise AssertionError("no finding")
 
 
+@pytest.mark.slow
 def test_one_bug_with_two_effects_is_one_finding_of_as_few_faults_as_it_needs(tmp_path: Path) -> None:
     made = hunt(tmp_path / "hunt", Table())
     assert made.run(Limits(3600, runs=70)) == "all runs done"
@@ -119,6 +120,7 @@ def test_one_bug_with_two_effects_is_one_finding_of_as_few_faults_as_it_needs(tm
     assert "also showed: stale-read" in text
 
 
+@pytest.mark.slow
 def test_the_crash_of_a_real_server_does_not_hide_behind_another_finding(tmp_path: Path) -> None:
     class Crashing(Table):
         def execute(self, trial: Trial) -> TrialResult:
@@ -158,6 +160,7 @@ def test_a_hunt_says_when_its_time_will_end_during_a_run(tmp_path: Path) -> None
     assert any(line.startswith("ending") and "time limit" in line and "50 s" in line for line in lines)
 
 
+@pytest.mark.slow
 def test_a_finding_names_the_settings_that_it_needs_and_no_other(tmp_path: Path) -> None:
     class Laid(Table):
         def generate(self, seed: int) -> Trial:
@@ -209,6 +212,7 @@ def test_a_finding_has_the_name_of_the_broken_rule_and_not_its_number(tmp_path: 
     assert "I16" not in (finding.folder / "issue.md").read_text().split("```")[0]
 
 
+@pytest.mark.slow
 def test_a_rule_that_traces_and_polled_states_show_broken_is_one_finding(tmp_path: Path) -> None:
     class Polled(Rule):
         def execute(self, trial: Trial) -> TrialResult:
@@ -223,6 +227,7 @@ def test_a_rule_that_traces_and_polled_states_show_broken_is_one_finding(tmp_pat
     assert not finding.other_anomalies
 
 
+@pytest.mark.slow
 def test_the_last_screen_says_what_is_wrong_how_often_how_small_and_how_to_repeat_it(tmp_path: Path) -> None:
     made = hunt(tmp_path, Rule())
     text = as_text(made, made.run(Limits(3600, runs=40)), 9.0, "capsize hunt")
@@ -236,6 +241,7 @@ def test_the_last_screen_says_what_is_wrong_how_often_how_small_and_how_to_repea
     assert again == "  continue  capsize hunt"
 
 
+@pytest.mark.slow
 def test_a_finding_says_which_nodes_did_what_in_its_smallest_run(tmp_path: Path) -> None:
     class Refusing(Table):
         def execute(self, trial: Trial) -> TrialResult:
@@ -323,6 +329,7 @@ def test_the_terminal_the_issue_and_the_file_give_the_same_rate(tmp_path: Path) 
         assert f"in {rate} runs" in text
 
 
+@pytest.mark.slow
 def test_a_finding_of_a_hunt_is_one_that_replay_takes(tmp_path: Path) -> None:
     testbed = Stored()
     testbed.root = tmp_path
@@ -419,6 +426,7 @@ def test_a_hunt_that_was_killed_goes_on_as_if_nothing_had_happened(tmp_path: Pat
     assert [finding.best for finding in again.findings] == [finding.best for finding in whole.findings]
 
 
+@pytest.mark.slow
 def test_a_finding_that_did_not_come_to_the_disk_is_found_again(tmp_path: Path) -> None:
     hunt(tmp_path, Table()).run(Limits(3600, runs=31))
     for path in (tmp_path / FINDINGS / "lost-write").iterdir():
@@ -428,6 +436,7 @@ def test_a_finding_that_did_not_come_to_the_disk_is_found_again(tmp_path: Path) 
     assert [finding.name for finding in hunt(tmp_path, Table()).findings] == ["lost-write"]
 
 
+@pytest.mark.slow
 def test_old_runs_that_found_nothing_go_first_and_evidence_never(tmp_path: Path) -> None:
     testbed = Table()
     testbed.root = tmp_path
@@ -439,6 +448,7 @@ def test_old_runs_that_found_nothing_go_first_and_evidence_never(tmp_path: Path)
     assert {made.findings[0].first.evidence, made.findings[0].best.evidence} <= kept
 
 
+@pytest.mark.slow
 def test_the_first_run_with_a_further_anomaly_is_kept(tmp_path):
     later = []
 

@@ -74,6 +74,7 @@ def test_a_hunt_goes_on_without_a_library_that_cannot_be_built() -> None:
     assert len(lines) == 1
 
 
+@pytest.mark.slow
 def test_named_faults_hold_for_the_library_too() -> None:
     lines: list[str] = []
     made = with_library(nodes(), {"faults": ("kill", "remove-member")}, lines.append)

@@ -156,6 +156,7 @@ def test_a_system_that_keeps_its_state_in_memory_is_not_started_anew_unless_that
     assert {step.kind for seed in range(9) for step in named.generate(seed).schedule.steps} == {"kill"}
 
 
+@pytest.mark.slow
 def test_a_maelstrom_program_is_asked_only_for_the_workload_that_is_named_and_suffers_only_what_maelstrom_does(
     tmp_path: Path,
 ) -> None:

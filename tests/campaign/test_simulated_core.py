@@ -31,6 +31,7 @@ def testbed() -> SimulatedCore:
     return simulated_testbed(PROGRAM, fixed={"mistake": "no-sync"}, nodes=3, faults=["power-loss"])
 
 
+@pytest.mark.slow
 def test_a_seed_draws_the_same_trial_and_gives_the_same_result(testbed: SimulatedCore) -> None:
     trial = testbed.generate(7)
     assert trial == testbed.generate(7)
@@ -93,6 +94,7 @@ def test_a_core_that_seeds_itself_from_its_ids_repeats_alone_and_in_a_batch() ->
         close(command)
 
 
+@pytest.mark.slow
 def test_a_core_that_is_not_deterministic_is_refused() -> None:
     with pytest.raises(AdapterError, match="not deterministic, so nothing can be checked"):
         simulated_testbed(PROGRAM, fixed={"mistake": "clock"})

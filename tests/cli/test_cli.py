@@ -106,6 +106,7 @@ def test_a_missing_docker_engine_is_reported_before_anything_is_created(
     assert "--backend local" in err
 
 
+@pytest.mark.slow
 def test_an_invalid_engine_address_is_one_line(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
@@ -208,6 +209,7 @@ def test_progress_is_plain_lines_without_a_terminal(capsys: pytest.CaptureFixtur
     assert "load · 5/20 s · 51 operations (ok 50 fail 0 info 1) · leader n2 term 4 · fault kill-leader n3" in lines[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("given", [[], ["--seed", "7"]])
 def test_the_command_of_a_stored_campaign_names_its_seed(
     given: list[str], monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path

@@ -96,6 +96,7 @@ def test_stdout_is_the_answer_alone_whatever_is_printed_while_a_run_goes_on() ->
     assert {"an adapter", "its program", "its library"} <= set(done.stderr.splitlines())
 
 
+@pytest.mark.slow
 def test_a_run_that_breaks_ends_neither_the_campaign_nor_its_record(tmp_path: Path) -> None:
     asked: list[int] = []
     listener = SimpleNamespace(log=str, show=str)

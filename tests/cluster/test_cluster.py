@@ -22,7 +22,7 @@ from capsize.cluster.system import NodeStatus
 from capsize.errors import AdapterError
 from capsize.history.operation import Invocation
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 LABEL = f"test-cluster-{os.getpid()}"
 
@@ -257,7 +257,6 @@ class NeverLetsGo(Appender):
         return client
 
 
-@pytest.mark.slow
 def test_a_client_that_hangs_does_not_hold_the_wait_for_the_cluster(
     backend: LocalBackend, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -22,7 +22,7 @@ from capsize.cluster.node import Command
 from capsize.cluster.protocols.json_lines import NotKnown
 from capsize.errors import DefiniteError, NotLeader
 
-pytestmark = [pytest.mark.realtime, pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")]
+pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")]
 
 
 @pytest.fixture

@@ -50,7 +50,7 @@ joining_once = ["--join"]
 port = "raft"
 """
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 
 @pytest.fixture

@@ -58,7 +58,7 @@ port = "raft"
 status = true
 """
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 
 @pytest.fixture

@@ -68,6 +68,7 @@ log = "sound"
 """
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.skipif(sys.platform != "linux", reason="needs a second loopback address"),
     pytest.mark.realtime,
 ]
@@ -90,7 +91,6 @@ def started(path: str) -> Generator[Cluster, None, None]:
         cluster.destroy()
 
 
-@pytest.mark.slow
 def test_the_set_up_runs_after_the_start_and_again_only_if_all_nodes_are_empty(tmp_path: Path) -> None:
     with started(description(tmp_path)) as cluster:
         first, second = cluster.nodes
@@ -138,7 +138,6 @@ def test_links_are_cut_although_the_proxy_has_the_port_of_the_server(tmp_path: P
         socket.create_connection(first.reach("raft")).close()
 
 
-@pytest.mark.slow
 def test_an_alarm_of_a_toml_file_makes_the_run_invalid_also_when_it_is_checked_without_the_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -7,6 +7,8 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.invariants import INVARIANTS
 from capsize.checker.liveness import stall
@@ -61,6 +63,7 @@ def reported_names(module: ast.Module) -> Iterator[str]:
                 yield from values_of(name, module)
 
 
+@pytest.mark.slow
 def test_every_name_that_a_checker_can_report_has_a_row() -> None:
     modules = parse("checker", "workloads", "capsize/simulator", "capsize/analysis")
     names = {name for module in modules for name in reported_names(module)}

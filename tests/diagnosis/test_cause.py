@@ -42,6 +42,7 @@ def checked(words: str, *more: dict[str, Any], model: str = "cas-register") -> V
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("model", "words", "expected"),
     [

@@ -57,6 +57,7 @@ def test_a_right_adapter_is_healthy() -> None:
     assert any(re.match(r"refused   (.*, )?pause-disk[,:]", line) for line in examination.coverage.lines())
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_the_start_alone_can_be_examined() -> None:
     results = examined(ReferenceRaft, "start").results
@@ -251,6 +252,7 @@ def test_stalls_that_chance_can_explain_are_measured_again(
     assert [result.verdict for result in leadership._compare_stalls(cluster, "k")] == [verdict]
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_requests_that_an_election_spoils_are_no_mistake_of_the_adapter() -> None:
     asked = itertools.count()
@@ -268,6 +270,7 @@ def test_requests_that_an_election_spoils_are_no_mistake_of_the_adapter() -> Non
     assert bad(found) == {}
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 @pytest.mark.parametrize("creates", [True, False])
 def test_a_cas_that_cannot_create_a_key_gets_a_note(creates: bool) -> None:

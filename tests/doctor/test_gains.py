@@ -60,6 +60,7 @@ def plain(label: str) -> LocalBackend:
     return LocalBackend(label, disk="plain")
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_after_a_check_that_loses_the_cluster_the_others_are_skipped() -> None:
     results = examine(lambda: guard(StartsOnce()), plain, nodes=1, only=("wipe", "logs")).results
@@ -67,6 +68,7 @@ def test_after_a_check_that_loses_the_cluster_the_others_are_skipped() -> None:
     assert "`setup`" in results[1].message
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_the_logs_are_kept_if_a_signal_ends_a_check(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(cluster: object) -> Iterator[CheckResult]:
@@ -96,6 +98,7 @@ def test_clock_faults_are_refused_for_a_go_program_behind_a_script(tmp_path: Pat
     assert any(line.startswith("refused") and "clock-jump" in line for line in coverage.lines())
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_an_election_log_without_elections_is_a_note() -> None:
     class NotEtcd(ReferenceRaft):

@@ -208,6 +208,7 @@ def test_a_file_without_the_header_is_refused(tmp_path: Path, head: bytes) -> No
         load_history(path)
 
 
+@pytest.mark.slow
 def test_many_blocks_give_what_one_gives(tmp_path: Path) -> None:
     events: list[dict[str, Any]] = []
     for number in range(12_000):
@@ -239,6 +240,7 @@ def test_true_is_told_from_a_one_that_stands_only_in_transactions() -> None:
     assert table.mixes_truth
 
 
+@pytest.mark.slow
 def test_the_joined_logs_of_several_clients_are_sorted_by_their_times(tmp_path: Path) -> None:
     draw = random.Random(3)
     for _ in range(100):

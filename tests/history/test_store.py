@@ -89,6 +89,7 @@ def test_a_json_file_that_is_none_is_told(tmp_path: Path, text: str, told: str) 
         read_json(tmp_path / "run.json")
 
 
+@pytest.mark.slow
 def test_a_history_that_meets_a_full_disk_ends_with_a_whole_line(tmp_path: Path) -> None:
     """A limit on the size of files stands in for the full disk: the last write takes only the beginning of a line."""
     path = tmp_path / "history.jsonl"

@@ -82,6 +82,7 @@ STEPS = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(STEPS)
 def test_the_hash_depends_on_the_contents_only_not_on_how_they_came(steps):
     """The incremental hash equals that of a machine which loaded the same contents from a snapshot."""

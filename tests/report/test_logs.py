@@ -40,6 +40,7 @@ def with_logs(folder, lines_per_s=20):
     return focus, other
 
 
+@pytest.mark.slow
 def test_the_issue_of_a_wrong_answer_quotes_only_panics(build, tmp_path):
     folder = build(tmp_path, "invalid", pace_s=0.3)
     _, other = with_logs(folder)

@@ -70,6 +70,7 @@ def test_the_schema_is_one() -> None:
     Draft202012Validator.check_schema(SCHEMA)
 
 
+@pytest.mark.slow
 def test_hunt_and_bisect_print_what_the_schema_says(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -155,6 +156,7 @@ def test_the_run_of_every_workload_is_kept_as_the_schema_says(
     held(json.loads((folder / "verdict.json").read_text()), "verdict")
 
 
+@pytest.mark.slow
 def test_a_finding_of_the_simulator_is_kept_as_the_schema_says(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:  # fmt: skip
@@ -209,6 +211,7 @@ def test_a_campaign_prints_and_keeps_what_the_schema_says_also_of_what_could_not
     assert "could not run" in summary.read_text()
 
 
+@pytest.mark.slow
 def test_the_doctor_prints_what_the_schema_says(capsys: pytest.CaptureFixture[str]) -> None:
     invoke(["doctor", "raft", "--backend", "local", "--nodes", "1", "--only", "answers", "--json", "--quiet"])
     told = printed(capsys)

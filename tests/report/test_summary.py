@@ -143,6 +143,7 @@ def foreign_verdicts(draw: st.DrawFn) -> Verdict:
     return invalid(anomaly, LOST, diagnosis=(line("advice", text), line("cause", text, {"brief": text})))
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(foreign_verdicts(), FOREIGN)
 def test_any_failure_fits_the_screen_and_sends_no_code_to_the_terminal(verdict: Verdict, text: str) -> None:

@@ -33,6 +33,7 @@ from capsize.run.ending import Ending
 from .test_runner import execute
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(runner, "ENDING_S", 240.0)

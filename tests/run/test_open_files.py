@@ -61,6 +61,7 @@ def test_a_run_closes_its_files_without_the_garbage_collector(backend, relay, tm
     assert second <= first
 
 
+@pytest.mark.slow
 def test_later_runs_free_the_garbage_of_an_adapter(tmp_path):
     class Adapter:
         def __init__(self):

@@ -23,6 +23,7 @@ def test_another_workload_is_refused_before_the_run(fault: str) -> None:
         plan_run(RunConfig(seed=1, system="raft", workload="lock", faults=(fault,)))
 
 
+@pytest.mark.slow
 def test_a_hunt_leaves_rollbacks_out_of_the_trials_of_such_a_workload(tmp_path: Path) -> None:
     testbed = RealNodes(
         RunConfig(seed=1, system="raft", faults=("restore", "kill")), {"workload": ("lock", "kv")}, tmp_path

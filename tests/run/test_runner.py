@@ -38,7 +38,7 @@ from capsize.run.plan.planner import (
 from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.runner import Finished, OnFinished, run
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 ADAPTER = "fake_cluster:FakeSystem"
 FAULTS = ("kill-leader", "partition", "pause-disk")
@@ -229,7 +229,6 @@ def test_a_fault_that_never_lands_makes_the_verdict_unknown(tmp_path: Path) -> N
     assert any("partition" in reason for reason in finished.verdict.axes[Axis.COVERAGE].because)
 
 
-@pytest.mark.slow
 def test_a_host_that_vanishes_half_way_is_a_harness_finding_and_never_valid(tmp_path: Path) -> None:
     world = World()
     listener = ActsOnce(1.2, lambda: world.gone.add("n5"))
@@ -240,7 +239,6 @@ def test_a_host_that_vanishes_half_way_is_a_harness_finding_and_never_valid(tmp_
     assert not any(world.drops[name] for name in world.names if name != "n5")
 
 
-@pytest.mark.slow
 def test_a_process_that_ends_by_itself_is_noticed_during_the_load_and_started_again(tmp_path: Path) -> None:
     world = World()
     world.code = 70
@@ -256,7 +254,6 @@ def test_a_process_that_ends_by_itself_is_noticed_during_the_load_and_started_ag
     assert world.orders.count("start n4") == 2
 
 
-@pytest.mark.slow
 def test_a_run_does_not_wait_for_a_node_that_crashes_at_every_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -277,7 +274,6 @@ def test_a_run_does_not_wait_for_a_node_that_crashes_at_every_start(
     assert "not read on n4" in missing
 
 
-@pytest.mark.slow
 def test_a_run_does_not_wait_for_a_cluster_that_has_crashed_for_good(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -295,7 +291,6 @@ def test_a_run_does_not_wait_for_a_cluster_that_has_crashed_for_good(
     assert "--recovery-timeout" not in " ".join(finished.verdict.axes[Axis.LIVENESS].because)
 
 
-@pytest.mark.slow
 @pytest.mark.long
 def test_a_system_in_which_only_the_leader_answers_can_be_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -309,7 +304,6 @@ def test_a_system_in_which_only_the_leader_answers_can_be_valid(
     assert reads["answered"] * 4 == reads["refused"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("phase", ["load", pytest.param("final reads", marks=pytest.mark.long)])
 def test_nodes_that_are_taken_away_are_the_tools_trouble(
     tmp_path: Path, phase: str, monkeypatch: pytest.MonkeyPatch
@@ -367,7 +361,6 @@ def test_a_place_that_cannot_pause_disks_refuses_before_anything_starts(tmp_path
     assert not world.orders
 
 
-@pytest.mark.slow
 def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid(tmp_path: Path) -> None:
     heard: list[str] = []
     with load_lasts_until(lambda session: not session.nemesis.without_turn):
@@ -383,7 +376,6 @@ def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid
     assert (finished.folder / "schedule.json").read_text() == again
 
 
-@pytest.mark.slow
 def test_a_run_generates_and_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     generate, write = Mock(wraps=planner.generate_schedule), Mock(wraps=store.write_text)
     monkeypatch.setattr(planner, "generate_schedule", generate)
@@ -427,7 +419,6 @@ def test_no_faults_is_a_run_too(tmp_path: Path) -> None:
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
 
 
-@pytest.mark.slow
 def test_an_operation_that_hangs_is_given_up_and_its_process_never_acts_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

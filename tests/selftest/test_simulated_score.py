@@ -163,6 +163,7 @@ def test_without_linearizability_lost_writes_are_not_found(monkeypatch: pytest.M
     assert not score_mutant("reply.index_only", [], ["isolated_leader_returns"]).found
 
 
+@pytest.mark.slow
 def test_without_health_a_server_that_stops_itself_is_not_found(monkeypatch: pytest.MonkeyPatch) -> None:
     def satisfied(*_: Any, **__: Any) -> Verdict:
         return Verdict("health", {Axis.LIVENESS: Finding(True), Axis.COVERAGE: Finding(True)})
@@ -200,6 +201,7 @@ def test_the_track_record_is_the_page_of_its_data() -> None:
     assert (root / "docs" / "track-record.md").read_text(encoding="utf-8") == made, "run python tools/track_record.py"
 
 
+@pytest.mark.slow
 def test_the_command_prints_the_score(capsys: pytest.CaptureFixture[str]) -> None:
     code = invoke(["mutants", "--only", "commit.old_term", "--runs", "0", "--scenario", "figure_8"])
     out = capsys.readouterr().out
@@ -208,6 +210,7 @@ def test_the_command_prints_the_score(capsys: pytest.CaptureFixture[str]) -> Non
     assert "1 of 1 mutants caught" in out
 
 
+@pytest.mark.slow
 def test_a_missed_bug_is_exit_code_1(capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["mutants", "--only", "commit.old_term", "--runs", "0", "--scenario", "first_election"]) == 1
     assert "MISSED commit.old_term" in capsys.readouterr().out

@@ -33,6 +33,7 @@ def starts(mistakes: list[str]) -> list[Start]:
     return [start(seed, mistake) for seed, mistake in enumerate(mistakes)]
 
 
+@pytest.mark.slow
 def test_a_program_that_dies_ends_only_the_run_that_killed_it() -> None:
     side = SideBySide(partial(Driver, PROGRAM))
     runs = {run.seed: check_simulation(run) for run in side.execute(starts(["", "exit", ""]))}

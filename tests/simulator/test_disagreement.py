@@ -59,6 +59,7 @@ def test_the_verdict_says_how_a_mistake_let_nodes_apply_different_entries(mistak
     pytest.fail("no run has this reason")
 
 
+@pytest.mark.slow
 def test_a_core_without_a_mistake_needs_no_reason() -> None:
     verdicts = [check_simulation(run) for run in runs("", range(4, 7))]
     assert [(verdict.valid, verdict.anomalies) for verdict in verdicts] == 3 * [(True, ())]

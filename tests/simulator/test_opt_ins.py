@@ -133,6 +133,7 @@ def test_a_removed_node_returns_with_a_new_address() -> None:
     assert sorted(offsets) == [[64], [64], [64, 128]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("counts_voters", "damaged"), [(True, {1}), (False, {1, 2})])
 def test_bits_flip_only_on_a_minority_of_the_voters(counts_voters: bool, damaged: set[int]) -> None:
     flips = Schedule((step("bit-flip", "n1", 1.5, 0.1), step("bit-flip", "n2", 1.7, 0.1)), 1)

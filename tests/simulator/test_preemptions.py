@@ -69,6 +69,7 @@ def test_a_site_that_waits_for_a_paused_node_is_disarmed_after_it_is_armed(testb
     assert not core.held
 
 
+@pytest.mark.slow
 def test_shrinking_keeps_the_preemption_that_is_needed_and_the_diagnosis_names_it(testbed: SimulatedCore) -> None:
     needless = [preempt(0.1, HARMLESS), preempt(0.15, 5000), preempt(0.3, HARMLESS)]
     assert testbed.execute(trial_with(*needless)).valid is True

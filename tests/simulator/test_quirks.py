@@ -44,6 +44,7 @@ def test_a_slow_quirk_gets_a_longer_run_with_as_many_faults():
     assert [step.fault for step in slow.schedule.steps] == [step.fault for step in usual.schedule.steps]
 
 
+@pytest.mark.slow
 def test_the_repeat_command_names_the_quirk_that_was_drawn(capsys):
     trials = map(simulated_testbed("raft", operations=1).generate, SEEDS)
     trial = next(trial for trial in trials if quirk_of(trial))

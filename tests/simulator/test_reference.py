@@ -46,6 +46,7 @@ def most_arrivals(run: Run) -> int:
     return max(Counter((fact.node, fact.msg["id"]) for fact in run.facts if fact.ev == "recv").values())
 
 
+@pytest.mark.slow
 def test_it_survives_faults_and_all_of_rafts_invariants_are_checked() -> None:
     words = ["kill", "power-loss", "pause-process", "pause-disk", "fail-fsync", "time-rate", "transfer-leader"]
     steps = [
@@ -65,6 +66,7 @@ def test_the_same_events_give_the_same_answers() -> None:
     assert execute_twice(ReferenceRaft, [start(faults), start([], seed=2)]) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "rule"), [("vote.no_persist", "I13"), ("disk.ack_before_fsync", "I14"), ("sm.random", "I17")]
 )
@@ -107,6 +109,7 @@ def test_files_that_were_not_synced_are_missed_after_a_power_failure(mutant: str
     assert execute(steps, mutant, options=options)[1].valid is False
 
 
+@pytest.mark.slow
 def test_a_node_with_damaged_files_refuses_to_start_until_they_are_repaired() -> None:
     steps = [{"at_s": 1.0, "duration_s": 0.5, "fault": {"fault": "bit-flip", "target": "leader"}}]
     run, verdict = execute(steps)
@@ -117,6 +120,7 @@ def test_a_node_with_damaged_files_refuses_to_start_until_they_are_repaired() ->
     assert verdict.valid is False
 
 
+@pytest.mark.slow
 def test_an_unfinished_write_at_the_end_of_the_log_does_no_harm() -> None:
     torn = {"fault": "torn-tail", "target": "n2"}
     steps = [{"at_s": 0.8 + 0.4 * n, "duration_s": 0.1, "fault": torn} for n in range(3)]
@@ -127,6 +131,7 @@ def test_an_unfinished_write_at_the_end_of_the_log_does_no_harm() -> None:
     assert verdict.valid is False
 
 
+@pytest.mark.slow
 def test_nodes_that_are_no_members_at_first_join() -> None:
     run, verdict = execute([], voters=1)
     assert verdict.valid is True, verdict.axes
@@ -144,6 +149,7 @@ def test_old_messages_are_repeated_to_a_node_with_a_new_role() -> None:
     assert most_arrivals(execute(steps, disturbed=recorded)[0]) > 1, "a list of messages repeats them, too"
 
 
+@pytest.mark.slow
 def test_values_that_careless_code_confuses_are_kept_apart() -> None:
     run, verdict = execute([], load=Load(10, 200.0, few=True))
     assert verdict.valid is True, verdict.axes
@@ -158,6 +164,7 @@ def test_a_wrong_setting_is_refused() -> None:
         execute([], "vote.twic")
 
 
+@pytest.mark.slow
 def test_both_leaders_are_read_after_an_election(monkeypatch: pytest.MonkeyPatch) -> None:
     steps = [{"at_s": 0.7, "duration_s": 1.0, "fault": LEADER_CUT}]
     ended, end = [], Clients.end

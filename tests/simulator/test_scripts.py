@@ -44,6 +44,7 @@ def test_a_sound_raft_passes_each_script_and_answers_its_clients(name: str) -> N
         assert result.script == f"{name}, without a fault"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mutant", "script", "finds"),
     [
@@ -94,6 +95,7 @@ def test_a_hanging_disk_completes_its_syncs_when_it_is_mended_unless_the_node_wa
     assert reads == [1, None]
 
 
+@pytest.mark.slow
 def test_the_node_of_lead_is_the_only_one_that_is_elected_whenever_the_timers_of_others_are_due() -> None:
     testbed = core(pre_vote="true", protect_leader="true")
     for ms in range(300, 600, 13):
@@ -174,6 +176,7 @@ def test_a_late_vote_counts_only_if_a_single_fault_delays_it() -> None:
     assert "late" in first.script
 
 
+@pytest.mark.slow
 def test_the_same_trial_repeats_a_run_also_when_it_was_read_from_a_file() -> None:
     testbed = core("commit.old_term")
     every = list(islice(trials_of(testbed, own_scripts()["figure-8"]), 0, 24, 3))
@@ -184,6 +187,7 @@ def test_the_same_trial_repeats_a_run_also_when_it_was_read_from_a_file() -> Non
     ]
 
 
+@pytest.mark.slow
 def test_the_promising_runs_begin_with_each_script_as_it_is() -> None:
     every, plain = list(promising(core())), 2 * len(own_scripts())
     assert {trial.options["script"] for trial in every[: plain // 2]} == set(own_scripts())
@@ -222,6 +226,7 @@ def test_a_script_can_be_a_file_as_editors_save_it(tmp_path: Path) -> None:
         load_scripts("figure8")
 
 
+@pytest.mark.slow
 def test_a_report_shows_the_fault_and_the_messages_of_candidates(tmp_path: Path) -> None:
     testbed = core("vote.prevote_counts")
     trial = next(trials_of(testbed, own_scripts()["split-votes"]))

@@ -276,6 +276,7 @@ def test_nothing_to_test(capsize): ...
         assert len(lines) == 1, lines
 
 
+@pytest.mark.slow
 def test_hosts_and_ini_settings_are_read_and_mistakes_in_them_are_told(repository: pytest.Pytester) -> None:
     repository.makepyfile("def test_it(capsize): ...")
     repository.makeini("[pytest]\ncapsize_system = pebble_system:PebbleSystem\ncapsize_backend = ssh\n")

@@ -96,6 +96,7 @@ def test_no_value_is_ever_written_twice(word: str) -> None:
     assert len(values) == len(set(values)) > 500
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("word", SINGLE)
 def test_every_key_sees_its_share_of_operations_and_several_live_at_once(word: str) -> None:
     # Threads in step, as an undisturbed run has them.

@@ -86,6 +86,7 @@ def test_a_generated_run_keeps_its_verdict(mutant: str, tmp_path: Path) -> None:
     assert expect_same_as_in_the_hunt(testbed, trial, tmp_path).valid is (mutant == "clean")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", ["", "vote.twice"])
 def test_a_scripted_run_keeps_its_verdict(mutant: str, tmp_path: Path) -> None:
     testbed = simulated_testbed("raft", fixed={"mutant": mutant})
@@ -110,6 +111,7 @@ def test_readers_of_version_1_refuse_a_simulated_run(violation: Path) -> None:
     assert json.loads((violation / "run.json").read_text())["version"] == 2
 
 
+@pytest.mark.slow
 def test_replay_repeats_a_simulated_run_with_its_driver(violation: Path, tmp_path: Path, capsys) -> None:
     assert invoke(["replay", str(violation), "--store", str(tmp_path)]) == 1
     assert "violation-own-rule reproduced" in capsys.readouterr().out

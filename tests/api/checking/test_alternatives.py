@@ -365,6 +365,7 @@ def test_no_step_gives_the_wrong_verdict(
     assert code == int(bad), output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "question", "answer"),
     [

@@ -85,6 +85,7 @@ def test_other_answers_of_appends_are_no_anomaly(items: list, answers: list, opt
     assert invoke(["check", str(tmp_path / "log"), *options]) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_concurrent_appends_are_valid_until_two_of_them_take_the_same_place(seed: int, tmp_path: Path) -> None:
     rng = random.Random(seed)

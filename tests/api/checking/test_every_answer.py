@@ -421,6 +421,7 @@ def test_a_log_gets_its_verdict(name: str, tmp_path: Path, capsys: Capture) -> N
             assert code in (int(bad), 255) or (code == 0 and "not checked" in output), output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "first", "other"),
     [

@@ -42,6 +42,7 @@ def write(files: dict[str, str]) -> None:
         path.write_bytes(gzip.compress(text.encode()) if name.endswith(".gz") else text.encode())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", PACKERS)
 def test_a_compressed_file_is_read_like_a_plain_one(ending: str, capsys: Capture) -> None:
     pack, path = PACKERS[ending], Path(f"log.csv.{ending}")
@@ -123,6 +124,7 @@ def two_clients(
     write({name: form(client, steps) for name, client, steps in zip(names, clients, own, strict=True)})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("names", "form", "clients"),
     [

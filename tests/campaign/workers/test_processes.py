@@ -69,6 +69,7 @@ def test_a_worker_ends_its_task_if_the_command_is_killed(tmp_path: Path) -> None
     assert wait_until(lambda: file.read_text() == "SIGTERM", 60.0)
 
 
+@pytest.mark.slow
 def test_simulations_under_way_end_with_the_command() -> None:
     with open_workers("2") as workers:
         results = in_groups(Endless(), range(8), workers, 2)

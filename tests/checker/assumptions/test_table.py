@@ -28,6 +28,7 @@ def attempt(model_name: str, words: str, **budget: int) -> Attempt:
     return try_assumptions(history, model, verdict, **budget)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("model", "words", "assumption", "rows"),
     [

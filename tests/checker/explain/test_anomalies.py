@@ -474,6 +474,7 @@ def test_what_is_said_in_registers_allows_all_that_the_model_allows(name: str) -
     assert compared > (100 if name not in ("queue", "at-least-once-queue", "list", "mutex", "fenced-lock") else -1)
 
 
+@pytest.mark.slow
 def test_a_window_forgets_what_came_before_it_and_is_small_however_long_the_history() -> None:
     operations: list[Operation] = []
     for number in range(3_000):
@@ -527,6 +528,7 @@ def test_a_queue_that_was_never_empty_is_told_without_what_came_and_went() -> No
     assert any("left out: in every order" in line for line in told.because), told.because
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pending", [0, 0.1])
 def test_a_legal_queue_stays_legal_without_what_is_said_to_belong_to_one_another(pending: float) -> None:
     tried = 0

@@ -102,6 +102,7 @@ def with_old_reads(name: str, dice: random.Random, count: int, *, evidence: bool
     return operations
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["cas-register", "kv", "set", "list", "counter", "register"])
 def test_a_read_is_called_wrong_only_if_it_is_wrong_in_every_explanation(name: str) -> None:
     model, accused = MODELS[name](), 0
@@ -120,6 +121,7 @@ def test_a_read_is_called_wrong_only_if_it_is_wrong_in_every_explanation(name: s
     assert accused > 5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["cas-register", "kv", "register"])
 def test_places_in_the_log_never_accuse_a_read_of_the_current_value(name: str) -> None:
     model, accused = MODELS[name](), 0

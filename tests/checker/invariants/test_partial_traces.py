@@ -33,6 +33,7 @@ def test_what_a_trace_does_not_say_accuses_nobody(seed: int) -> None:
         assert verdict.anomalies == (), left_out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow)])
 def test_a_configuration_may_count_when_it_is_applied(seed: int) -> None:
     faults = [Kill("leader"), Partition("one", "isolate"), RemoveMember("one"), RemoveMember("leader")] * 2
@@ -41,6 +42,7 @@ def test_a_configuration_may_count_when_it_is_applied(seed: int) -> None:
         assert followed([bug], Schedule(steps, seed)).verdict.anomalies == ()
 
 
+@pytest.mark.slow
 def test_a_rule_says_on_which_node_it_was_not_judged_and_why() -> None:
     events = followed([], Schedule((), 1), nodes=3).recorded
     traces = {name: [event for event in events if event.node == name] for name in ("n1", "n2", "n3")}

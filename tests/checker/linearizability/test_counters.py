@@ -129,6 +129,7 @@ def test_a_history_that_is_too_hard_is_unknown() -> None:
     assert isinstance(judged(history, budget=Budget(steps=300)), Exhausted)
 
 
+@pytest.mark.slow
 def test_a_lost_increment_is_explained_in_spite_of_timeouts() -> None:
     history = with_timeouts(100, 99)
     verdict = check_linearizable(history, Counter())

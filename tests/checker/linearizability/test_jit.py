@@ -72,6 +72,7 @@ def test_a_loop_is_compiled_where_the_disk_of_the_cache_is_full(tmp_path: Path) 
     assert done.stdout == "4 12 True True\n", done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("error", ["ImportError('Numba needs NumPy 2.3 or less')", "SystemError('initialization')"])
 def test_plain_python_does_the_work_and_says_why_where_numba_cannot_be_imported(tmp_path: Path, error: str) -> None:
     (tmp_path / "numba.py").write_text(f"raise {error}")
@@ -100,6 +101,7 @@ def test_plain_python_does_the_work_with_a_note_if_numba_has_changed(tmp_path: P
     assert done.stderr.count("checking runs in plain Python") == 1
 
 
+@pytest.mark.slow
 def test_plain_python_does_the_work_where_numba_is_switched_off(tmp_path: Path) -> None:
     done = run_loops(tmp_path, NUMBA_DISABLE_JIT="1")
 

@@ -54,6 +54,7 @@ def test_one_stale_read_is_all_that_is_wrong_with_ten_thousand_transactions() ->
     assert (anomaly.name, len(anomaly.operations), anomaly.key) == ("stale-read", 2, 7)
 
 
+@pytest.mark.slow
 def test_an_order_is_found_for_writes_that_nobody_read_first() -> None:
     """Blind writes, and nothing told of time: the order of versions follows from who read what, or is looked for."""
     rng, held, count = random.Random(1), dict[int, int](), 300
@@ -76,6 +77,7 @@ def test_an_order_is_found_for_writes_that_nobody_read_first() -> None:
     assert check_transactions(history).figures["levels"]["serializable"] is False
 
 
+@pytest.mark.slow
 def test_a_ring_of_a_thousand_writes_closed_by_one_read_is_found_among_many_milder_cycles() -> None:
     """Elle's test of a cycle that its search cannot show."""
     ring, skews = 1000, 2000

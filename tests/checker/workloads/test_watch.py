@@ -201,6 +201,7 @@ def read_by_somebody(rng: random.Random, given: Sequence[Operation]) -> Operatio
     return Operation(99, "read", key, None, at, at + 1, "ok", rng.choice((value, value, None)), meta=meta)
 
 
+@pytest.mark.slow
 def test_a_read_at_a_revision_is_accused_only_of_what_no_log_explains() -> None:
     accused = impossible = 0
     for seed in range(600):
@@ -216,6 +217,7 @@ def test_a_read_at_a_revision_is_accused_only_of_what_no_log_explains() -> None:
     assert 0.9 * impossible <= accused > 100  # a write without an answer may have been impossible for other reasons
 
 
+@pytest.mark.slow
 def test_exactly_what_no_log_explains_is_accused() -> None:
     wrong = 0
     for seed in range(500):

@@ -302,6 +302,7 @@ def test_a_thousand_operations_are_judged_in_a_fresh_process_without_waiting_for
     assert "COMPILER []" in done.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "code"), [(GOOD, 0), (GOOD + BAD, 1)])
 def test_a_small_history_is_judged_without_numba_and_click(tmp_path: Path, text: str, code: int) -> None:
     (tmp_path / "small.edn").write_text(text)

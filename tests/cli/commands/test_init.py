@@ -113,6 +113,7 @@ def test_git_adds_neither_programs_nor_runs(folder: Path) -> None:
     assert sorted(listed.splitlines()) == sorted(wanted)
 
 
+@pytest.mark.slow
 def test_another_pytest_says_that_it_has_no_capsize(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["init"]) == 0
     assert re.search(r"pytest capsize-tests$", capsys.readouterr().out.strip())

@@ -27,6 +27,7 @@ SEEDS = range(1, 21)
 SMALL = ["simulate", "--seed", "3", "--nodes", "3", "--operations", "60"]
 
 
+@pytest.mark.slow
 def test_it_prints_the_sums_and_saves_a_schedule_that_it_can_follow(
     capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
@@ -40,6 +41,7 @@ def test_it_prints_the_sums_and_saves_a_schedule_that_it_can_follow(
     assert 60 < answer["operations"] < 100, "the load, and what is sent after all faults were healed"
 
 
+@pytest.mark.slow
 def test_a_planted_bug_is_printed_with_the_command_that_repeats_it(capsys: pytest.CaptureFixture[str]) -> None:
     for seed in SEEDS:
         command = f"simulate --seed {seed} --nodes 3 --operations 60 --mutant quorum.minority"
@@ -54,6 +56,7 @@ def test_a_planted_bug_is_printed_with_the_command_that_repeats_it(capsys: pytes
     assert last == f"  repeat  capsize {command} --report report.html"
 
 
+@pytest.mark.slow
 def test_a_stale_read_is_printed_with_its_own_reason_and_the_broken_rule(capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["simulate", "--trial", str(OWN / "quorum.minority--stale-read.json")]) == 1
     first, second, *rest = capsys.readouterr().out.splitlines()
@@ -146,6 +149,7 @@ def test_a_usage_error_is_explained_in_one_line(
     assert problem in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_trial_of_the_earlier_simulator_is_repeated_without_the_faults_that_are_gone(
     capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
@@ -191,6 +195,7 @@ def test_a_rule_that_the_core_reports_is_a_finding_that_can_be_ignored(capsys: p
     assert [invoke([*command, "--ignore", name]) for name in ("violation-too-much", "violation")] == [0, 0]
 
 
+@pytest.mark.slow
 def test_the_summary_counts_the_runs_of_each_check_and_says_what_the_driver_lacks(capsys) -> None:
     core = shlex.join([sys.executable, str(Path(__file__).parents[2] / "fakes" / "primary_core.py")])
     command = [*SMALL, "--core", core, "--opt", "mistake=", "--faults", "none", "--runs", "2"]

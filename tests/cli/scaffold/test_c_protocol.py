@@ -55,6 +55,7 @@ def test_a_node_writes_several_keys_leaves_facts_out_and_ends_without_the_others
     assert echoed["do"] == [["send", 4, "0fa0", "Echo"], ["send", 5, "", "Echo"]]
 
 
+@pytest.mark.slow
 def test_a_build_with_address_sanitizer_shows_the_stack(tmp_path: Path) -> None:
     with built(tmp_path, "-g", "-fsanitize=address") as core, pytest.raises(CoreDied) as died:
         core.exchange([(1, 0, "boot", BOOT), (1, 1, "message", 3, "00")])

@@ -28,7 +28,7 @@ from capsize.cluster.agent.process_table import stat_of
 from capsize.cluster.agent.protocol import begin, from_line
 from capsize.errors import BackendError
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 
 @pytest.fixture

@@ -5,11 +5,14 @@ from __future__ import annotations
 import queue
 import threading
 
+import pytest
+
 from capsize.cluster.agent import spare_threads
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.spare_threads import run_in_thread
 
 
+@pytest.mark.slow
 def test_threads_are_used_again_and_end_when_idle() -> None:
     hanging, threads = threading.Event(), queue.SimpleQueue[threading.Thread]()
     run_in_thread("hangs", hanging.wait)

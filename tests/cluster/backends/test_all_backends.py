@@ -19,7 +19,7 @@ from capsize.cluster.link_quality import Arrivals, LinkQuality
 from capsize.cluster.node import Command, Node
 from capsize.errors import BackendError, Refused
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 LONG = pytest.mark.long
 WAIT_S = 60.0
 """Only against a hang."""
@@ -84,7 +84,6 @@ def answers(node: Node) -> str:
 
 # -- processes ---------------------------------------------------------------------------------------------------
 @on_any_disk
-@pytest.mark.slow
 def test_a_killed_process_is_gone_and_comes_back_with_its_data(cluster: Cluster) -> None:
     node = cluster.nodes[0]
     ask(node.reach("peer"), "append kept")
@@ -184,7 +183,6 @@ def test_what_is_sent_over_a_severed_link_never_arrives(cluster: Cluster) -> Non
 
 
 @on_any_disk
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("shape", "shows"),
     [

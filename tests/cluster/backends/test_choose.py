@@ -154,6 +154,7 @@ def test_an_unknown_value_of_the_relays_variable_is_refused(engine: Engine, monk
         choose_backend("auto", "t")
 
 
+@pytest.mark.slow
 def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by_name(engine: Engine) -> None:
     asked = RunConfig(seed=1, nodes=1, system="raft", faults=(), disk="plain")
     place = create_cluster(plan_run(asked), "test-instead")
@@ -175,6 +176,7 @@ def test_a_pull_that_fails_during_its_download_keeps_its_reason(
     assert "(no space left on device)" in where([RunConfig(seed=1, nodes=1, faults=(), disk="plain")])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mirror", "pulls", "reason"), [("", 1, "no such host"), ("off", 0, "CAPSIZE_MIRROR is off")])
 def test_without_a_registry_the_backend_is_decided_once_in_one_short_line(
     engine: Engine, monkeypatch: pytest.MonkeyPatch, mirror: str, pulls: int, reason: str

@@ -33,7 +33,7 @@ from capsize.errors import BackendError
 
 from .test_run_manifest import as_user
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 HERE = Path(__file__).parent
 
@@ -76,7 +76,6 @@ def leave(kind: str, label: str, *more: str) -> None:
     assert done.returncode == -signal.SIGKILL
 
 
-@pytest.mark.slow
 @pytest.mark.root
 @pytest.mark.parametrize(
     "more", [[], pytest.param(["agents"], marks=pytest.mark.long)], ids=["tool-killed", "tool-and-agents-killed"]
@@ -92,7 +91,6 @@ def test_nothing_is_left_of_a_local_run_that_was_killed(runs: Path, more: list[s
     assert cleanup([label]).removed == []
 
 
-@pytest.mark.slow
 @pytest.mark.docker
 @pytest.mark.root
 @pytest.mark.parametrize(
@@ -162,7 +160,6 @@ def test_an_agent_killed_while_its_disk_was_paused_leaves_nothing_when_the_run_e
 
 
 @pytest.mark.long
-@pytest.mark.slow
 @pytest.mark.docker
 @pytest.mark.root
 @pytest.mark.parametrize("harm", ["docker rm -f", "docker exec pkill"])
@@ -183,7 +180,6 @@ def test_a_container_lost_while_its_disk_was_paused_leaves_nothing_when_the_run_
     assert left(label) + left_in_engine(label) == []
 
 
-@pytest.mark.slow
 @pytest.mark.docker
 def test_what_cannot_be_taken_away_is_told_and_not_forgotten(runs: Path) -> None:
     label = f"stuck-{os.getpid()}"
@@ -217,7 +213,6 @@ def test_a_daemon_that_left_its_session_and_its_environment_ends_with_the_run(ru
 
 
 @pytest.mark.long
-@pytest.mark.slow
 @pytest.mark.realtime
 def test_a_doctor_that_is_ended_by_a_signal_takes_its_nodes_away(runs: Path, tmp_path: Path) -> None:
     words = ["doctor", "raft", "--backend", "local", "--nodes", "1", "--only", "answers,kill,restart"]
@@ -413,7 +408,6 @@ def test_a_broken_manifest_is_passed_over(runs: Path) -> None:
     assert cleanup(["broken"]) == Cleaned()
 
 
-@pytest.mark.slow
 @pytest.mark.docker
 def test_a_hunt_removes_the_network_of_a_run_that_lost_its_engine_before_the_first_container(runs, monkeypatch):
     label = f"test-lost-engine-{os.getpid()}"
@@ -433,7 +427,6 @@ def test_a_hunt_removes_the_network_of_a_run_that_lost_its_engine_before_the_fir
         cleanup([label], force=True)
 
 
-@pytest.mark.slow
 @pytest.mark.docker
 @pytest.mark.parametrize(("relay", "containers"), [("auto", 3), ("always", 4)])
 def test_containers_leave_their_network_before_any_ends(runs, monkeypatch, relay, containers):

@@ -14,7 +14,7 @@ from capsize.cluster.backends.local import HOST, LocalBackend, LocalNode
 from capsize.cluster.cluster import Cluster
 from capsize.errors import BackendError, Refused
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 LABEL = f"test-plain-{os.getpid()}"
 

@@ -30,7 +30,7 @@ from capsize.cluster.backends.ssh_connection import Connector, _private_key, run
 from capsize.cluster.node import Command
 from capsize.errors import BackendError, UsageError
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 LABEL = f"test-sshd-{os.getpid()}"
 
@@ -64,7 +64,6 @@ def eventually_clean(hosts: Hosts) -> None:
     assert left == []
 
 
-@pytest.mark.slow
 @pytest.mark.docker
 def test_a_host_whose_key_is_not_known_is_refused_and_a_way_is_named(hosts: Hosts, tmp_path: Path) -> None:
     (tmp_path / "empty").write_text("")
@@ -81,7 +80,6 @@ def test_a_host_that_shows_another_key_than_the_known_one_is_refused(hosts: Host
         backend(hosts, known_hosts=tmp_path / "wrong").create(1)
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_a_key_that_opens_nothing_is_told_with_user_and_key(hosts: Hosts, tmp_path: Path) -> None:
@@ -90,7 +88,6 @@ def test_a_key_that_opens_nothing_is_told_with_user_and_key(hosts: Hosts, tmp_pa
         backend(hosts, key=tmp_path / "key").create(1)
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_a_plain_user_gets_processes_only_and_with_sudo_everything(hosts: Hosts) -> None:
@@ -116,7 +113,6 @@ def test_a_plain_user_gets_processes_only_and_with_sudo_everything(hosts: Hosts)
     eventually_clean(hosts)
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_when_the_tool_is_killed_in_the_middle_of_faults_nothing_is_left_on_the_host(
@@ -140,7 +136,6 @@ def test_when_the_tool_is_killed_in_the_middle_of_faults_nothing_is_left_on_the_
         lost.destroy()
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_an_agent_killed_while_its_disk_was_paused_leaves_nothing_when_the_run_ends(hosts: Hosts) -> None:
@@ -157,7 +152,6 @@ def test_an_agent_killed_while_its_disk_was_paused_leaves_nothing_when_the_run_e
     assert left_on_host(hosts) == []
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_a_connection_that_is_lost_comes_back_and_what_was_healed_meanwhile_is_told_once(hosts: Hosts) -> None:
@@ -183,7 +177,6 @@ def test_a_connection_that_is_lost_comes_back_and_what_was_healed_meanwhile_is_t
     eventually_clean(hosts)
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_a_lost_connection_over_which_nothing_was_held_changes_nothing(hosts: Hosts) -> None:
@@ -200,7 +193,6 @@ def test_a_lost_connection_over_which_nothing_was_held_changes_nothing(hosts: Ho
     eventually_clean(hosts)
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_a_connection_that_went_silent_is_dropped_and_made_anew(hosts: Hosts, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -247,7 +239,6 @@ def test_a_host_that_nobody_answers_at_is_told_after_a_few_tries() -> None:
 
 
 @pytest.mark.long
-@pytest.mark.slow
 def test_a_host_where_no_sshd_answers_is_told_in_one_line(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as server:
         threading.Thread(target=_hang_up, args=[server], daemon=True).start()
@@ -300,7 +291,6 @@ def test_ssh_without_a_nodes_file_or_with_a_missing_one_is_one_clear_error(tmp_p
     assert (made.name, why) == ("ssh", f"ssh: {tmp_path / 'nodes'} lists 1 hosts")
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_a_host_is_reached_through_a_proxy_command_that_needs_a_shell(
@@ -318,7 +308,6 @@ def test_a_host_is_reached_through_a_proxy_command_that_needs_a_shell(
     assert (tmp_path / "inner.log").exists()
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_an_alias_is_reached_as_the_users_ssh_configuration_says_through_other_hosts(
@@ -344,7 +333,6 @@ def test_an_alias_is_reached_as_the_users_ssh_configuration_says_through_other_h
     eventually_clean(hosts)
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 @pytest.mark.program("ssh-agent")
@@ -373,7 +361,6 @@ def test_with_identities_only_the_other_keys_of_the_agent_are_not_offered(
             agent.kill()
 
 
-@pytest.mark.slow
 @pytest.mark.long
 @pytest.mark.docker
 def test_a_host_before_another_that_lets_nobody_in_is_named(

@@ -25,7 +25,7 @@ from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.process import Process
 from capsize.cluster.disk.mount import TICK_S, FileSystem
 
-pytestmark = [pytest.mark.fuse, pytest.mark.realtime]
+pytestmark = [pytest.mark.slow, pytest.mark.fuse, pytest.mark.realtime]
 SEEDS = range(20)
 OLD, NEW = b"o" * 1024, b"n" * 1024
 
@@ -268,7 +268,6 @@ SYNCS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["strict", "directories"])
 def test_what_sync_and_syncfs_brought_to_the_disk_is_there(disk: FuseDisk, mode: str) -> None:
     """The kernel passes neither on to a file system in user space: a server that relies on them is right."""

@@ -157,6 +157,7 @@ def test_only_without_the_variable_a_url_stays_as_it_is(monkeypatch: pytest.Monk
     assert mirrored("https://makers.invalid/v1") == "https://makers.invalid/v1"
 
 
+@pytest.mark.slow
 def test_a_silent_host_is_left_for_a_pinned_copy_and_one_line_says_whose_it_is(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -205,6 +206,7 @@ def test_what_a_killed_process_left_is_not_taken_for_the_download(own_cache: Pat
     assert sorted(own_cache.glob("url/**/*")) == [folder, folder / "whole"]
 
 
+@pytest.mark.slow
 def test_processes_that_need_the_same_release_at_once_fetch_it_once(shelf: Shelf) -> None:
     url = shelf.put("/etcd", PROGRAM * 100_000)
     code = f"from capsize.adapter import from_place; input(); from_place({url!r}, 'etcd')"

@@ -31,6 +31,7 @@ def prepared(path, value="a"):
     return system
 
 
+@pytest.mark.slow
 def test_the_workers_of_a_command_share_one_build_and_the_next_command_builds_again(tmp_path):
     path = describe(tmp_path)
     program = f"from capsize.cluster.loading.find import make; make({path!r}, {{}}).prepare()"

@@ -84,6 +84,7 @@ def test_settings_and_mounted_files_are_part_of_the_program_but_its_folder_is_no
     assert digests("flag", flag="--safe") != digests("one") == digests("two") != digests("conf", conf="sync = yes")
 
 
+@pytest.mark.slow
 @COMPOSE
 @pytest.mark.docker
 @pytest.mark.parametrize(("target", "flag", "is_shared"), [

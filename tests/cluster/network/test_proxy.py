@@ -21,7 +21,7 @@ from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.network.flow import Flow, Side
 from capsize.cluster.network.proxy import Proxy
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 SHORT_S = 0.15
 ALL_FROM_N1 = """

@@ -169,6 +169,7 @@ def client_of(cluster: Cluster, node: Node, process: int = 0) -> Client:
     return client
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_a_program_is_asked_in_its_own_words_and_a_request_may_be_answered_by_another_node(tmp_path: Path) -> None:
     with running(FIRST, tmp_path) as cluster:
@@ -207,6 +208,7 @@ for line in sys.stdin:
 )
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_a_program_changes_its_members_if_the_user_names_these_hooks(tmp_path: Path) -> None:
     with running(MEMBERS, tmp_path, 3, hooks="members, add_member,remove_member") as cluster:
@@ -222,6 +224,7 @@ def test_a_program_changes_its_members_if_the_user_names_these_hooks(tmp_path: P
         Maelstrom(hooks="member")
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_nodes_share_the_services_that_maelstrom_offers(tmp_path: Path) -> None:
     with running(PROXY, tmp_path) as cluster:
@@ -230,6 +233,7 @@ def test_nodes_share_the_services_that_maelstrom_offers(tmp_path: Path) -> None:
         assert other.invoke(Invocation("read", "x")).result == 5
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_the_workloads_are_asked_in_maelstroms_words_and_nothing_else_is(tmp_path: Path) -> None:
     with running(ALL, tmp_path) as cluster:
@@ -290,6 +294,7 @@ def test_a_program_that_speaks_another_workload_is_refused_before_it_can_be_accu
             cluster.wait_ready(30)
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_messages_of_one_type_are_lost_while_others_pass(tmp_path: Path) -> None:
     with running(FIRST, tmp_path) as cluster:
@@ -306,6 +311,7 @@ def test_messages_of_one_type_are_lost_while_others_pass(tmp_path: Path) -> None
         client.invoke(Invocation("write", "x", 3))
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_an_error_is_definite_exactly_where_maelstroms_table_says_so(tmp_path: Path) -> None:
     with running(ERRORS, tmp_path, nodes=1) as cluster:
@@ -318,6 +324,7 @@ def test_an_error_is_definite_exactly_where_maelstroms_table_says_so(tmp_path: P
                 client.invoke(Invocation("write", "x", code))
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_a_node_that_has_written_nothing_would_forget_everything(tmp_path: Path) -> None:
     with running(FIRST, tmp_path) as cluster:
@@ -330,6 +337,7 @@ def test_a_node_that_has_written_nothing_would_forget_everything(tmp_path: Path)
         assert admin.forgets(["n0"]) == ""  # a node without power has no disk to look at
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_a_killed_node_refuses_and_comes_back_as_a_new_program(tmp_path: Path) -> None:
     with running(FIRST, tmp_path) as cluster:
@@ -512,6 +520,7 @@ def test_the_repeated_command_names_a_timeout_that_is_not_the_usual_one() -> Non
     assert "--timeout 2 " in run_config(**given | {"timeout_s": 2.0}).command()
 
 
+@pytest.mark.slow
 @pytest.mark.realtime
 def test_a_program_that_ends_at_an_unknown_request_gets_the_advice_to_name_its_workload(tmp_path: Path) -> None:
     ends = 'elif asked["type"] == "write":\n        raise KeyError("message")\n    elif me != leader:'

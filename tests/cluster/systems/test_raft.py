@@ -14,6 +14,7 @@ from capsize.errors import CapsizeError
 pytestmark = pytest.mark.realtime
 
 
+@pytest.mark.slow
 def test_one_node_may_have_settings_of_its_own() -> None:
     system = ReferenceRaft(append_max="3", own_settings="n2:snapshot_every=5,pre_vote=off")
     backend = LocalBackend(f"own-settings-{os.getpid()}", disk="plain")

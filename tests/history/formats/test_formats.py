@@ -291,6 +291,7 @@ def one_mib() -> SimpleNamespace:
     return SimpleNamespace(available=1 << 20)
 
 
+@pytest.mark.slow
 def test_what_would_not_fit_into_memory_is_refused_in_time(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     path = tmp_path / "history.jsonl"
     line = b'{"type":"invoke","process":0,"f":"read","time_ns":1}\n{"type":"ok","process":0,"f":"read","time_ns":2}\n'
@@ -309,6 +310,7 @@ def test_what_would_not_fit_into_memory_is_refused_in_time(tmp_path: Path, monke
         limit.unlink(missing_ok=True)
 
 
+@pytest.mark.slow
 def test_a_file_whose_rest_would_not_fit_is_refused_after_its_beginning(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -323,6 +325,7 @@ def test_a_file_whose_rest_would_not_fit_is_refused_after_its_beginning(
         read_history(path)
 
 
+@pytest.mark.slow
 def test_an_endless_line_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "long"
     path.write_bytes(b"a" * (MAX_LINE_BYTES + (2 << 20)))

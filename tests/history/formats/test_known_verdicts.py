@@ -34,10 +34,9 @@ def known() -> dict[str, bool]:
 
 
 KNOWN = known()
-pytestmark = needs_histories
+pytestmark = [pytest.mark.slow, needs_histories]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(KNOWN) or ["none"])
 def test_the_general_engine_gives_the_known_verdict(name: str) -> None:
     history = read_history(DATA / name)

@@ -16,7 +16,7 @@ from capsize.errors import Declined
 from capsize.nemesis.faults import FAULTS
 from capsize.run.plan.planner import explain_unfair
 
-pytestmark = [pytest.mark.fuse, pytest.mark.realtime]
+pytestmark = [pytest.mark.slow, pytest.mark.fuse, pytest.mark.realtime]
 BOTH_DISKS = pytest.mark.parametrize("disk", ["fuse", pytest.param("ext4", marks=pytest.mark.root)])
 RECORD = b"r" * 248 + bytes(8)
 MAPPED = "file = os.open('log', os.O_RDWR); memory = mmap.mmap(file, 4096)\n"

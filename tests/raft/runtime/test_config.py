@@ -62,6 +62,7 @@ def test_a_file_that_is_not_there_or_no_json_is_told(tmp_path):
         load_config(tmp_path / "bad.json")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", [{"heartbeat_ms": 400}, {"mutants": ["quorum.minorty"]}])
 def test_the_command_exits_with_2_and_one_line(tmp_path, change):
     path = tmp_path / "n1.json"

@@ -22,7 +22,7 @@ from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.raft.runtime.client import NotDone, RaftClient, Unknown
 from capsize.trace.events import events_of
 
-pytestmark = pytest.mark.realtime
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 PATIENCE_S = 60.0
@@ -188,7 +188,6 @@ def keep_adding(cluster: Cluster, name: str, stop: threading.Event, added: list[
     client.close()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("cluster", [5], indirect=True)
 def test_nothing_acknowledged_is_lost_when_leaders_are_killed(cluster):
     cluster.leader()

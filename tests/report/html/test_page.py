@@ -96,6 +96,7 @@ def test_a_renamed_client_keeps_its_lane(build: Callable[..., Path], tmp_path: P
     assert lanes.node_of_lane == sorted(lanes.node_of_lane)
 
 
+@pytest.mark.slow
 def test_a_fault_says_what_the_clients_felt(build: Callable[..., Path], tmp_path: Path) -> None:
     kill, cut, disk = fault_rows(read_history(build(tmp_path, "valid") / "history.jsonl"))
     assert [fault.state for fault in (kill, cut, disk)] == ["healed"] * 3
@@ -160,6 +161,7 @@ def test_a_broken_harness_is_told_apart_from_a_broken_system(reports: dict[str, 
     assert 'id="anomalies"' not in page
 
 
+@pytest.mark.slow
 def test_sentences_link_to_their_operations(reports: dict[str, Path]) -> None:
     page = reports["invalid"].read_text()
     links: Any = re.findall(r'<a class="jump" href="#op-(\d+)">(#\d+|[\d.]+ s)</a>', page)
@@ -294,6 +296,7 @@ def test_a_client_of_another_tools_history_stands_in_a_lane_of_its_own(tmp_path:
     assert lane[2] == lane[1]
 
 
+@pytest.mark.slow
 def test_a_run_that_nobody_judged_says_so_and_complains_of_nothing_else(
     build: Callable[..., Path], tmp_path: Path
 ) -> None:

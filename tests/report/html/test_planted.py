@@ -112,6 +112,7 @@ def test_a_violated_invariant_is_shown_with_its_events_its_node_and_its_source(b
     assert 'class="row wrong"' in page
 
 
+@pytest.mark.slow
 def test_the_clean_system_has_nothing_to_tell(tmp_path: Path) -> None:
     verdict = keep(stored_run("clean"), tmp_path)
     assert verdict["anomalies"] == []

@@ -237,6 +237,7 @@ def test_a_write_that_was_deleted_from_every_log_is_lost_and_the_read_is_right(t
     assert [one["name"] for one in anomalies if one["operations"]] == ["lost-write"]
 
 
+@pytest.mark.slow
 def test_messages_arrive_after_they_were_sent_although_clocks_drift() -> None:
     events = stored_run("read.follower_local", "lasting-faults").recorded
     sent = {event.msg["id"]: event.mono for event in events if event.ev == "send"}

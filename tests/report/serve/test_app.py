@@ -29,6 +29,8 @@ from capsize.report.serve.live import Tail
 from capsize.report.serve.pages import html
 from capsize.report.serve.run_list import Catalogue, choose
 
+pytestmark = pytest.mark.slow
+
 SECRET = "nobody may read this"
 HOSTILE = "<script>alert(1)</script>\u202e'\" onload=x"
 Answer = tuple[int, dict[str, str], str]
@@ -153,7 +155,6 @@ def test_a_run_goes_on_as_long_as_its_owner_lives(build: Callable[..., Path], tm
         assert [row.state for row in Catalogue(Confined(tmp_path)).rows()] == [state]
 
 
-@pytest.mark.slow
 def test_a_run_that_could_not_start_names_the_reason(tmp_path: Path) -> None:
     folder = tmp_path / "store" / "register" / "a-s1"
     folder.mkdir(parents=True)
@@ -373,7 +374,6 @@ ODD = {
 }  # fmt: skip
 
 
-@pytest.mark.slow
 def test_no_odd_file_blinds_a_page_and_no_drawn_report_leaves_the_store(tmp_path: Path) -> None:
     root = tmp_path / "store"
     (tmp_path / "secret.json").write_text(json.dumps([{"password": SECRET}]))

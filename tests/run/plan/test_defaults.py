@@ -43,6 +43,7 @@ def planned(words: str) -> RunPlan:
     return plan_for_backend(plan, cluster_of(World(), plan.system, able).backend)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "expected"),
     [
@@ -105,6 +106,7 @@ def test_default_faults_bring_their_own_pattern() -> None:
     assert pattern("maelstrom", bin="cat") == SchedulePattern(), "plain groups of faults have no pattern"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", DEFAULT_RUNS)
 def test_every_default_run_has_one_node_away_for_a_third_of_it(name: str) -> None:
     schedule = planned(f"--faults {name} --seed 2").schedule
@@ -133,6 +135,7 @@ def test_the_founder_returns_empty_while_nodes_take_snapshots_and_the_leader_res
     assert not any(isinstance(step.when, After) for step in named)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_a_slow_cluster_still_gets_the_kill_of_its_leader_and_a_partition(seed: int) -> None:
     plan = planned(f"--seed {seed}")

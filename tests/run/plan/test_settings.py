@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+import pytest
+
 from capsize.config import RunConfig
 from capsize.run.plan.planner import plan_run, supports_workload
 from capsize.run.plan.settings import generate_settings
@@ -9,6 +11,7 @@ from capsize.run.plan.settings import generate_settings
 ETCD = RunConfig(seed=1, system="etcd")
 
 
+@pytest.mark.slow
 def test_a_default_run_takes_snapshots_often_enough_to_reach_one() -> None:
     for seed in range(9):
         options = plan_run(replace(ETCD, seed=seed)).config.options
@@ -20,6 +23,7 @@ def test_a_default_run_takes_snapshots_often_enough_to_reach_one() -> None:
         assert options == plan_run(replace(ETCD, seed=seed)).config.options
 
 
+@pytest.mark.slow
 def test_what_the_user_named_stays_as_named() -> None:
     named = replace(ETCD, options={"snapshot_count": "10000", "heartbeat_ms": "150"})
     assert plan_run(named).config.options == named.options, "an election of 500 ms does not fit this heartbeat"

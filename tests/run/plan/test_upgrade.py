@@ -114,6 +114,7 @@ def test_a_campaign_gives_each_system_its_own_upgrade() -> None:
     assert [dict(each.then) for each in configs] == [{"pre_vote": "off"}, {}]
 
 
+@pytest.mark.slow
 def test_hunts_put_other_faults_before_and_after_the_upgrade(tmp_path: Path) -> None:
     faults, _ = list_default_faults(plan_run(config()), BACKEND)
     assert {"upgrade", "downgrade"} <= {*faults}
@@ -136,6 +137,7 @@ def staged_hunt(folder: Path, choices: dict[str, Any], **settings: Any) -> list[
     return [trial for trial in map(testbed.generate, range(24)) if {*rollout(trial.schedule)} != {"upgrade"}]
 
 
+@pytest.mark.slow
 def test_most_trials_of_a_hunt_change_the_cluster_before_the_upgrade_and_after_it(tmp_path: Path) -> None:
     trials = staged_hunt(tmp_path, {"nodes": (3, 5), "time_limit_s": (8.0,)})
     assert 12 < len(trials) < 24

@@ -74,6 +74,7 @@ def test_a_leader_that_became_a_learner_may_serve_for_the_voters(monkeypatch: py
     assert (findings, demoted) == ((), ["leader"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [1, 2, 4])
 def test_a_sound_core_passes_all_drills_in_a_row(nodes: int) -> None:
     run, findings = simulate(Timed(), {}, nodes=nodes, drills=[[name, 5] for name in DRILLS])
@@ -81,6 +82,7 @@ def test_a_sound_core_passes_all_drills_in_a_row(nodes: int) -> None:
     assert run.liveness.deadlines.drill == list(DRILLS)[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("drop", "excused"),
     [
@@ -107,6 +109,7 @@ def test_a_leader_is_new_until_it_commits_however_long_that_takes() -> None:
     assert [request.id for request in requests.owed.values() if request.f == "read"] == ["after"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("drill", ["stopped-clocks", "stopped-clocks-change"])
 def test_a_core_that_waits_for_a_timer_fails_only_if_it_promised_not_to(drill: str) -> None:
     late, promises = {"mistake": "replies-at-ticks"}, {"no-timers": True}
@@ -135,12 +138,14 @@ def test_a_rare_answer_excuses_requests_just_after_its_end() -> None:
     assert simulate(Timed(), {"mistake": "silent-after-busy"}, until_the_end)[1] == ("request-unanswered-write",)
 
 
+@pytest.mark.slow
 def test_a_request_that_a_fault_touched_must_end_only_by_promise() -> None:
     assert simulate(Timed(), {}, BUSY)[1] == ()
     assert simulate(Timed(promises={}), {"mistake": "silent-when-busy"}, BUSY)[1] == ()
     assert simulate(Timed(), {"mistake": "silent-when-busy"}, BUSY)[1] == ("request-unanswered-write",)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{"spare": True}, {"drills": [["kill-leader", 1]]}])
 def test_a_driver_may_tighten_a_bound(options: dict[str, Any]) -> None:
     assert simulate(Timed(), {}, **options)[1] == ()

@@ -89,6 +89,7 @@ def test_a_trial_of_an_earlier_release_asks_for_none_of_this() -> None:
     assert judged("stall.no_snapshot_sent", **STALLS[-1][1], converges=False).valid is True
 
 
+@pytest.mark.slow
 def test_a_claim_holds_only_with_the_settings_that_it_names() -> None:
     without = {**CORE, "check_quorum": False}
     assert judged("stall.leader_without_majority", without, claim="partial-partition").valid is True

@@ -143,6 +143,7 @@ def voting(votes: dict[int, list[list[int]]]) -> Callable[[Event], Answer]:
     return answer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("record", [False, True])
 @pytest.mark.parametrize(
     ("votes", "broken"),

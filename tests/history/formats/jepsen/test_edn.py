@@ -61,6 +61,7 @@ ADDED = ("0 invoke add 5", "0 ok add 5")
 QUEUED = ("0 invoke enqueue 1", "0 ok enqueue 1", "0 invoke enqueue 2", "0 ok enqueue 2")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["client-b", ":client-b", '"client-b"', '"nemesis"', "nemesis", ":nemesis-1", ":n1/c2"]
 )

@@ -21,6 +21,7 @@ from capsize.history.formats.table.delimited import Delimited
 from capsize.history.formats.table.values import _typed, with_types
 
 
+@pytest.mark.slow
 @settings(derandomize=True)
 @given(st.lists(st.integers().map(str) | st.text("0123456789-,. e", max_size=4), max_size=4))
 def test_quick_integers_are_exact(texts: list[str]) -> None:

@@ -223,6 +223,7 @@ def test_times_of_any_form_order_the_operations(times: tuple[str, str, str], tmp
     assert [(op.f, op.call, op.ret) for op in read_history(tmp_path / "history")] == [("write", 0, 1), ("read", 2, 3)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("outcome", ["info", "timeout", "error", "False", "unknown", ""])
 def test_a_write_with_an_unknown_outcome_may_take_effect_later(outcome: str, tmp_path: Path) -> None:
     rows = "client,op,value,result,start,end,outcome\n0,write,1,,1,2,ok\n0,write,2,,3,4,{}\n"

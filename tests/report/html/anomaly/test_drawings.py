@@ -154,6 +154,7 @@ def trace(folder: Path, node: str, events: Sequence[dict[str, Any]]) -> list[Pat
     return [path]
 
 
+@pytest.mark.slow
 def test_a_window_of_a_large_trace_is_found_exactly(tmp_path: Path) -> None:
     events = [{"mono": 1_000_000 + 7 * k, "ev": "commit", "pad": "x" * (k % 90)} for k in range(60_000)]
     files = {"n1": trace(tmp_path, "n1", events)}

@@ -130,6 +130,7 @@ def test_the_page_diagnoses_only_a_verdict_that_has_no_diagnosis(lost: Path, tmp
     assert diagnosis(render(folder)) == diagnosis(lost.read_text())
 
 
+@pytest.mark.slow
 def test_the_text_to_copy_is_the_issue_and_never_that_of_another_verdict(
     build: Callable[..., Path], tmp_path: Path, lost: Path
 ) -> None:
