@@ -45,7 +45,8 @@ GROUP_TESTS = (
 REPLAY_RULES = [
     f"capsize/campaign/finding/{name}.py" for name in ("confirmation", "rate", "replay_memory", "suspicion")
 ]
-SURVIVAL_RULES = [f"checker/survival/{name}.py" for name in ("comparison", "ignored_fields", "verdict")]
+SPEC_RULES = ("checker/spec", "checker/linearizability/confirmation.py")
+SPEC_TESTS = ("tests/checker/spec", "tests/checker/timers", "tests/workloads/test_spec_workload.py")
 DUTY_RULES = [f"capsize/run/liveness/{name}.py" for name in ("change_kinds", "duties", "probe_choice")]
 TESTS = {
     "checker/liveness": CHECKER_TESTS[1:],
@@ -54,7 +55,8 @@ TESTS = {
     "capsize/analysis/conclusion.py": ("tests/analysis/test_conclusion.py", "tests/analysis/test_analyze.py"),
     **dict.fromkeys(GROUP_RULES, GROUP_TESTS),
     **dict.fromkeys(REPLAY_RULES, ("tests/campaign/finding",)),
-    **dict.fromkeys(SURVIVAL_RULES, ("tests/run/survival", "tests/checker/survival")),
+    **dict.fromkeys(SPEC_RULES, SPEC_TESTS),
+    "checker/survival": ("tests/run/survival", "tests/checker/survival"),
     **dict.fromkeys(DUTY_RULES, ("tests/run/liveness/test_duties.py", "tests/run/liveness/test_probe_requests.py")),
 }
 """What is mutated -> the tests that must notice it."""
@@ -74,9 +76,12 @@ class Mutant:
 
     def compile(self) -> CodeType:
         """Return the code of the mutated function."""
-        source = _source(self.function.deep_replace(self.original, self.replacement))
-        constants = compile(source, "<mutant>", "exec").co_consts
-        return next(code for code in constants if getattr(code, "co_name", None) == self.function.name.value)
+        mutated = cst.ensure_type(self.function.deep_replace(self.original, self.replacement), cst.FunctionDef)
+        module = cst.Module([cst.ClassDef(cst.Name("Owner"), cst.IndentedBlock([mutated]))])  # `super()` needs a class
+        outer = compile(module.code, "<mutant>", "exec")
+        for name in ("Owner", self.function.name.value):
+            outer = next(code for code in outer.co_consts if getattr(code, "co_name", None) == name)
+        return outer
 
     def __str__(self) -> str:
         return " ".join(f"{_source(self.original)} => {_source(self.replacement)}".split())
