@@ -60,7 +60,7 @@ def check_linearizable(
     """
     model.refuse_unknown(history)
     if rollbacks := rollbacks_in(history):
-        return _across_rollbacks(history, model, rollbacks, budget or Budget())
+        return _confirmed_across_rollbacks(history, model, rollbacks, budget or Budget())
     return _verdict(history, model, check_keys(history, model, budget or Budget(), progress=progress))
 
 
@@ -76,6 +76,19 @@ class Linearizability:
     def check(self, history: History, budget: Budget) -> Verdict:
         """Check `history`; see `check_linearizable`."""
         return check_linearizable(history, self.model, budget=budget, progress=self.progress)
+
+
+def _confirmed_across_rollbacks(
+    history: History, model: Model[Any], rollbacks: list[Rollback], budget: Budget
+) -> Verdict:
+    """Check across rollbacks. The general engine runs a `Spec` on copies, so its anomalies need a confirmation."""
+    from capsize.checker.spec.model import SpecModel
+
+    if not isinstance(model, SpecModel):
+        return _across_rollbacks(history, model, rollbacks, budget)
+    from capsize.checker.linearizability.confirmation import confirmed_verdict
+
+    return confirmed_verdict(history, model, budget, lambda part, its: _across_rollbacks(part, model, rollbacks, its))
 
 
 def _across_rollbacks(history: History, model: Model[Any], rollbacks: list[Rollback], budget: Budget) -> Verdict:

@@ -1,7 +1,7 @@
 """Decide the history of one object of a `Spec`, and confirm the outcome on an ordinary instance of the class.
 
 The search runs the class on copies of its state, with stand-ins for ids, and takes shortcuts. Python has ways to
-notice each of these. So the best order is repeated without them. Before a server is accused, a short search without
+notice each of these. So the best order is repeated without them. Before a server is accused, short searches without
 them must get no further, either.
 
 If the two disagree, the search is repeated without shortcuts, and then without copies. An order that an ordinary
@@ -10,7 +10,9 @@ instance accepts proves the history legal. Anything else is an error that names 
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability.best_first import Search
@@ -28,9 +30,10 @@ from capsize.checker.timers.evidence import figures_of
 from capsize.checker.timers.failure import broken_promise
 from capsize.checker.timers.search import TimedSearch
 from capsize.history.columns import History
+from capsize.history.verdict import Verdict
 
-SECOND_SEARCH_STEPS = 20_000
-"""The budget of the search that tries to refute an illegal outcome: about a third of a second."""
+SECOND_SEARCH_STEPS = 10_000
+"""The budget of a search that tries to refute an illegal outcome: about a quarter of a second."""
 ADVICE = (
     "keep all state in attributes, compare it with == instead of `is`, and do not depend on the order of a set or on "
     "the characters of an id"
@@ -52,6 +55,30 @@ def decide_confirmed(history: History, model: SpecModel, budget: Budget) -> Outc
     return outcome
 
 
+def confirmed_verdict(
+    history: History, model: SpecModel, budget: Budget, check: Callable[[History, Budget], Verdict]
+) -> Verdict:
+    """Return the verdict of another engine, which calls `model.step`.
+
+    The accused objects are checked again without copies. Raises SpecError if an ordinary instance accepts them.
+    """
+    with model.shared.watched():
+        verdict = check(history, budget)
+        if verdict.valid is not False:
+            return verdict
+        _refuse_shared_state(model)
+        keys = {op.key for anomaly in verdict.anomalies for op in anomaly.operations}
+        accused = history.take([row for row, op in enumerate(history) if op.key in keys])
+        with_copies, model.machine = model.machine, model.ordinary_machine(model.new_table())
+        try:
+            is_refuted = check(accused, Budget(steps=SECOND_SEARCH_STEPS * model.step_cost // 2)).valid is True
+        finally:
+            model.machine = with_copies
+    if keys and is_refuted:
+        raise SpecError(f"{model.name} behaves differently on an ordinary instance than on capsize's copies; {ADVICE}")
+    return verdict
+
+
 def _on_copies(history: History, model: SpecModel, budget: Budget) -> Outcome:
     try:
         search, outcome = searched(history, model, budget)
@@ -59,7 +86,7 @@ def _on_copies(history: History, model: SpecModel, budget: Budget) -> Outcome:
             _repeat(search, model, is_guarded=True)
         elif isinstance(outcome, Illegal):
             _repeat_refusals(search, model, _repeat(search, model, is_guarded=False))
-            _search_again(search, history, model)
+            _search_again(search, history, model, budget)
     except _Disagreement:
         if not model.takes_shortcuts:
             raise
@@ -131,10 +158,17 @@ def _repeat_refusals(search: Search, model: SpecModel, steps: list[Step]) -> Non
             raise _disagreement(moves[0][0], f"may answer {brief(actual)}", "something else")
 
 
-def _search_again(search: Search, history: History, model: SpecModel) -> None:
-    """Check that no other order explains more answers on an ordinary instance, as far as a short search shows."""
-    second, _ = _ordinary_search(history, model, Budget(steps=SECOND_SEARCH_STEPS))
-    if second.furthest.first > search.furthest.first:
+def _search_again(search: Search, history: History, model: SpecModel, budget: Budget) -> None:
+    """Check that no other order explains more answers, as far as short searches show.
+
+    An ordinary instance is too slow for a long history. So copies try whether some other argument was a lost id.
+    """
+    others = [_ordinary_search(history, model, Budget(steps=SECOND_SEARCH_STEPS))[0]]
+    if model.takes_shortcuts and _transitions(search).machine.has_skipped_an_argument:
+        steps = min(SECOND_SEARCH_STEPS + 3 * search.transitions.steps, budget.steps_in_python)
+        new_machine = partial(model.new_machine, ignores_order=True, any_argument_may_be_id=True)
+        others.append(searched_on(new_machine, history, model, replace(budget, steps=steps))[0])
+    if any(other.furthest.first > search.furthest.first for other in others):
         if search.operations[search.furthest.first].f in model.watches:
             raise _Disagreement(f"{model.name} emits other events on an ordinary instance than on copies; {ADVICE}")
         request, actual = _transitions(search).call(search.kinds[search.furthest.first])

@@ -6,6 +6,7 @@ later if the first answer was lost. Then the state gets the server's value in pl
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -69,6 +70,7 @@ class Machine:
     ) -> None:
         self.definition, self.shared, self.table = definition, shared, table
         self.cost = 0
+        self.has_skipped_an_argument = False
         self._unordered, self._any_argument_may_be_id = unordered, any_argument_may_be_id
 
     def start(self) -> State:
@@ -176,13 +178,16 @@ class Machine:
         meanings: list[Meaning] = [({}, ledger)]
         if not ledger.unknown or request.method.name in (RUN_TIMER, FINISH_STEP):
             return meanings
+        kinds = sorted({each.kind for each in ledger.unknown})
         for name, argument in request.arguments.items():
-            kinds = {each.kind for each in ledger.unknown}
-            usual = request.id_kinds.get(name, ())
-            for kind in sorted(kinds if self._any_argument_may_be_id else kinds.intersection(usual)):
-                for value in map(as_id, leaves(argument)):
-                    if value is not None and (kind in usual or self._has_type(ledger, kind, value)):
-                        meanings = [each for meaning in meanings for each in _meanings_of(value, kind, *meaning)]
+            for kind, value in itertools.product(kinds, map(as_id, leaves(argument))):
+                is_usual = kind in request.id_kinds.get(name, ())
+                if value is None or not (is_usual or self._has_type(ledger, kind, value)):
+                    continue
+                if is_usual or self._any_argument_may_be_id:
+                    meanings = [each for meaning in meanings for each in _meanings_of(value, kind, *meaning)]
+                else:
+                    self.has_skipped_an_argument = True
         return meanings
 
     def _has_type(self, ledger: Ledger, kind: str, value: IdValue) -> bool:

@@ -33,10 +33,9 @@ class SpecModel(Model[frozenset[State]]):
     step_cost = 20
 
     def __init__(self) -> None:
-        rehearsal = rehearse(self.definition)
+        rehearsal = self._rehearsal = rehearse(self.definition)
         self._id_kinds = {name: rehearsal.id_kinds(method) for name, method in self.definition.methods.items()}
         self._text_ids: dict[str, bool] = {}
-        self._text_ids_by_default = rehearsal.has_text_ids
         self.shared = SharedState(self.definition.cls, rehearsal.shared.changed)
         self.machine = Machine(self.definition, self.shared, self.new_table())
         self.unordered = {name for name, _ in self.machine.start().snapshot}
@@ -68,12 +67,12 @@ class SpecModel(Model[frozenset[State]]):
 
     def new_table(self) -> IdTable:
         """Return a table for the ids of one search."""
-        return IdTable(lambda kind: self._text_ids.get(kind, self._text_ids_by_default))
+        return IdTable(lambda kind: self._rehearsal.has_text_ids and self._text_ids.get(kind, True))
 
-    def new_machine(self, *, ignores_order: bool = False) -> Machine:
+    def new_machine(self, *, ignores_order: bool = False, any_argument_may_be_id: bool = False) -> Machine:
         """Return a machine for one search. If it `ignores_order`, it may raise OrderMatters."""
         unordered = frozenset(self.unordered if ignores_order and self.takes_shortcuts else ())
-        is_thorough = not self.takes_shortcuts
+        is_thorough = any_argument_may_be_id or not self.takes_shortcuts
         return Machine(self.definition, self.shared, self.new_table(), unordered, any_argument_may_be_id=is_thorough)
 
     def ordinary_machine(self, table: IdTable) -> OrdinaryMachine:
@@ -81,12 +80,16 @@ class SpecModel(Model[frozenset[State]]):
         return OrdinaryMachine(self.definition, self.shared, table)
 
     def note_id_types(self, operations: Iterable[Operation]) -> None:
-        """Learn from `seen` arguments whether the server's ids are numbers or texts, so that stand-ins are the same."""
+        """Learn whether the server's ids are numbers or texts, so that stand-ins are the same."""
         for op in operations:
+            if self._text_ids.keys() >= self._rehearsal.kinds:
+                return
+            ids = list(self._rehearsal.ids_in(op.f, thaw(op.result)))
             for name, kinds in self._id_kinds[op.f].items():
-                is_open = len(kinds) == 1 and kinds[0] not in self._text_ids
-                if is_open and can_be_id(value := self.request(op).arguments.get(name)):
-                    self._text_ids[kinds[0]] = isinstance(value, str)
+                ids += [(kinds[0], self.request(op).arguments.get(name))] if len(kinds) == 1 else []
+            for kind, value in ids:
+                if can_be_id(value):
+                    self._text_ids.setdefault(kind, isinstance(value, str))
 
     def init(self) -> frozenset[State]:
         return frozenset({self.machine.start()})

@@ -21,6 +21,7 @@ from capsize.checker.spec.ids import Id, IdTable, IdValue, TextWithIds, UnknownI
 from capsize.checker.spec.machine import Branch, Machine, State
 from capsize.checker.spec.paths import Path, paths_in, values_at
 from capsize.checker.spec.shared import CLASS_ATTRIBUTE, SharedState
+from capsize.checker.spec.source import names_kind
 from capsize.checker.spec.state import restore
 from capsize.checker.spec.text import json_text
 from capsize.checker.spec.time_steps import TimeUse, time_steps, uses_time
@@ -60,6 +61,8 @@ class Rehearsal:
         self._machine = Machine(definition, self.shared, IdTable(lambda _: has_text_ids))
         self._planned: dict[UnknownId, IdValue] = {}
         """The values that unknown ids will turn out to have."""
+        self._created: set[str] = set()
+        """The kinds of all ids, also of those that no answer has shown."""
         self._ids: dict[str, _MadeUpId] = {}
         """By the text of their values."""
         self._rng, self._numbers = stream(0, "rehearsal"), itertools.count(1)
@@ -94,6 +97,18 @@ class Rehearsal:
             for source in generator.sources():
                 kinds[name].update(self._kinds.get(source, self._id_paths))
         return {name: sorted(each) for name, each in kinds.items()}
+
+    @property
+    def kinds(self) -> set[str]:
+        """The kinds of ids that answers have shown."""
+        return set(self._id_paths)
+
+    def ids_in(self, f: str, result: Any) -> Iterator[tuple[str, Any]]:
+        """Yield what the server's answer to an `f` has where the class had ids, each after its kind. Keys are texts."""
+        refusals = {value for _, value in self._definition.methods[f].constants}
+        for kind, places in self._id_paths.items():
+            for path in (path for name, path in places if name == f and None not in path):
+                yield from ((kind, value) for value in values_at(result, path) if value not in refusals)
 
     def seen_in(self, f: str, result: Any, *, typed: Collection[str] | None = None) -> Iterator[tuple[str, Any]]:
         """Yield the values for `seen` in the server's answer to an `f`, each after its source.
@@ -185,6 +200,7 @@ class Rehearsal:
             [*(each for each in unplanned if each not in branch.call.new_ids), *branch.call.new_ids]
         ):
             number = next(self._numbers)
+            self._created.add(unknown.kind)
             value = self._planned[unknown] = f"{unknown.kind}-{number}" if unknown.is_text else FIRST_NUMBER + number
             self._ids[str(value)] = _MadeUpId(unknown.kind, value)
 
@@ -249,7 +265,8 @@ class Rehearsal:
     def _check_sources(self) -> None:
         methods = self._definition.methods
         for source, method in self._sources.items():
-            if source not in self._id_paths and source.partition(".")[0] not in methods:
+            is_rare = source not in self._created and names_kind(self._definition.cls, source)
+            if source not in self._id_paths and source.partition(".")[0] not in methods and not is_rare:
                 raise error_in(
                     method.function,
                     f'seen("{source}"): no answer has an id from new_id("{source}"), and no operation has this name; '

@@ -53,7 +53,10 @@ class SharedState:
 
     @contextmanager
     def watched(self) -> Generator[None]:
-        """Take the present values as the first ones, and leave them so in the end."""
+        """Take the present values as the first ones, and leave them so in the end. An outer block takes precedence."""
+        if self._variables:
+            yield
+            return
         self._find_variables()
         try:
             yield

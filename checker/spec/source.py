@@ -1,4 +1,4 @@
-"""What only the source of a method shows: whether it has a body, and the constants that it returns."""
+"""What only the source of a method shows: whether it has a body, and its constants."""
 
 from __future__ import annotations
 
@@ -38,6 +38,12 @@ def constants_of(function: Callable[..., Any], cls: type) -> Constants:
     """
     returned = _Function(function, cls, ()).returned(())
     return frozenset((place, value) for place, value in returned if isinstance(value, str) or value <= 0)
+
+
+def names_kind(cls: type, kind: str) -> bool:
+    """Return whether a method calls `new_id`, and has this text."""
+    codes = [inspect.unwrap(function).__code__ for function in _functions_of(cls)]
+    return any("new_id" in code.co_names and kind in code.co_consts for code in codes)
 
 
 def constants_at_ids(constants: Constants, answer: Any) -> set[tuple[UnknownId, IdValue]]:
@@ -127,9 +133,12 @@ class _Function:
                 return None
 
 
+def _functions_of(cls: type) -> list[Callable[..., Any]]:
+    return [member for base in cls.__mro__ for member in vars(base).values() if inspect.isfunction(member)]
+
+
 def _assigned_attributes(cls: type) -> set[str]:
-    functions = [member for base in cls.__mro__ for member in vars(base).values() if inspect.isfunction(member)]
-    instructions = (each for function in functions for each in dis.get_instructions(inspect.unwrap(function)))
+    instructions = (each for function in _functions_of(cls) for each in dis.get_instructions(inspect.unwrap(function)))
     return {each.argval for each in instructions if each.opname == "STORE_ATTR"}
 
 

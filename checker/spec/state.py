@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Container, Iterable
 from contextvars import ContextVar
+from dataclasses import dataclass, field
 from enum import Enum
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, NoReturn
@@ -90,6 +91,14 @@ class Watched(dict[Any, Any]):
         return super().pop(key, *default)
 
 
+@dataclass(frozen=True, slots=True)
+class _Reference:
+    """An object that is not copied. It may equal another one, or have no hash."""
+
+    address: int
+    value: Any = field(compare=False)
+
+
 class _Entries(frozenset[Any]):
     """The entries of a dict, which compare without their order."""
 
@@ -143,7 +152,7 @@ class Saver:
         if isinstance(value, bool | Enum):
             return None, value, kind
         if _is_code(value) or id(value) in self._constants:
-            return None, value, id(value)  # two constants may be equal
+            return _Reference, _Reference(id(value), value), True
         address = id(value)
         if address in self._visited:
             return _AGAIN, self._shared.setdefault(address, len(self._shared)), True
@@ -245,6 +254,8 @@ def _restore(node: Any, attribute: str, shared: dict[int | str | None, Any], lab
     kind, content, is_flat = node
     if kind is None:
         return content
+    if kind is _Reference:
+        return content.value
     if kind is _SELF:
         return shared[_SELF]
     if kind is _AGAIN:
@@ -268,6 +279,9 @@ def _restore(node: Any, attribute: str, shared: dict[int | str | None, Any], lab
     if kind is list:
         value = shared[label] = []
         value.extend(items)
+    elif kind is set:
+        value = shared[label] = set[Any]()
+        value.update(items)
     else:
         value = shared[label] = kind(items)
     return value

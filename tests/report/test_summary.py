@@ -104,6 +104,22 @@ def test_an_anomaly_without_operations_or_events_has_its_reasons_and_its_nodes_l
     assert ([row.node for row in summary.rows], summary.reasons) == (["n3"], ("n3 is alone.",))
 
 
+def test_a_failed_assertion_is_the_headline_and_wrong_data_is_not_its_cause() -> None:
+    facts = {"call": "claim()", "answer": "10", "why": "expected 9", "state": "waiting=[9, 10]"}
+    wrong = Anomaly("not-linearizable", ("At length.",), (READ,), key=3, details={"assertion": facts})
+    verdict = invalid(
+        Anomaly("state-changed", ("A restart changed it.",), details={"also_on": ["n2"]}), wrong, replace(wrong, key=4)
+    )
+    summary = summary_of(verdict)
+    assert summary.headline == "claim() answered 10; expected 9"
+    assert "waiting=[9, 10]" in summary.reasons[0]
+    assert "2 keys" in str(summary.proof)
+    assert (summary.cause, summary.others) == (None, ("state-changed",))
+    assert StoredRun.with_verdict(invalid(wrong, replace(wrong, key=4))).root_cause.sentence.startswith(
+        summary.headline
+    )
+
+
 def test_what_was_seen_comes_before_its_proof_the_one_cause_and_the_next_step() -> None:
     causes = line("cause", "At length.", {"brief": "it went back"}), line("other-cause", "A rival.")
     verdict = invalid(LOST, replace(LOST, key=4), diagnosis=causes)

@@ -2,10 +2,13 @@
 
 import itertools
 import json
+from abc import ABC, abstractmethod
 from dataclasses import replace
 from pathlib import Path
+from typing import Generic, TypeVar
 
 import pytest
+from spec_steps import LOST, sequence
 
 from capsize.checker.budget import Budget
 from capsize.checker.checker import checked
@@ -16,11 +19,9 @@ from capsize.checker.models.model import SpecError
 from capsize.checker.spec.model import model_of
 from capsize.cli import invoke
 from capsize.history import History
-from capsize.history.operation import Operation, freeze
+from capsize.history.operation import freeze
 from capsize.history.verdict import Axis
 from capsize.spec import ANY, Spec, any_order, command, including, query, seen
-
-LOST = object()
 
 
 class Shop(Spec):
@@ -59,23 +60,13 @@ class Shop(Spec):
     def about(self): ...
 
 
-def sequence(*steps):
-    """Return operations that follow each other; a step is (f, result) or (f, result, arguments)."""
-    operations = []
-    for number, (f, result, *arguments) in enumerate(steps):
-        op = Operation(number, f, 0, freeze(dict(*arguments)), 10 * number, None, "info")
-        answered = op if result is LOST else replace(op, outcome="ok", return_ns=op.call_ns + 5, result=freeze(result))
-        operations.append(answered)
-    return operations
-
-
 def check(operations, cls=Shop, **options):
     history, model = History.of(operations), model_of(cls)()
     return explained(check_linearizable(history, model, **options), history, model)
 
 
 def answering(expected, **options):
-    return type("Fixed", (Spec,), {"change": command(lambda _: None), "about": query(**options)(lambda _: expected)})
+    return type("Fixed", (Spec,), {"change": command(lambda _: 1), "about": query(**options)(lambda _: expected)})
 
 
 @pytest.mark.parametrize(
@@ -85,6 +76,10 @@ def answering(expected, **options):
         ({"a": ANY}, {"a": [1]}, {"b": 1}),
         ({"a": 1}, {"a": 1}, {"a": 1, "b": 2}),
         ({1: {}}, {"1": {}}, {"1": None}),
+        ({}, {}, []),
+        ({"a": []}, {"a": []}, {"a": {}}),
+        ({"a": 1}, {"a": 1.0}, [["a", 1]]),
+        ([["a", 1]], [["a", 1]], {"a": 1}),
         (including({"a": 1}), {"a": 1, "b": 2}, {"a": 2, "b": 2}),
         ([1, 2], [1, 2], [2, 1]),
         ({1, 2}, [2, 1], [1, 2, 2]),
@@ -105,6 +100,27 @@ def test_ignored_fields_are_dropped_from_both_answers():
 
 def test_local_and_bodiless_queries_may_answer_anything():
     assert check(sequence(("copy", 7), ("about", 7))).valid is True
+
+
+def test_a_body_that_only_returns_none_expects_null():
+    class Quiet(Shop):
+        @command
+        def compact(self):
+            return None
+
+        @command
+        def flush(self):
+            """Has no body."""
+
+    assert check(sequence(("compact", None), ("flush", "done")), Quiet).valid is True
+    assert check(sequence(("compact", {"error": "corrupt"})), Quiet).valid is False
+
+
+def test_a_class_may_have_other_base_classes():
+    class Mixed(ABC, Shop, Generic[TypeVar("T")]):
+        pass
+
+    assert check(sequence(("total", {"money": 0})), Mixed).valid is True
 
 
 def test_an_id_must_be_new_even_if_the_class_has_forgotten_the_old_one():
@@ -199,6 +215,12 @@ def test_the_failure_of_a_hand_written_model_reads_the_same(length):
     assert anomaly.details["wrong"]["f"] == "total"
     assert '{"money": 0}' in anomaly.because[0]
     assert "expected 1" in anomaly.because[0]
+    assert anomaly.details["assertion"] == {
+        "call": "total()",
+        "answer": '{"money": 0}',
+        "why": "expected 1",
+        "state": "1",
+    }
 
 
 @pytest.mark.parametrize(
@@ -214,12 +236,15 @@ def test_the_failure_of_a_hand_written_model_reads_the_same(length):
         ({"x": query(lambda self: self.orders[99])}, r"test_model.py:\d+: x\(\) raised IndexError"),
         ({"x": query(lambda self: next(self.clock)), "clock": itertools.count()}, "two answers"),
         ({"x": command(lambda self: self.log.append(1)), "log": []}, "changes the class attribute log"),
+        ({"x": command(lambda self: setattr(type(self), "n", self.n + 1)), "n": 0}, "changes the class attribute n"),
         ({"one_state": True}, "one_state=True"),
+        ({"__slots__": ("x",)}, "has __slots__"),
+        ({"x": abstractmethod(lambda self: 1)}, "abstract"),
     ],
 )
 def test_errors_of_the_class_are_found_without_a_server(members, words):
     with pytest.raises(SpecError, match=words):
-        model_of(type("Broken", (Shop,), members))()
+        model_of(type(ABC)("Broken", (Shop,), members))()
 
 
 def check_file(tmp_path, *steps, cls="Shop"):
@@ -234,8 +259,22 @@ def check_file(tmp_path, *steps, cls="Shop"):
 def test_the_terminal_marks_the_wrong_answer_and_prints_objects(tmp_path, capsys):
     assert check_file(tmp_path, ("pay", None, {"amount": 2}), ("total", {"money": 1}, {})) == 1
     output = capsys.readouterr().out
-    assert 'expected {"money": 2}' in " ".join(output.split())
+    assert 'total() answered {"money": 1}; expected {"money": 2}' in "".join(output.splitlines()[:2])
+    assert "State before that answer: money=2, orders=[]" in output
     assert 'total() → {"money": 1}' in next(line for line in output.splitlines() if "✗" in line)
+
+
+def test_arguments_reach_the_method_as_they_are_in_the_file(tmp_path):
+    values = [{}, [], 1, 1.0, {"a": {}}, {"a": []}, [["a", []]], {"a": 1.0}, {"a": 1}]
+    for each in (values, values[::-1]):
+        steps = [("echo", repr(value), {"value": value}) for value in each]
+        assert check_file(tmp_path, *steps, ("pay", None, {"amount": 2}), ("total", {"money": 2}, {}), cls="Echo") == 0
+
+
+class Echo(Shop):
+    @command(value=[1])
+    def echo(self, value):
+        return repr(value)
 
 
 def test_an_exception_during_the_check_is_never_an_anomaly(tmp_path, capsys):

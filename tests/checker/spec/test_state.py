@@ -1,6 +1,7 @@
 """Snapshots of ordinary mutable Python."""
 
 import copy
+import enum
 import json
 from collections import Counter, OrderedDict, defaultdict, deque, namedtuple
 from dataclasses import dataclass, field
@@ -20,6 +21,10 @@ class Job:
 @dataclass(frozen=True, slots=True)
 class Name:
     text: str
+
+
+class Level(enum.IntEnum):
+    NONE = 0
 
 
 def snapshot(unordered=(), **attributes):
@@ -61,7 +66,7 @@ def test_aliases_and_cycles_are_kept(unordered):
 def test_states_that_may_behave_differently_are_not_equal():
     shared = []
     assert snapshot(x=[shared, shared]) != snapshot(x=[[], []])
-    assert snapshot(x=[True]) != snapshot(x=[1])
+    assert len({snapshot(x=[value]) for value in (False, 0, 0.0, -0.0, Level.NONE)}) == 5
     assert snapshot(x={1: 0, 2: 0}) != snapshot(x={2: 0, 1: 0})
     assert snapshot("x", x={1: 0, 2: 0}) == snapshot("x", x={2: 0, 1: 0})
 

@@ -1,0 +1,152 @@
+"""Ids that only grow: revisions and fencing tokens."""
+
+import itertools
+import operator
+import random
+
+import pytest
+from spec_steps import LOST, is_valid_on_copies, states_after, verdict
+
+from capsize.checker.models.model import SpecError
+from capsize.checker.spec.model import model_of
+from capsize.spec import Spec, command, query, seen
+
+
+class Tokens(Spec):
+    def __init__(self):
+        self.tokens = []
+
+    @command
+    def take(self):
+        self.tokens.append(self.new_id("token", increasing=True))
+        return self.tokens[-1]
+
+    @command
+    def forget(self):
+        self.tokens = []
+
+    @query(how=["lt", "le", "gt", "ge"], number=range(9))
+    def compare(self, how, number):
+        return [getattr(operator, how)(token, float(number) if number == "inf" else number) for token in self.tokens]
+
+    @query(token=seen("token"))
+    def has(self, token):
+        return token in self.tokens
+
+    @query
+    def show(self):
+        return sorted(self.tokens, reverse=True)
+
+
+def take(*tokens):
+    return [("take", token) for token in tokens]
+
+
+def compare(how, number, *results):
+    return "compare", list(results), {"how": how, "number": number}
+
+
+def is_possible(*steps):
+    """Return whether the answers are possible if every lost request takes effect at once."""
+    return bool(states_after(model_of(Tokens)(), *steps))
+
+
+@pytest.mark.parametrize(
+    ("tokens", "valid"),
+    [([0, 1, 90], True), (["5", 6], True), ([5, 5], False), ([5, 4], False), ([-1], False), (["a"], False)],
+)
+def test_tokens_grow_with_any_gaps(tokens, valid):
+    assert is_valid_on_copies(Tokens, *take(*tokens)) is valid
+
+
+def test_a_token_is_greater_than_forgotten_ones():
+    (anomaly,) = verdict(Tokens, *take(5), ("forget", None), *take(3)).anomalies
+    assert "3 is too small: this token must be at least 6" in anomaly.details["assertion"]["why"]
+    assert is_possible(*take(5, LOST), ("forget", None), *take(7))
+    assert not is_possible(*take(5, LOST), ("forget", None), *take(6))
+
+
+@pytest.mark.parametrize(("token", "possible"), [(4, False), (5, False), (6, True), (8, True), (9, False), (10, False)])
+def test_a_lost_token_lies_between_its_neighbours(token, possible):
+    assert is_possible(*take(5, LOST, 9), ("show", [9, token, 5])) is possible
+    assert is_possible(*take(5, LOST, 9), ("has", True, {"token": token})) is (possible or token in (5, 9))
+
+
+def test_lost_tokens_need_room_and_keep_their_order():
+    assert is_possible(*take(5, LOST, LOST, 8), ("show", [8, 7, 6, 5]))
+    assert not is_possible(*take(5, LOST, LOST, 7))
+    assert not is_possible(*take(LOST, LOST), ("show", [3, 4]))
+    assert not is_possible(*take(5, LOST, 7), ("has", False, {"token": 6}))
+    assert is_possible(*take(5, LOST, 8), ("has", False, {"token": 6}), compare("lt", 7, True, False, False))
+    assert not is_possible(*take(5, LOST, 8), ("has", False, {"token": 6}), compare("lt", 7, True, True, False))
+    assert not is_possible(*take(5, LOST, 8), ("has", False, {"token": 7}), compare("lt", 7, True, False, False))
+
+
+@pytest.mark.parametrize("how", ["lt", "le", "gt", "ge"])
+@pytest.mark.parametrize("number", [4, 4.5])
+def test_a_comparison_with_a_lost_token_must_fit_its_value(how, number):
+    for token, result in itertools.product((3, 4, 5), (False, True)):
+        steps = *take(LOST), compare(how, number, result), ("show", [token])
+        assert is_possible(*steps) is (getattr(operator, how)(token, number) == result)
+
+
+def test_a_comparison_holds_for_later_ones():
+    steps = *take(LOST), compare("gt", 4, True), compare("lt", "inf", True), compare("gt", "inf", False)
+    assert is_valid_on_copies(Tokens, *steps, compare("lt", 6, True), *take(6)) is True
+    assert is_valid_on_copies(Tokens, *steps, compare("lt", 5, True)) is False
+    assert is_valid_on_copies(Tokens, *steps, *take(5)) is False
+
+
+def test_an_ordinary_instance_confirms_tokens_that_were_never_shown():
+    steps = *take(2, LOST, LOST), compare("lt", 7, True, True, False), *take(20)
+    assert is_valid_on_copies(Tokens, *steps, compare("gt", 4, False, True, True, True)) is True
+
+
+def test_kinds_grow_independently():
+    def take_both(self):
+        return [self.new_id("token", increasing=True), self.new_id("revision", increasing=True)]
+
+    cls = type("Both", (Tokens,), {"take": take_both})
+    assert is_valid_on_copies(cls, *take([9, 1], LOST, [10, 2], [11, 50])) is True
+    assert is_valid_on_copies(cls, *take([9, 1], [10, 1])) is False
+
+
+@pytest.mark.parametrize(
+    ("use", "words"),
+    [
+        (lambda self, token: token + 1, "cannot calculate"),
+        (lambda self, token: token < "a", "only with a number"),
+        (lambda self, token: "a" < token, "only with a number"),  # noqa: SIM300
+        (lambda self, token: token < self.new_id("other", increasing=True), "cannot be compared"),
+    ],
+)
+def test_a_token_can_only_be_compared(use, words):
+    cls = type("Wrong", (Tokens,), {"take": lambda self: use(self, self.new_id("token", increasing=True))})
+    with pytest.raises(SpecError, match=words):
+        model_of(cls)()
+
+
+@pytest.mark.slow
+def test_random_answers_are_possible_exactly_if_some_values_give_them():
+    rng, outcomes = random.Random(1), set()
+    for _ in range(300):
+        values = sorted(rng.sample(range(7), 3))
+        steps = take(*(value if rng.random() < 0.4 else LOST for value in values))
+        for _ in range(3):
+            how, number, noise = rng.choice(["lt", "le", "gt", "ge"]), rng.randrange(7), rng.choice([-1, 0, 0, 1])
+            results = (getattr(operator, how)(value + noise, number) for value in values)
+            steps.append(
+                rng.choice([compare(how, number, *results), ("has", number + noise in values, {"token": number})])
+            )
+        expected = any(_gives(steps, list(each)) for each in itertools.combinations(range(10), 3))
+        assert is_possible(*steps) is expected, steps
+        outcomes.add(expected)
+    assert outcomes == {False, True}
+
+
+def _gives(steps, values):
+    server = Tokens()
+    server.tokens = values
+    if any(answer not in (LOST, value) for (_, answer), value in zip(steps[:3], values, strict=True)):
+        return False
+    return all(getattr(server, f)(**arguments) == result for f, result, arguments in steps[3:])
