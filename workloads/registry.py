@@ -46,6 +46,7 @@ SYSTEM_SPECS = {
     "etcd-leases": "capsize.workloads.etcd_leases:Leases",
     "etcd-expiry": "capsize.workloads.etcd_expiry:Expiry",
     "etcd-auth": "capsize.workloads.etcd_auth:Auth",
+    "nats-expiry": "capsize.workloads.nats_expiry:Expiry",
     "nats-streams": "capsize.workloads.nats_streams:Streams",
 }
 """The classes for the own API of a built-in system. They run only when named, and only that system has their client."""
