@@ -97,9 +97,11 @@ class SpecModel(Model[frozenset[State]]):
     def step(self, state: frozenset[State], op: Operation) -> frozenset[State] | Inconsistent:
         if not self.checks(op):
             return state
+        if any(map(uses_time, state)):  # only `checker/timers` knows when a timer runs
+            raise TooManyStates
         request, actual = self.request(op), self.actual(op)
         after = frozenset(following for one in state for following in self.machine.successors(one, request, actual))
-        if len(after) > MAX_STATES or any(map(uses_time, after)):  # only `checker/timers` knows when a timer runs
+        if len(after) > MAX_STATES:
             raise TooManyStates
         return after or Inconsistent(f"expected {self.expected(self.machine, state, op)}")
 

@@ -11,6 +11,8 @@ from capsize.checker.spec.definition import Definition, Method
 from capsize.checker.spec.machine import State
 from capsize.checker.spec.timers import EVENTS, FINISH_STEP, RUN_TIMER, TIMERS, Delay, finish_step, run_timer, timers_of
 
+FEW_TIMERS = 3
+
 
 @dataclass
 class TimeUse:
@@ -20,6 +22,8 @@ class TimeUse:
     """By operation, the timers that it starts."""
     stoppers: set[str] = field(default_factory=set[str])
     """The operations that cancel or renew a timer."""
+    creators: set[str] = field(default_factory=set[str])
+    """The operations that add a timer although several are pending."""
     has_events: bool = False
 
     def note(self, request: Request, before: object, after: object) -> None:
@@ -30,6 +34,8 @@ class TimeUse:
                 self.delays.setdefault(name, set()).add(timer.delay)
         if sum(timer.origin is not None for timer in timers) < len(timers_of(before)):
             self.stoppers.add(name)
+        if len(timers) > len(timers_of(before)) >= FEW_TIMERS:
+            self.creators.add(name)
         self.has_events |= EVENTS in vars(after)
 
     def delays_of(self, f: str, arguments: Mapping[str, Any]) -> list[Delay]:

@@ -39,8 +39,8 @@ class Timer(NamedTuple):
 def timers_of(instance: object) -> list[Timer]:
     """Return the pending timers, oldest first. The order does not depend on ids, so a position names a timer."""
     return [
-        Timer(method, arguments, Delay(*delay), origin)
-        for method, arguments, delay, origin in vars(instance).get(TIMERS, ())
+        Timer(method, tuple(arguments), Delay(seconds, late, bool(is_monotonic)), origin)
+        for method, seconds, late, is_monotonic, origin, *arguments in vars(instance).get(TIMERS, ())
     ]
 
 
@@ -77,9 +77,12 @@ def finish_step(instance: object, count: int) -> list[Any]:
 
 
 def _store(instance: object, timers: list[Timer]) -> None:
-    """Keep timers as plain tuples, which snapshots copy fastest."""
+    """Keep timers as flat tuples, which snapshots copy fastest."""
     if timers:
-        vars(instance)[TIMERS] = [(each.method, each.arguments, tuple(each.delay), each.origin) for each in timers]
+        vars(instance)[TIMERS] = [
+            (method, seconds, late, int(is_monotonic), origin, *arguments)
+            for method, arguments, (seconds, late, is_monotonic), origin in timers
+        ]
     else:
         vars(instance).pop(TIMERS, None)
 

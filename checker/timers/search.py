@@ -24,8 +24,8 @@ from capsize.history.cluster.clock_changes import NEVER_NS
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 
-TIMER_PENALTY, EARLY_PENALTY = 0.25, 4.0
-"""In commands, like those of a `Strategy`."""
+IN_TURN_PENALTY, TIMER_PENALTY, EARLY_PENALTY = 0.1, 1.0, 4.0
+"""In commands, like those of a `Strategy`. A timer is in turn if it was due first, or if a watcher got its event."""
 _TIMERS = -3
 """In the queue, instead of the number of an open operation: try the timers."""
 
@@ -231,7 +231,7 @@ class TimedSearch(Search):
 
     def _push_moves(self, configuration: Configuration, strategy: Strategy) -> None:
         if configuration.first < self.answered and any(self._due(configuration)):
-            self._push(configuration, _TIMERS, TIMER_PENALTY)
+            self._push(configuration, _TIMERS, IN_TURN_PENALTY)
         super()._push_moves(configuration, strategy)
 
     def _try(self, configuration: Configuration, move: int, strategy: Strategy) -> None:
@@ -242,8 +242,10 @@ class TimedSearch(Search):
         for position, price in reversed([*self._due(configuration)]):
             for _, timed in self._successors(first, self._states[state], ~position):
                 after = self._number(timed)
+                was_received = self._states[state].emitted < timed.emitted <= len(self.log.events)
+                total = penalty + (IN_TURN_PENALTY if was_received and price == TIMER_PENALTY else price)
                 longer = ~position, after, order
-                self._visit(Configuration(first, done, after, used, prompt, penalty + price, longer), strategy)
+                self._visit(Configuration(first, done, after, used, prompt, total, longer), strategy)
 
     def _due(self, configuration: Configuration) -> Iterator[tuple[int, float]]:
         """Yield the position of each timer that may run now, with its penalty."""
@@ -251,6 +253,6 @@ class TimedSearch(Search):
         horizon_ns = self.horizon_ns(configuration.first, timed) if timed.windows else NEVER_NS
         for position, window in enumerate(timed.windows):
             if window.earliest_ns - ROUNDING_NS <= horizon_ns:
-                yield position, TIMER_PENALTY
+                yield position, IN_TURN_PENALTY if window == min(timed.windows) else TIMER_PENALTY
             elif self._waived is Promise.NOT_EARLY:
                 yield position, EARLY_PENALTY

@@ -37,8 +37,7 @@ type Queue struct {
 
 // Timeout says when the claim of a job expires.
 type Timeout struct {
-	Job string `json:"job"`
-
+	Job      string    `json:"job"`
 	Deadline time.Time `json:"deadline"`
 }
 

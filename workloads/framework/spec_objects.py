@@ -31,6 +31,8 @@ TROUBLED, TROUBLED_LASTING = 0.25, 0.02
 """Factors for the share of commands through a node whose last request did not succeed."""
 FULL_WEIGHT_UNTIL = 30
 """After this many accumulating commands, a lasting object gets them more rarely, so that its state stays small."""
+MAX_TIMERS, ANSWERS_PER_TIMER = 8, 25
+"""Each timer that may have run unseen doubles the orders, too. So an object gets few, spread over its life."""
 
 
 @dataclass(eq=False)
@@ -52,6 +54,7 @@ class ServerObject:
     accumulated: int = 0
     unknown: int = 0
     races: int = 0
+    timers: int = 0
     _texts: set[tuple[str, str]] = field(default_factory=set[tuple[str, str]])
 
     def remember(self, source: str, value: Any) -> None:
@@ -85,6 +88,11 @@ class ServerObject:
         share = COMMAND_SHARE / (1 + self.commands / HALF_SHARE_AFTER)
         share *= AFTER_UNKNOWN ** max(0, self.unknown - MAX_UNKNOWN)
         return max(MIN_SHARE, share) * (TROUBLED_LASTING if is_troubled else 1)
+
+    def takes_timer(self) -> bool:
+        """Return whether a command may add a timer. After `MAX_TIMERS`, they come ten times as rarely."""
+        due = 2 + self.answers / ANSWERS_PER_TIMER
+        return self.timers < min(due, MAX_TIMERS + (due - MAX_TIMERS) / 10)
 
     def accumulating_weight(self) -> float:
         """Return the factor for the weight of an accumulating command."""

@@ -182,6 +182,7 @@ class SpecWorkload(Workload):
                 if not self.definition.methods[op.f].is_local or source.partition(".")[0] == op.f:
                     target.remember(source, value)
             if op.f in self._time.delays:
+                target.timers += op.f in self._time.creators
                 arguments = thaw(op.value)
                 ids = (value for _, value in self._rehearsal.seen_in(op.f, result))
                 self.timers.note_start(target, self._time.delays_of(op.f, arguments), [*arguments.values(), *ids])
@@ -303,8 +304,6 @@ class SpecWorkload(Workload):
                 op = rng.choice(target.to_repeat)
             else:
                 op = self._generate(self._commands, target, rng, target.accumulating_weight())
-            if op is not None and op.f in self._time.stoppers and self.timers.is_held(target):
-                op = None
         op = op or self._generate(self._load_queries, target, rng) or self._without_query(target, rng)
         if op is not None and op.f not in self.reads:
             target.open[thread] = op.f in self._rehearsal.accumulating
@@ -356,7 +355,8 @@ class SpecWorkload(Workload):
     ) -> Invocation | None:
         """Return a request for one of `methods`, if possible with values of `like`; None if none can be sent now."""
         supply = Supply(rng, self._numbers, target.seen)
-        ready = [each for each in methods if each.name not in self.skipped_operations and each.is_ready(supply)]
+        left_out = self.skipped_operations | self._disturbing_timers(target)
+        ready = [each for each in methods if each.name not in left_out and each.is_ready(supply)]
         accumulating = self._rehearsal.accumulating
         weights = [each.weight * (accumulating_weight if each.name in accumulating else 1) for each in ready]
         if not any(weights):
@@ -369,6 +369,11 @@ class SpecWorkload(Workload):
             same = [value for value in method.arguments[name].examples(supply) if value in like]
             arguments[name] = rng.choice(same or [arguments[name]])
         return _invocation(method, target.key, arguments)
+
+    def _disturbing_timers(self, target: ServerObject) -> set[str]:
+        """Return the commands that would end a timer which must run out, or add one too many."""
+        stoppers = self._time.stoppers if self.timers.is_held(target) else set[str]()
+        return stoppers if target.takes_timer() else stoppers | self._time.creators
 
     def _is_worn(self, target: ServerObject) -> bool:
         if not target.is_lasting:
