@@ -2,6 +2,9 @@
 
 If the node's clock is ahead, the kernel would wait too long: the wait is interrupted at the right time, and returns as
 after a timeout. If it is behind, the kernel would not wait at all: the call is held back instead.
+
+As with libfaketime, a change of the wall clock does not move a wait that has begun. Otherwise the heal of a jump would
+leave threads asleep for a day.
 """
 
 from __future__ import annotations
@@ -37,13 +40,12 @@ class Wait(NamedTuple):
     """The last timed wait that a thread has begun. It may be over."""
 
     call: Call
-    clock: int
     deadline_ns: int
-    """By the node's clock."""
-    address: int | None
-    """Where the program keeps the deadline; None if it gave a duration."""
-    known_offset_ns: int
-    """The kernel ends the wait in time as long as the node's clock is not further ahead than this."""
+    """By the node's monotonic clock."""
+    kernel_knows_ns: int | None
+    """The kernel ends the wait in time while the skips add up to this; None if it is late in any case."""
+    given: tuple[int, int] | None = None
+    """The address and the value of the program's deadline; None if it gave a duration."""
     held_until_s: float | None = None
 
     @property
@@ -62,15 +64,15 @@ class Deadlines:
     def __init__(self, offsets: SharedOffsets, tracing: LockType) -> None:
         self.waits: dict[int, Wait] = {}
         self.next_due_s = math.inf
-        """When to call `end_due`, by the machine's monotonic clock; also call it when the offsets change."""
+        """When to call `end_due`, by the machine's monotonic clock; also call it after a skip."""
         self._offsets = offsets
         self._tracing = tracing
         self._ending: dict[int, Wait] = {}
 
     def begin(self, call: Call) -> None:
         """Note the deadline of a call, and answer it unless it must be held back."""
-        self.waits.pop(call.thread, None)
-        self._ending.pop(call.thread, None)
+        overdue = self._ending.pop(call.thread, None)
+        before = self.waits.pop(call.thread, overdue)
         try:
             wait = self._wait_of(call)
         except OSError:  # the kernel reports a bad address
@@ -78,8 +80,9 @@ class Deadlines:
         if wait is None:
             call.proceed()
             return
-        if wait.address is not None and self._offsets.offset_ns(wait.clock) < 0:
-            wait = wait._replace(held_until_s=time.monotonic() + (HELD_FUTEX_S if call.number == FUTEX else math.inf))
+        if before is not None and before.kernel_knows_ns is None and wait.given and before.given == wait.given:
+            # The kernel repeats a sleep that a pause has interrupted. The wall clock may have changed since.
+            wait = wait._replace(deadline_ns=before.deadline_ns, kernel_knows_ns=None)
         self.waits[call.thread] = wait
         self.next_due_s = min(self.next_due_s, self._due_s(wait))
         if wait.held_until_s is None:
@@ -96,21 +99,26 @@ class Deadlines:
         if clock not in WALL_CLOCKS and clock not in STEADY_CLOCKS:
             return None
         given_ns = read_time_ns(call.thread, address)
-        if is_absolute:
-            return Wait(call, clock, given_ns, address, 0)
-        skipped_ns = self._offsets.current.skipped_ns
-        return Wait(call, MONOTONIC, time.monotonic_ns() + skipped_ns + given_ns, None, skipped_ns)
+        offsets = self._offsets.current
+        if not is_absolute:
+            return Wait(call, time.monotonic_ns() + offsets.skipped_ns + given_ns, offsets.skipped_ns)
+        machine_ns = time.clock_gettime_ns(clock)
+        ahead_ns = offsets.of(clock, machine_ns)
+        left_ns = math.ceil((given_ns - machine_ns - ahead_ns) / (offsets.rate if clock in WALL_CLOCKS else 1.0))
+        deadline_ns = time.monotonic_ns() + offsets.skipped_ns + left_ns
+        wait = Wait(call, deadline_ns, None if ahead_ns else offsets.skipped_ns, (address, given_ns))
+        if ahead_ns >= 0:
+            return wait
+        return wait._replace(held_until_s=time.monotonic() + (HELD_FUTEX_S if call.number == FUTEX else math.inf))
 
-    def _left_ns(self, wait: Wait) -> int:
-        return wait.deadline_ns - self._offsets.now_ns(wait.clock)
+    def _is_over(self, wait: Wait) -> bool:
+        return wait.deadline_ns <= time.monotonic_ns() + self._offsets.current.skipped_ns
 
     def _due_s(self, wait: Wait) -> float:
         """Return when the agent must end a wait; never, if the kernel does so in time."""
-        rate = self._offsets.current.rate if wait.clock in WALL_CLOCKS else 1.0
-        due_s = time.monotonic() + self._left_ns(wait) / rate / 1e9
-        if wait.held_until_s is not None:
-            return min(due_s, wait.held_until_s)
-        return due_s if self._offsets.offset_ns(wait.clock) > wait.known_offset_ns or rate > 1 else math.inf
+        if wait.kernel_knows_ns == self._offsets.current.skipped_ns:
+            return math.inf
+        return min((wait.deadline_ns - self._offsets.current.skipped_ns) / 1e9, wait.held_until_s or math.inf)
 
     def end_due(self) -> None:
         """End the waits whose time has come."""
@@ -123,7 +131,7 @@ class Deadlines:
                 continue
             del self.waits[thread]
             if wait.held_until_s is not None:
-                wait.call.end(wait.result if self._left_ns(wait) <= 0 else 0)
+                wait.call.end(wait.result if self._is_over(wait) else 0)
             elif _may_be_in(wait.call):
                 self._ending[thread] = wait
                 overslept.append(wait)
@@ -148,13 +156,14 @@ class Deadlines:
                     # One that does not stop has left its wait, and waits for the disk.
                     if tracee.stops_soon() and self._is_overdue(tracee, wait):
                         tracee.end_call(wait.result)
+                        self._ending.pop(tracee.thread, None)
                 tracee.detach()
 
     def _is_overdue(self, tracee: Tracee, wait: Wait) -> bool:
         """Return whether a stopped thread is still in this wait, and not in a later one at the same place."""
         if self._ending.get(tracee.thread) is not wait or not wait.is_in(tracee.registers()):
             return False
-        return wait.address is None or read_time_ns(tracee.thread, wait.address) == wait.deadline_ns
+        return wait.given is None or read_time_ns(tracee.thread, wait.given[0]) == wait.given[1]
 
 
 def _may_be_in(call: Call) -> bool:

@@ -81,11 +81,6 @@ class SharedOffsets:
         """Return how far the node's `clock` is ahead of the machine's."""
         return self.current.of(clock, time.clock_gettime_ns(clock))
 
-    def now_ns(self, clock: int) -> int:
-        """Return what the node's `clock` shows."""
-        machine_ns = time.clock_gettime_ns(clock)
-        return machine_ns + self.current.of(clock, machine_ns)
-
     def _publish(self, offsets: Offsets) -> None:
         version = self.version + 1
         first = 4 + 4 * (version % 2)

@@ -36,6 +36,7 @@ READ_ONLY_IN_PLACE = 0o10000 | 0o40000
 CODE_SEGMENT_64 = 0x33
 PT_LOAD, SHT_DYNSYM = 1, 11
 WORD = struct.Struct("=Q")
+UNKNOWN_LAYOUT = "this kernel's vDSO has an unknown layout"
 
 
 class Layout(NamedTuple):
@@ -73,7 +74,7 @@ def layout() -> Layout:
     jumps = len(image) - JUMP.size * len(FUNCTIONS)
     has_room = jumps >= sections_at + count * section_size and not any(image[jumps:])
     if values.keys() != FUNCTIONS.keys() or len(loaded) != 1 or not has_room or SYSTEM_CALL not in image:
-        raise OSError(errno.ENOEXEC, "this kernel's vDSO has an unknown layout")
+        raise OSError(errno.ENOEXEC, UNKNOWN_LAYOUT)
     return Layout(len(image), symbols, values["clock_gettime"], image.index(SYSTEM_CALL), loaded[0] + 32, jumps)
 
 

@@ -9,6 +9,7 @@ import os
 import re
 import select
 import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -52,6 +53,8 @@ def why_not() -> str:
         return "ptrace is not permitted (see /proc/sys/kernel/yama/ptrace_scope, or the container's seccomp profile)"
     except OSError as error:
         return error.strerror or str(error)
+    except (struct.error, LookupError, ValueError):
+        return vdso.UNKNOWN_LAYOUT
     return ""
 
 
@@ -97,10 +100,9 @@ class VdsoClock:
 
     def set(self, offset_s: float, rate: float) -> None:
         self.offsets.set_wall(offset_s, rate)
-        self.review_deadlines()
 
     def review_deadlines(self) -> None:
-        """Tell the thread that keeps the deadlines that the offsets have changed."""
+        """Tell the thread that keeps the deadlines that time was skipped."""
         self._outbox.send(b".")
 
     # -- what the processes see --------------------------------------------------------------------------------

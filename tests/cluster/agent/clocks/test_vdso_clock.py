@@ -132,6 +132,16 @@ def test_deadlines_by_a_shifted_wall_clock_come_neither_early_nor_late(node, tmp
     assert_all_fire_in_time(node, int(node.lines(1)[0][1]))
 
 
+@pytest.mark.slow
+@pytest.mark.program("gcc")
+def test_the_heal_of_a_jump_leaves_no_thread_asleep(node, tmp_path):
+    node.agent.clock.set(DAY_S)
+    _, ways = start_timers(node, build("c", "timers", tmp_path))
+    node.agent.clock.set()
+    node.skip(HOUR_S)
+    assert_all_fire_in_time(node, ways)
+
+
 @pytest.mark.parametrize("language", [built_by("go", "go"), built_by("static-c", "gcc")])
 def test_a_busy_program_survives_a_thousand_shifts_and_its_monotonic_clock_never_goes_back(node, tmp_path, language):
     pid = start(node, *build(language, "busy", tmp_path))
@@ -237,6 +247,14 @@ def test_a_process_that_was_started_with_the_clock_of_the_machine_says_so(tmp_pa
     with pytest.raises(BackendError, match="not started with clocks that can skip"):
         child.agent.clock.stand_still()
     child.end()
+
+
+def test_another_processor_is_refused_with_the_reason(monkeypatch):
+    host = os.uname_result(("Linux", "host", "6.1.0", "", "aarch64"))
+    monkeypatch.setattr(os, "uname", lambda: host)
+    assert "not on Linux and aarch64" in vdso_clock.why_not.__wrapped__()
+    host = os.uname_result(("Linux", "host", "5.4.0-42-generic", "", "x86_64"))
+    assert "Linux 5.8 or later" in vdso_clock.why_not.__wrapped__()
 
 
 @pytest.mark.program("as", "objcopy")
