@@ -101,7 +101,6 @@ def row(server: str, about: dict[str, str], figures: dict[str, Any]) -> str:
     cells = [
         f"[{server}](https://github.com/{about['repository']}) {about['version']}",
         about["language"],
-        str(figures.get("minutes", "")),
         "{}, {}".format(*lines_written(server)),
         verdicts(recorded(figures, default_runs(server))),
         verdicts(recorded(figures, campaign_runs(server))),
@@ -113,14 +112,14 @@ def row(server: str, about: dict[str, str], figures: dict[str, Any]) -> str:
 
 def table(servers: dict[str, dict[str, str]], folder: Path) -> Iterator[str]:
     """Yield a Markdown table of the servers that have runs. An invalid run that is not traced is a false alarm."""
-    yield "| server | language | minutes | lines: TOML, client | default runs | campaign | bugs | false alarms |"
-    yield "|---|---|---|---|---|---|---|---|"
+    yield "| server | language | lines: TOML, client | default runs | campaign | bugs | false alarms |"
+    yield "|---|---|---|---|---|---|---|"
     group = ""
     for server, about in servers.items():
         if (figures := read(folder / f"{server}.json"))["runs"]:
             if about["group"] != group:
                 group = about["group"]
-                yield f"| **{group}** | | | | | | | |"
+                yield f"| **{group}** | | | | | | |"
             yield row(server, about, figures)
 
 

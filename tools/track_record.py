@@ -22,12 +22,11 @@ DATA = PAGE.parent.parent / "bench" / "figures" / "mutants"
 TEXT = """# Regression suite: the mutants of the reference Raft
 
 A mutant is one small deviation from correct Raft, planted in the [reference Raft](reference/reference-raft.md#mutants).
-The checkers do not know which one they face, but **capsize was tuned on the mutants**: checkers, faults and scenarios
-were developed with them. The scores show that capsize still finds these bugs, and not how likely it is to find yours.
-For that, see [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
+**capsize was tuned on the mutants**: we developed its checkers, faults and scenarios with them. The scores show
+that capsize still finds these bugs. They do not show how likely it is to find yours. For that, see
+[the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
 
-The first recorded scores, of the 67 bugs that the suite had then, were 66 in the simulator (49 by random runs) and 52
-on containers. They were not independent of the development either.
+The first recorded scores were 66 of 67 in the simulator and 52 of 67 on containers (before 0.1, also tuned).
 
 ```
 capsize mutants --runs 30           # in the simulator
@@ -40,13 +39,13 @@ transactions, an upgrade or a recovery.
 |---|---|---|
 | mutants caught | {found} of {bugs}, {random} of them by random runs | {real} of {real_bugs} |
 | effort | {runs} random runs each, then prepared scenarios | up to twenty runs each; median {median:.0f} s |
-| harmless controls accused | {accused} of {controls} | {real_accused} of {real_controls} |
+| false alarms on the controls | {accused} of {controls} | {real_accused} of {real_controls} |
 | alarms on the clean Raft | {alarms} | {real_alarms} |
 | commit | {commit} | {real_commit} |
 
-On containers, a mutant began with the profile that is known to catch it, so the median flatters. Most mutants without
-such a profile, the controls and the clean Raft had only three runs. One run of `member.snapshot_uncommitted` gave a
-[false alarm](results.md#false-alarms), and does not count.
+On containers, each mutant begins with the profile that is known to catch it, so the median is optimistic. The
+controls, the clean Raft and most mutants without such a profile had only three runs. One run of
+`member.snapshot_uncommitted` gave a [false alarm](results.md#false-alarms), and does not count.
 
 {table}
 
