@@ -19,8 +19,9 @@ INTRODUCTION = """# Raft's invariants
 capsize checks these invariants on the nodes' [traces](trace-format.md), and on the facts that a simulated core
 [reports](driver-protocol.md#answers). A violation makes a run invalid even if no client got a wrong answer.
 
-Missing events never count as a violation. In `verdict.json`, `judged` says how often each invariant was checked,
-`not_judged` which events the others need, and `partly_judged` which ones were checked on some nodes only.
+Missing events never count as a violation. In `verdict.json`, `judged` says how often each invariant was checked.
+`not_judged` lists the events that the unchecked invariants need. `partly_judged` lists the invariants that were checked
+on only some nodes.
 
 The numbers are capsize's own. The *Raft paper* is Ongaro and Ousterhout, "In Search of an Understandable Consensus
 Algorithm" (extended version, 2014). The *thesis* is Ongaro, "Consensus: Bridging Theory and Practice" (2014).

@@ -69,7 +69,7 @@ class AppliedAgreement(Invariant):
 class ApplyOrder(Invariant):
     """I11: a node applies each index once and in order, starting from its recovered state or installed snapshot.
 
-    A skipped index proves nothing about a node that reports only a part of its entries (`SOME_APPLIED`).
+    If a node reports only some of its entries (`SOME_APPLIED`), a skipped index is no violation.
     """
 
     id = "I11"
@@ -175,7 +175,7 @@ class Known(NamedTuple):
 class ReplicaDeterminism(Invariant):
     """I17: after the same index every node's state machine has the same hash, also after a restart or a snapshot.
 
-    The detail `changed_in_two_ways` says that the same entry changed the same state both times, with different results.
+    The detail `changed_in_two_ways` means that one entry, applied to the same state, gave two different results.
     """
 
     id = "I17"
@@ -266,7 +266,9 @@ class Again:
 
 
 class Session(Invariant):
-    """I20: a request, named by client and number, changes the state at most once, however often it is in the log."""
+    """I20: a request changes the state at most once, even if the log holds it several times.
+
+    Its client and its number identify a request."""
 
     id = "I20"
     name = "request-applied-twice"

@@ -70,7 +70,7 @@ class LeaderCompleteness(Invariant):
 class CommitRule(Invariant):
     """I7: a leader advances its commit index only to an entry of its own term; that commits the older ones, too.
 
-    A leader whose own disk is slower than the majority's may report an older entry first, before one of its own term.
+    There is one exception. If a leader's disk is slower than the majority's, it may report an older entry first.
     """
 
     id = "I7"

@@ -14,7 +14,9 @@ PROMISES = frozenset({"RV", "RVR", "AE", "AER", "IS", "ISR"})
 
 
 class Monotonic(Invariant):
-    """I9: a node's term never decreases, also over restarts, nor its commit index; its vote in a term never changes."""
+    """I9: a node's term and commit index never decrease, and its vote in a term never changes.
+
+    The term must survive a restart, too."""
 
     id = "I9"
     name = "ran-backwards"

@@ -114,7 +114,9 @@ class VoteOnce(Invariant):
 
 
 class LogTerms(Invariant):
-    """I5: terms never decrease along a log or exceed the node's own, and a vote needs a log at least as up to date."""
+    """I5: a node votes only for a candidate whose log is at least as up to date as its own.
+
+    The terms in a log also never decrease, and never exceed the node's current term."""
 
     id = "I5"
     name = "vote-for-a-stale-log"
@@ -175,7 +177,7 @@ class LogTerms(Invariant):
 class ElectedByMajority(Invariant):
     """I21: a new leader has votes of its own term from a majority, with each voter counted once.
 
-    This is the invariant behind I1: a leader that counted wrong replies is rarely the second one of its term.
+    This finds more bugs than I1, because a miscounted election only rarely gives a term two leaders.
     """
 
     id = "I21"

@@ -14,9 +14,10 @@ DRIFT = 0.1
 
 
 class LeaseKept(Invariant):
-    """I25: a server that heard from a leader votes for no other candidate within the shortest election timeout, also
-    after a restart. A leader reads under its lease only for that time after the start of a round that a majority
-    answered.
+    """I25: after a server hears from a leader, it votes for no other candidate for the shortest election timeout.
+
+    This also holds across a restart. The leader's lease lasts for the same time. It counts from the start of a
+    heartbeat round that a majority answered.
 
     A candidate to which the leader transfers its leadership is exempt. It may claim this only if a leader of the
     previous term asked it to campaign. Each node is checked by its own clock.

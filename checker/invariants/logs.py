@@ -88,9 +88,10 @@ def _kind_of_append(source: TraceEvent, event: TraceEvent, entry: Entry) -> str:
 
 
 class LogMatching(Invariant):
-    """I4: entries with the same index and term are identical on all nodes, over the whole run, and so are all before.
+    """I4: two logs with the same index and term at some entry are identical up to and including that entry.
 
-    The payload's hash is compared, because only that reveals a leader that reuses (index, term) after it lost entries.
+    This must hold over the whole run. capsize compares the hashes of the payloads, which reveals a leader that lost
+    entries and reuses their index and term.
     """
 
     id = "I4"
@@ -152,8 +153,8 @@ class LogMatching(Invariant):
 class TruncateOnConflict(Invariant):
     """I15: a node truncates its log only where a leader's entry conflicts, and never below its commit index.
 
-    An entry committed in the leader's term or before must never be removed. One committed in a later term may be: a
-    late message of the older leader can overwrite a copy outside the majority that committed it.
+    A node must never remove an entry that was committed in that leader's term or earlier. It may remove an entry that
+    was committed in a later term, if it is outside the majority that committed it. A late message can cause that.
     """
 
     id = "I15"

@@ -8,8 +8,9 @@ from capsize.trace.replica import Replica, TracedCluster
 
 
 class RefusedForGood(Invariant):
-    """I26: a leader does not append a forwarded request after the client was answered `fail`, and a request that was
-    refused without naming its entry (index 0) is never committed.
+    """I26: a leader does not append a forwarded request after its client got `fail`.
+
+    If a refusal names no log entry (index 0), the request must never be committed.
 
     A client may repeat a request under the same number; each attempt has its own id (rid).
     """
