@@ -43,7 +43,8 @@ def grpc_client(project: Path, folder: Path, lang: str | None, *, spec: bool) ->
         files: ClientFiles | None = replace(EMPTY, notes=tuple(notes))
     else:
         files = _generate(project, folder, services, names, spec=spec)
-    return files and replace(files, notes=(f"{found}; if clients use HTTP instead, add --http", *files.notes))
+    note = f"{found}; if clients use HTTP instead, delete {folder} and add --http"
+    return files and replace(files, notes=(note, *files.notes))
 
 
 def _generate(
@@ -83,7 +84,7 @@ def _generate(
         )
     else:
         todo.append(
-            f"(2) in {folder / CLIENT_FILE}: how to read and write a key; for a server without keys, add --spec"
+            f"(2) in {folder / CLIENT_FILE}: how to read and write a key; without keys, delete {folder} and add --spec"
         )
     generated = {DESCRIPTORS_FILE: compiled.serialized()}
     return replace(EMPTY, texts=texts, generated=generated, notes=tuple(notes), todo=tuple(todo))
