@@ -20,8 +20,8 @@ INTRODUCTION = """\
 
 A [client](client-protocol.md) gets these requests. To offer a workload, answer its operations and name it:
 `client.workloads = ["kafka"]` in a TOML file, or `workloads` in a class. With `read` and `cas`, capsize builds `set`,
-`queue` and `lock` itself. Unless `lacks` has `write`, every client also gets a `write` to text keys such as
-`"capsize-ready"`, which shows that the cluster serves. Your own workload can
+`queue` and `lock` itself. To see whether the cluster serves, capsize also writes to string keys such as
+`"capsize-ready"`, unless `lacks` has `write`. Your own workload can
 [choose another change](../explanation/verdicts.md#what-probes-send). `large` pads its values to long texts.
 
 | workload | `f` | a `key` | a `value` | the client |
