@@ -77,7 +77,10 @@ class Mutant:
     def compile(self) -> CodeType:
         """Return the code of the mutated function."""
         mutated = cst.ensure_type(self.function.deep_replace(self.original, self.replacement), cst.FunctionDef)
-        module = cst.Module([cst.ClassDef(cst.Name("Owner"), cst.IndentedBlock([mutated]))])  # `super()` needs a class
+        if "super()" in _source(self.function):  # the code must keep its free variable, also if it loses that call
+            body = [*mutated.body.body, cst.parse_statement("__class__")]
+            mutated = mutated.with_changes(body=mutated.body.with_changes(body=body))
+        module = cst.Module([cst.ClassDef(cst.Name("Owner"), cst.IndentedBlock([mutated]))])
         outer = compile(module.code, "<mutant>", "exec")
         for name in ("Owner", self.function.name.value):
             outer = next(code for code in outer.co_consts if getattr(code, "co_name", None) == name)
