@@ -36,7 +36,8 @@ from capsize.checker.cluster.trouble import list_troubles
 from capsize.checker.cluster.unsynced_files import check_synced_files
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.liveness.progress import check_progress
-from capsize.checker.survival.verdict import check_survival
+from capsize.checker.spec.model import SpecModel
+from capsize.checker.survival.verdict import blame_steps, check_survival
 from capsize.checker.timers.evidence import lack_of_timers
 from capsize.checker.workloads.revisions import check_revisions
 from capsize.cluster.roles import client_names
@@ -96,7 +97,8 @@ def _check_members(evidence: Evidence) -> list[Verdict]:
 
 
 def _check_survival(evidence: Evidence) -> list[Verdict]:
-    verdict = check_survival(evidence.timeline)
+    rules = None if evidence.workload is None else evidence.workload.query_rules
+    verdict = check_survival(evidence.history, rules, evidence.model if isinstance(evidence.model, SpecModel) else None)
     return [] if verdict is None else [verdict]
 
 
@@ -111,6 +113,8 @@ def _check_workload(evidence: Evidence) -> list[Verdict]:
             f"capsize check {shlex.quote(str(evidence.folder))} --checker {shlex.quote(name)}"
         )
         verdicts.append(Verdict(WORKLOAD, {Axis.SAFETY: Finding("unknown", (reason,))}))
+    elif isinstance(model := evidence.model, SpecModel):
+        verdicts[0] = blame_steps(verdicts[0], evidence.history, evidence.workload.query_rules, model)
     if evidence.workload is not None and (unsent := evidence.workload.explain_unsent(evidence.history)):
         verdicts.append(Verdict("operations", {}, figures={"unchecked": unsent}))
     verdicts += [lack for verdict in verdicts if (lack := lack_of_timers(verdict)) is not None]

@@ -15,10 +15,9 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from capsize.checker.spec.answers import without_ignored
-from capsize.checker.survival.differences import Differ
-from capsize.checker.survival.ignored_fields import IgnoredFields
+from capsize.checker.survival.control import TICK_S
+from capsize.checker.survival.differences import differences
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import Round, Settings, Step, Survey
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.node import Node
@@ -27,7 +26,6 @@ from capsize.cluster.system import System
 from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.errors import AdapterError, Declined, DefiniteError
 from capsize.history.operation import Invocation, Value, freeze, thaw
-from capsize.run.survival.experiment import FIRST_WATCH_S
 from capsize.workloads import Workload
 
 SAMPLE = 1000
@@ -53,7 +51,7 @@ class Effect(NamedTuple):
 
     def shows_in(self, answer: Any) -> bool:
         """Return whether another answer still has one of the new values."""
-        differing = {difference.path for difference in Differ().compare(self.answer, answer) if not difference.is_order}
+        differing = {difference.text for difference in differences(self.answer, answer) if not difference.is_order}
         if self.paths is None:
             return differing <= self.ticking
         return any(not any(path.startswith(other) for other in differing) for path in self.paths)
@@ -175,23 +173,22 @@ class WorkloadCluster(ExaminedCluster):
             for example in workload.state_queries([first_key]):
                 query = replace(example, key=command.key)
                 first = self._answer(node, query)
-                time.sleep(FIRST_WATCH_S)
+                time.sleep(TICK_S)
                 answer = self._answer(node, query)
-                return Effect(query, answer, None, frozenset(each.path for each in Differ().compare(first, answer)))
+                return Effect(query, answer, None, frozenset(each.text for each in differences(first, answer)))
         raise Declined("no command of the workload gave the ids that its queries need")
 
     def _find_effects(self, node: Node, key: str, before: Answers) -> Iterator[Effect]:
-        """Yield what differs from `before`, except for the fields that a run would ignore, too."""
+        """Yield what differs from `before`, except for the order of lists and for fields that change by themselves."""
         if any(self._rule(query).local for query in before):
-            time.sleep(FIRST_WATCH_S)
+            time.sleep(TICK_S)
         first = self._answers(node, key)
-        time.sleep(FIRST_WATCH_S)
+        time.sleep(TICK_S)
         after = self._answers(node, key)
-        old, new = (Round(0, {query: {node.name: answer} for query, answer in each.items()}) for each in (first, after))
-        ignored = IgnoredFields(Settings(0.0, 0.0), [Survey(Step.LOAD, 0, rounds=[old, new])])
+        ticking = {(query.f, each.field) for query in after for each in differences(first[query], after[query])}
         for query, answer in after.items():
-            changes = ignored.differences(query, before[query], answer)
-            paths = {each.path for each in changes if not ignored.excuses(query, each, old, new, Step.LOAD)}
+            changes = differences(before[query], answer)
+            paths = {each.text for each in changes if not each.is_order and (query.f, each.field) not in ticking}
             empty = self._empty.get(query, before[query])
             if paths := {path for path in paths if not Effect(query, answer, frozenset({path})).shows_in(empty)}:
                 yield Effect(query, answer, frozenset(paths))
@@ -210,7 +207,7 @@ class WorkloadCluster(ExaminedCluster):
             for _ in range(3):
                 if self._is_accepted(node, self._next_command(key, kind)):
                     before, answers = answers, self._answers(node, key)
-                    scores[kind] += 1 + sum(len(list(Differ().compare(before[op], answers[op]))) for op in before)
+                    scores[kind] += 1 + sum(len(differences(before[op], answers[op])) for op in before)
         if not scores:
             raise AdapterError(f"{node.name} accepted a command of the workload, but then no further one")
         return scores.most_common(1)[0][0]

@@ -34,6 +34,7 @@ NEMESIS_LINES = {
     "state-step": 4,
     "copy-lacks": 4,
     "skip-time": 5,
+    "state-check": 5,
 }
 """By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
 capsize may be killed before the rollback is recorded."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsize.checker.survival.surveys import STEP_NAMES, Step
+from capsize.checker.survival.surveys import STEP_NAMES, WITH_COMMANDS, Step
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
 from capsize.text.formatting import count, visible
@@ -16,7 +16,7 @@ def survival_notes(verdict: Verdict) -> list[str]:
     figures = JsonObject.of(verdict.figures.get("survival"))
     survived, nodes = figures.texts("survived"), figures.whole("nodes") or 0
     where = [f"on {nodes} nodes"] if Step.LOAD in survived and nodes > 1 else []
-    if steps := [name for step, name in STEP_NAMES.items() if step in survived and step is not Step.LOAD]:
+    if steps := [name for step, name in STEP_NAMES.items() if step in survived and step not in WITH_COMMANDS]:
         where.append(f"after {joined(steps)}")
     notes: list[str] = []
     if where:

@@ -6,9 +6,11 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from capsize.checker.spec.text import call_text
-from capsize.checker.survival.comparison import Comparison, Mismatch
-from capsize.checker.survival.differences import EACH, MISSING, ORDER, Difference
-from capsize.checker.survival.surveys import STEP_NAMES, Step, Survey, query_to_json
+from capsize.checker.survival.comparison import Comparison
+from capsize.checker.survival.differences import MISSING, Difference
+from capsize.checker.survival.observations import Mismatch
+from capsize.checker.survival.surveys import STEP_NAMES, Refusal, Step, query_to_json
+from capsize.history.operation import thaw
 from capsize.history.verdict import Anomaly, Facts
 from capsize.text.formatting import count, value_text
 from capsize.text.joining import joined
@@ -22,30 +24,45 @@ STEP_EVENTS = {
     Step.UPGRADE: "upgraded",
 }
 MAX_VALUE = 60
-MAX_FIELDS = 4
+MAX_FIELDS, MAX_STORED_FIELDS = 4, 100
 
 
-def anomaly_of(comparison: Comparison, survey: Survey, mismatches: Sequence[Mismatch]) -> Anomaly:
-    """Return one anomaly for all mismatches. Its example is the shortest one."""
-    example = min(mismatches, key=lambda each: len(f"{each.difference.left}{each.difference.right}"))
-    query, difference = example.query, example.difference
-    earlier = survey.last if example.is_between_nodes else comparison.before(survey)
-    fields = list(dict.fromkeys(str(each.field) for each in (example, *mismatches)))
+def anomaly_of(
+    comparison: Comparison, mismatches: Sequence[Mismatch], proof: str, alike: Sequence[Mismatch] = ()
+) -> Anomaly:
+    """Return one anomaly for the mismatches of a survey. `proof` says why they are a bug.
+
+    Its example is a lost object, or else the shortest difference. Those that are only `alike` are counted with them.
+    """
+    lost = {each.query.key for each in (*mismatches, *alike) if _has_vanished(comparison, each)}
+    example = min(mismatches, key=lambda each: (each.query.key not in lost, _length(each.difference)))
+    survey, query, mismatches = example.survey, example.query, [*mismatches, *alike]
+    is_lost = query.key in lost
+    fields = list(dict.fromkeys(each.name for each in (example, *mismatches)))[:MAX_STORED_FIELDS]
+    expected, actual = (heard.answer(query, node) for heard, node, _ in example.sides)
     details = {
         "step": survey.step.value,
         "query": query_to_json(query),
-        "path": difference.path,
+        "path": example.difference.text,
         "fields": fields,
-        "expected_answer": earlier.answers[query][example.left_nodes[0]],
-        "actual_answer": survey.last.answers[query][example.right_nodes[0]],
+        "expected_answer": _as_json(expected),
+        "actual_answer": _as_json(actual),
+        "lost_objects": sorted(thaw(list(lost)), key=repr),
     }
-    events = [_event(example.left_nodes, earlier.time_ns, _answer(example, difference.left), "proof")]
+    left, right = (_answer(example, value) for _, _, value in example.sides)
+    if is_lost:
+        left, right = (f"{call_text(query)} → {_text(answer)}" for answer in (expected, actual))
+    events = [_event(example.left_nodes, example.left_round.time_ns, left, "proof")]
     if survey.step in STEP_EVENTS:
         events.append(_event(survey.facts.texts("nodes"), survey.time_ns, STEP_EVENTS[survey.step], "context"))
-    events.append(_event(example.right_nodes, survey.last.time_ns, _answer(example, difference.right), "violation"))
+    events.append(_event(example.right_nodes, survey.last.time_ns, right, "violation"))
+    because = [_loss(example, len(lost)) if is_lost else _headline(example), proof]
+    because += _extent(comparison, example, mismatches, fields)
+    if not is_lost and not comparison.seen.settings.rule(query).has_body and (name := name_to_declare(example)):
+        because.append(f'If this field need not be replicated, declare it: @query(ignore=["{name}"]).')
     return Anomaly(
         DIVERGED if example.is_between_nodes else CHANGED,
-        (_headline(survey, example), *_reasons(comparison, survey, example, mismatches, fields)),
+        tuple(because),
         events=tuple(sorted((each for group in events for each in group), key=lambda event: event["at_s"])),
         key=query.key,
         details=details,
@@ -53,23 +70,51 @@ def anomaly_of(comparison: Comparison, survey: Survey, mismatches: Sequence[Mism
     )
 
 
+def name_to_declare(mismatch: Mismatch) -> str | None:
+    """Return the name with which `ignore` or `compare` would reach the place; None if it has none."""
+    return next((step for step in reversed(mismatch.difference.right_path) if isinstance(step, str)), None)
+
+
+def _has_vanished(comparison: Comparison, mismatch: Mismatch) -> bool:
+    """Return whether the left side showed an object, and the right side shows nothing of it.
+
+    If only some nodes have lost it, their other queries may still get the leader's answers.
+    """
+    (before, left, _), (now, right, _) = mismatch.sides
+    rule, shows_state = comparison.seen.settings.rule, comparison.excuses.shows_state
+    queries = comparison.seen.queries_about(mismatch.query.key, now)
+    if mismatch.is_between_nodes:
+        queries = [query for query in queries if rule(query).local == rule(mismatch.query).local]
+    return shows_state(mismatch.query, before, left) and not any(shows_state(query, now, right) for query in queries)
+
+
+def _length(difference: Difference) -> int:
+    return len(f"{difference.left}{difference.right}")
+
+
+def _as_json(answer: Any) -> Any:
+    return {"refused": answer.error} if isinstance(answer, Refusal) else answer
+
+
 def _event(nodes: Sequence[str], time_ns: int, text: str, kind: str) -> list[dict[str, Any]]:
     return [{"node": node, "ev": text, "at_s": time_ns / 1e9, "shown_as": kind} for node in nodes]
 
 
 def _text(value: Any) -> str:
+    if isinstance(value, Refusal):
+        return f"refused ({value_text(value.error, MAX_VALUE)})"
     return "missing" if value is MISSING else value_text(value, MAX_VALUE)
 
 
 def _element(difference: Difference) -> str | None:
     """Return the element that only one of two lists has, unless the path names it by its id."""
-    if not (difference.is_presence and difference.path.endswith("[]")):
+    if not (difference.is_presence and difference.text.endswith("[]")):
         return None
     return _text(difference.right if difference.left is MISSING else difference.left)
 
 
 def _answer(example: Mismatch, value: Any) -> str:
-    path = example.difference.path
+    path = example.difference.text
     if element := _element(example.difference):
         words = [path.removesuffix("[]"), "lacks" if value is MISSING else "has", element]
     else:
@@ -77,9 +122,18 @@ def _answer(example: Mismatch, value: Any) -> str:
     return f"{call_text(example.query)} → {' '.join(words).strip()}"
 
 
-def _headline(survey: Survey, example: Mismatch) -> str:
-    difference, step, element = example.difference, STEP_NAMES[survey.step], _element(example.difference)
-    path, call = difference.path.removesuffix("[]") if element else difference.path, call_text(example.query)
+def _loss(example: Mismatch, objects: int) -> str:
+    step = STEP_NAMES[example.survey.step]
+    lost = "a whole object" if objects == 1 else f"{objects:,} whole objects"
+    shows = f"{call_text(example.query)} answers as if it had never got a command"
+    if example.is_between_nodes:
+        return f"After {step}, {joined(example.right_nodes)} had lost {lost}: {shows}."
+    return f"{step.capitalize()} lost {lost}: {shows}."
+
+
+def _headline(example: Mismatch) -> str:
+    difference, step, element = example.difference, STEP_NAMES[example.survey.step], _element(example.difference)
+    path, call = difference.text.removesuffix("[]") if element else difference.text, call_text(example.query)
     subject = f"{path} in {call}" if path else f"the answer to {call}"
     left, right = _text(difference.left), _text(difference.right)
     suspects, others = joined(example.right_nodes), joined(example.left_nodes)
@@ -94,20 +148,13 @@ def _headline(survey: Survey, example: Mismatch) -> str:
     return f"{step.capitalize()} changed {subject} from {left} to {right}."
 
 
-def _reasons(
-    comparison: Comparison, survey: Survey, example: Mismatch, mismatches: Sequence[Mismatch], fields: Sequence[str]
+def _extent(
+    comparison: Comparison, example: Mismatch, mismatches: Sequence[Mismatch], fields: Sequence[str]
 ) -> Iterator[str]:
-    if example.is_between_nodes:
-        yield f"The cluster was healed and idle, and the nodes still differed after {survey.watched_s:.0f} s."
-    else:
-        control = comparison.surveys[comparison.surveys.index(survey) + 1]
-        yield f"The cluster was idle. Left alone for {control.watched_s:.0f} s, the field did not change by itself."
+    survey, upgraded = example.survey, comparison.seen.settings.upgraded
     queries = len({each.query for each in mismatches})
     if queries > 1 or len(fields) > 1:
         shown = [*fields[:MAX_FIELDS], *(["more"] if len(fields) > MAX_FIELDS else [])]
         yield f"In {queries:,} of {count(len(survey.last.answers), 'answer')}: {joined(shown)}."
-    if comparison.settings.upgraded and survey.step is not Step.UPGRADE:
-        yield f"{joined(comparison.settings.upgraded)} had been upgraded during the load."
-    names = [name for name in example.difference.field if name not in (EACH, ORDER)]
-    if names:
-        yield f'If this field need not be replicated, declare it: @query(ignore=["{names[-1]}"]).'
+    if upgraded and survey.step is not Step.UPGRADE:
+        yield f"{joined(upgraded)} had been upgraded during the load."

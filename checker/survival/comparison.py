@@ -1,23 +1,27 @@
-"""What the surveys of a run prove. The run asks this to choose its next step, and the checker for its verdict.
+"""What one survey shows. The run asks this to choose its next step, and the checker for its verdict.
 
-A difference counts only if it lasts. One between nodes is then a bug. If all nodes changed alike, a timer or a late
-command may have done that, so two more experiments must rule these out (docs/explanation/state-survival.md).
+The model judges what the class describes. The rest is compared: between the nodes, and with the answers before the
+step. Either way an answer counts only if it lasts, because a node may be catching up.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
+from functools import cached_property
 from typing import Any
 
-from capsize.checker.survival.differences import Difference, is_scalar
-from capsize.checker.survival.ignored_fields import Field, IgnoredFields
-from capsize.checker.survival.surveys import RESTARTS, Round, Settings, Step, Survey
-from capsize.history.operation import Invocation, thaw
+from capsize.checker.survival.by_model import ModelOfRun, Role
+from capsize.checker.survival.differences import MISSING, Difference, is_scalar
+from capsize.checker.survival.excuses import Excuses, Why
+from capsize.checker.survival.observations import Mismatch, Observations
+from capsize.checker.survival.surveys import WITH_COMMANDS, Refusal, Round, Step, Survey
+from capsize.history.operation import Invocation
 
 LOCAL_FACTOR = 2
 """A local answer may come from a cache or another Raft group than the status, so it gets more time to settle."""
+BLANKS: tuple[Any, ...] = (MISSING, None, [], {})
 
 
 class Result(Enum):
@@ -27,183 +31,257 @@ class Result(Enum):
     UNANSWERED = auto()
     """No node answers a query that had an answer before."""
     UNSETTLED = auto()
-    """Answers differ, but have not done so for long enough."""
+    """Answers differ or are unexplained, but have not been so for long enough."""
     BEHIND = auto()
-    """Local answers differ, but their node may not have applied all entries."""
+    """That has lasted, but the node may not have applied all entries."""
+    UNEXPLAINED = auto()
+    """The model explains no answer like these, and they have settled."""
     DIVERGED = auto()
-    NEEDS_CONTROL = auto()
-    """All nodes changed alike, and no control has shown yet that the field stays as it is without the step."""
-    NEEDS_REPEAT = auto()
-    """All nodes changed alike, but only once, and a command with an unknown outcome may have taken effect late."""
-    CHANGED = auto()
+    DIFFERENT = auto()
+    """Settled answers differ, but that alone proves no bug: see `control.py` and `Comparison.guess`."""
 
 
-@dataclass(frozen=True, slots=True)
-class Mismatch:
-    """A difference between the answers of `left_nodes` and of `right_nodes`. The right side is the suspect one."""
+class Guess(Enum):
+    """What one would have to guess to take a difference for a bug."""
 
-    query: Invocation
-    difference: Difference
-    left_nodes: tuple[str, ...]
-    right_nodes: tuple[str, ...]
-    is_between_nodes: bool
-    """If not, the left side is the answer before the step."""
-
-    @property
-    def field(self) -> Field:
-        """The field, whichever object has it."""
-        return Field(self.query.f, self.difference.field)
-
-    @property
-    def identity(self) -> tuple[Any, ...]:
-        """Equal for as long as the mismatch lasts. An object that only one side has may hold a clock."""
-        sides = (side if is_scalar(side) else None for side in (self.difference.left, self.difference.right))
-        return self.query, self.difference.path, self.is_between_nodes, *sides
+    ORDER = "the order may not matter"
+    BLANK = "null, an empty value and a missing one may mean the same"
+    REFUSAL = "the refusal may be no answer about the object"
+    COMMON = "all objects differ alike, so the field may describe the server"
+    UNDECIDED = "the model could not tell whether the class allows that"
 
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """The result of a survey, with the mismatches or the unanswered queries behind it."""
+    """The result of a survey, with the mismatches or the queries behind it."""
 
     result: Result
     mismatches: Sequence[Mismatch] = ()
-    unanswered: Sequence[Invocation] = ()
+    queries: Sequence[Invocation] = ()
+
+    @property
+    def changes(self) -> list[Mismatch]:
+        """The settled differences to the answers before the step."""
+        return [each for each in self.mismatches if self.result is Result.DIFFERENT and not each.is_between_nodes]
+
+
+class _Lasting(Enum):
+    NOT_YET = auto()
+    MAY_LAG = auto()
+    SETTLED = auto()
 
 
 class Comparison:
-    """Answers for the surveys as they are now: make a new comparison after each round."""
+    """Answers for the rounds so far: make a new comparison after each round.
 
-    def __init__(self, settings: Settings, surveys: Sequence[Survey]) -> None:
-        self.settings = settings
-        self.ignored = IgnoredFields(settings, surveys)
-        self.surveys = [survey for survey in surveys if survey.rounds and survey.step is not Step.START]
+    Without a `model`, queries with a body are left out. `has_trouble` says whether the machine may have held a node up.
+    """
 
-    def before(self, survey: Survey) -> Round:
-        """Return the answers that the step must not change; none if it sent commands."""
-        if survey.step in (Step.LOAD, Step.CONTROL):
-            return Round(survey.time_ns, {})
-        return self.surveys[self.surveys.index(survey) - 1].last
+    def __init__(self, seen: Observations, model: ModelOfRun | None = None, *, has_trouble: bool = False) -> None:
+        self.seen, self.excuses = seen, Excuses(seen)
+        self.ignored: dict[str, Why] = {}
+        """The differences that were excused so far, by their names."""
+        self._settings, self._model, self._has_trouble = seen.settings, model, has_trouble
 
     def assess(self, survey: Survey) -> Assessment:
-        """Return what a survey with at least one round shows."""
-        mismatches = list(self._mismatches(survey, survey.last))
-        lasting = self._lasting(survey, mismatches)
-        certain = [each for each in lasting if not self._may_lag(survey, each)]
-        unanswered = [query for query in self.before(survey).answers if query not in survey.last.answers]
-        if diverged := [each for each in certain if each.is_between_nodes]:
+        """Return what a survey shows."""
+        unexplained = {query: self.settles(survey, query) for query in survey.last.unexplained}
+        if wrong := [query for query, has_settled in unexplained.items() if has_settled]:
+            return Assessment(Result.UNEXPLAINED, queries=wrong)
+        mismatches = {each: self._lasting(each) for each in self.mismatches(survey, self._is_open)}
+        settled = [each for each, lasting in mismatches.items() if lasting is _Lasting.SETTLED]
+        if diverged := [each for each in settled if each.is_between_nodes and self.guess(each) is None]:
             return Assessment(Result.DIVERGED, diverged)
-        may_diverge = any(each.is_between_nodes for each in mismatches)
-        if may_diverge and survey.watched_s < (LOCAL_FACTOR + 1) * self.settings.settle_s:
-            return Assessment(Result.UNSETTLED, mismatches)  # that would name the node, and need no control
-        if certain:
-            return self._assess_change(survey, certain)
-        if lasting:
-            return Assessment(Result.BEHIND, lasting)
-        if unanswered or not survey.last.answers:
-            return Assessment(Result.UNANSWERED, unanswered=unanswered)
-        return Assessment(Result.UNSETTLED if mismatches else Result.SAME, mismatches)
+        waiting = [each for each in mismatches if each not in settled]
+        if None in unexplained.values() or _Lasting.MAY_LAG in mismatches.values():
+            return Assessment(Result.BEHIND, waiting, list(unexplained))
+        may_diverge = any(each.is_between_nodes for each in waiting)
+        is_early = survey.watched_s < (LOCAL_FACTOR + 1) * self._settings.settle_s
+        if unexplained or (may_diverge and is_early):  # that would need no control
+            return Assessment(Result.UNSETTLED, waiting, list(unexplained))
+        missing = [query for query in self.seen.before(survey).answers if query not in survey.last.answers]
+        if missing or not survey.last.answers:
+            return Assessment(Result.UNANSWERED, queries=missing)
+        if waiting and all(map(self._needs_no_time, settled)):
+            return Assessment(Result.UNSETTLED, waiting)
+        if settled:  # timers may fire all the time, so the later changes cannot be waited for
+            return Assessment(Result.DIFFERENT, [*settled, *(each for each in waiting if not each.is_between_nodes)])
+        return Assessment(Result.SAME)
 
-    def _assess_change(self, survey: Survey, changes: Sequence[Mismatch]) -> Assessment:
-        index = self.surveys.index(survey)
-        earlier, later = self.surveys[:index], self.surveys[index + 1 :]
-        if not later or later[0].step is not Step.CONTROL or later[0].watched_s < later[0].facts["watch_s"]:
-            return Assessment(Result.NEEDS_CONTROL, changes)
-        if any(each.step in RESTARTS for each in (*earlier, survey)):  # no request outlives all processes
-            return Assessment(Result.CHANGED, changes)
-        repeated = {
-            mismatch.field
-            for again in later
-            if again.step is survey.step
-            for mismatch in self._lasting(again, list(self._mismatches(again, again.last)))
-        }
-        uncertain = self.settings.uncertain
-        proved = [each for each in changes if each.field in repeated or thaw(each.query.key) not in uncertain]
-        return Assessment(Result.CHANGED, proved) if proved else Assessment(Result.NEEDS_REPEAT, changes)
+    def guess(self, mismatch: Mismatch) -> Guess | None:
+        """Return the guess that stands between a settled mismatch and a bug; None if there is none."""
+        difference = mismatch.difference
+        sides = difference.left, difference.right
+        if self.excuses.is_declared_state(mismatch):
+            return None
+        if self.role(mismatch) is Role.UNKNOWN:
+            return Guess.UNDECIDED
+        if difference.is_order:
+            return Guess.ORDER
+        if any(isinstance(side, Refusal) for side in sides):
+            return Guess.REFUSAL if self._has_unusual_refusal(mismatch) else None
+        if all(side in BLANKS for side in sides):
+            return Guess.BLANK
+        if mismatch.is_between_nodes and self.seen.is_common(mismatch):
+            empty = self.seen.without_state(mismatch.query, mismatch.survey.last, mismatch.left_nodes[0])
+            if empty is MISSING or isinstance(empty, Refusal) or self.seen.is_in_unused(mismatch):
+                return Guess.COMMON
+        return None
 
-    def _mismatches(self, survey: Survey, now: Round) -> Iterator[Mismatch]:
-        """Yield the differences between the nodes; for a query on which they agree, those to the answer before."""
-        before = self.before(survey)
+    # -- which differences count --------------------------------------------------------------------------------------
+    def mismatches(self, survey: Survey, counts: Callable[[Mismatch], bool]) -> Iterator[Mismatch]:
+        """Yield the differences between the nodes, and those to the answers before the step, that count."""
+        before, now = self.seen.before(survey), survey.last
+
+        def compared(query: Invocation, old: Round, left: Sequence[str], right: Sequence[str]) -> list[Mismatch]:
+            if query not in old.answers:
+                return []
+            differences = self.seen.differences(old.answer(query, left[0]), now.answer(query, right[0]))
+            mismatches = (Mismatch(survey, query, each, tuple(left), tuple(right), old) for each in differences)
+            return list(filter(counts, mismatches))
+
         for query, by_node in now.answers.items():
-            old = before.answers.get(query, {})
-            changes: dict[tuple[str, ...], list[Difference]] = {}
-            for nodes in self._agreeing(query, now, survey.step):
-                witness = nodes[0] if nodes[0] in old else min(old, default=None)
-                changes[nodes] = []
-                if witness is not None:
-                    changes[nodes] = self._differences(query, old[witness], by_node[nodes[0]], before, now, survey.step)
-            trusted, *others = sorted(changes, key=lambda nodes: (bool(changes[nodes]), -len(nodes)))
-            for nodes in others:
-                for each in self._differences(query, by_node[trusted[0]], by_node[nodes[0]], now, now, survey.step):
-                    yield Mismatch(query, each, trusted, nodes, is_between_nodes=True)
-            if not others:
-                for each in changes[trusted]:
-                    yield Mismatch(query, each, tuple(sorted(old)), trusted, is_between_nodes=False)
+            groups: list[list[str]] = []
+            for node in sorted(by_node):
+                same = next((group for group in groups if not compared(query, now, group, [node])), None)
+                if same is None:
+                    groups.append([node])
+                else:
+                    same.append(node)
+            changes = {group[0]: compared(query, before, group, group) for group in groups}
+            wrong = now.unexplained.get(query, ())
+            trusted, *others = sorted(groups, key=lambda each: (each[0] in wrong, bool(changes[each[0]]), -len(each)))
+            for group in others:
+                yield from compared(query, now, trusted, group)
+            yield from changes[trusted[0]]
 
-    def _agreeing(self, query: Invocation, now: Round, step: Step) -> list[tuple[str, ...]]:
-        """Return the nodes that answered a query, grouped by their answer."""
-        by_node = now.answers[query]
-        groups: dict[str, list[str]] = {}
-        for node in sorted(by_node):
-            same = (
-                first for first in groups if not self._differences(query, by_node[first], by_node[node], now, now, step)
+    def role(self, mismatch: Mismatch) -> Role:
+        """Return what the class says about the place of a mismatch. The model never sees a refusal."""
+        difference = mismatch.difference
+        if not self._settings.rule(mismatch.query).has_body or Refusal in (
+            type(difference.left),
+            type(difference.right),
+        ):
+            return Role.FURTHER
+        if self._model is None:
+            return Role.FREE
+        return self._model.role(mismatch.query, difference.right_path, mismatch.survey.time_ns)
+
+    def _is_open(self, mismatch: Mismatch) -> bool:
+        """Return whether a mismatch is left to the comparison, and has no excuse."""
+        role = self.role(mismatch)
+        is_undecided = role is not Role.FREE and mismatch.query.key in mismatch.survey.last.undecided
+        if role is not Role.FURTHER and not is_undecided:
+            return False
+        why = self.excuses.why(mismatch)
+        if why is not None:
+            self.ignored.setdefault(mismatch.name, why)
+        return why is None
+
+    @cached_property
+    def _usual_refusals(self) -> set[str]:
+        """The errors with which all nodes refused a query before any step, while they answered other queries."""
+        first = self.seen.surveys[0].last
+        answers = [list(by_node.values()) for by_node in first.answers.values()]
+        refused = [each for each in answers if all(isinstance(answer, Refusal) for answer in each)]
+        return set() if len(refused) == len(answers) else {answer.error for each in refused for answer in each}
+
+    def _has_unusual_refusal(self, mismatch: Mismatch) -> bool:
+        sides = mismatch.difference.left, mismatch.difference.right
+        return any(isinstance(side, Refusal) and side.error not in self._usual_refusals for side in sides)
+
+    # -- how long they must last --------------------------------------------------------------------------------------
+    def settles(self, survey: Survey, query: Invocation) -> bool | None:
+        """Return whether the unexplained answers to a query have settled; None if their nodes may be behind."""
+        nodes = survey.last.unexplained[query]
+        if not self._settings.rule(query).local:
+            return True
+        lasting = self._lasts(survey, query, nodes, lambda heard: set(nodes) <= set(heard.unexplained.get(query, ())))
+        return None if lasting is _Lasting.MAY_LAG else lasting is _Lasting.SETTLED
+
+    def _needs_no_time(self, mismatch: Mismatch) -> bool:
+        """Return whether the unused object has changed in the same way. It cannot be catching up."""
+        if mismatch.is_between_nodes or mismatch.field in self.excuses.ticking:
+            return False
+        is_refused = isinstance(mismatch.difference.right, Refusal)
+        return not is_refused and self.seen.is_common(mismatch) and self.seen.is_in_unused(mismatch)
+
+    def _lasting(self, mismatch: Mismatch) -> _Lasting:
+        if self._needs_no_time(mismatch):
+            return _Lasting.SETTLED
+        query, left, right = mismatch.query, mismatch.left_nodes[0], mismatch.right_nodes[0]
+        identity = _identity(mismatch.difference)
+
+        def shows_in(heard: Round) -> bool:
+            old = heard if mismatch.is_between_nodes else mismatch.left_round
+            return identity in map(
+                _identity, self.seen.differences(old.answer(query, left), heard.answer(query, right))
             )
-            groups.setdefault(next(same, node), []).append(node)
-        return [tuple(nodes) for nodes in groups.values()]
 
-    def _differences(
-        self, query: Invocation, left: Any, right: Any, before: Round, after: Round, step: Step
-    ) -> list[Difference]:
-        differences = self.ignored.differences(query, left, right)
-        return [each for each in differences if not self.ignored.excuses(query, each, before, after, step)]
+        nodes = (right, left) if mismatch.is_between_nodes else (right,)
+        least_s = self._settings.catch_up_s if self._has_unusual_refusal(mismatch) else 0.0
+        return self._lasts(mismatch.survey, query, nodes, shows_in, least_s)
 
-    def _lasting(self, survey: Survey, mismatches: Sequence[Mismatch]) -> list[Mismatch]:
-        """Return the mismatches that every round had, for as long as an answer may need to settle."""
-        lasting: list[Mismatch] = []
-        candidates = [each for each in mismatches if survey.watched_s >= self._settle_s(survey, survey.last, each)]
-        for earlier in reversed(survey.rounds[:-1]):
-            if not candidates:
+    def _lasts(
+        self,
+        survey: Survey,
+        query: Invocation,
+        nodes: Collection[str],
+        shows_in: Callable[[Round], bool],
+        least_s: float = 0.0,
+    ) -> _Lasting:
+        """Return whether every round in which these nodes answered has shown something, for long enough."""
+        is_local = self._settings.rule(query).local
+        can_lag = is_local or len(nodes) > 1
+        settle_s = max(least_s, self._settings.settle_s * (LOCAL_FACTOR if is_local else 1))
+        for heard in reversed(survey.rounds):
+            if not set(nodes) <= heard.answers.get(query, {}).keys():
+                continue
+            if survey.watched_s < settle_s or not shows_in(heard):
                 break
-            seen = {each.identity for each in self._mismatches(survey, earlier)}
-            age_s = (survey.last.time_ns - earlier.time_ns) / 1e9
-            pending: list[Mismatch] = []
-            for each in candidates:
-                if each.identity in seen and age_s >= self._settle_s(survey, earlier, each):
-                    lasting.append(each)
-                elif each.identity in seen or not _compared_nodes(each) <= earlier.answers.get(each.query, {}).keys():
-                    pending.append(each)
-            candidates = pending
-        return lasting
+            if survey.since_s(heard) < settle_s:
+                continue
+            if not can_lag or self._has_caught_up(survey, heard, nodes):
+                return _Lasting.SETTLED
+            if survey.since_s(heard) >= self._settings.catch_up_s:  # only the time tells it from a lag
+                may_lag = self._has_trouble or (is_local and self._may_lag(survey, nodes))
+                return _Lasting.MAY_LAG if may_lag else _Lasting.SETTLED
+        return _Lasting.NOT_YET
 
-    def _settle_s(self, survey: Survey, since: Round, mismatch: Mismatch) -> float:
-        """Return how long a mismatch must last from the round `since` on."""
-        settle_s = self.settings.settle_s * (LOCAL_FACTOR if mismatch.query.f in self.settings.local else 1)
-        return max(settle_s, self.settings.catch_up_s) if self.rests_on_time(survey, since, mismatch) else settle_s
-
-    def rests_on_time(self, survey: Survey, now: Round, mismatch: Mismatch) -> bool:
-        """Return whether only its duration tells the mismatch from a node that is still catching up."""
-        can_lag = mismatch.is_between_nodes or mismatch.query.f in self.settings.local
-        return can_lag and not self._has_caught_up(survey, now, mismatch)
-
-    def _has_caught_up(self, survey: Survey, now: Round, mismatch: Mismatch) -> bool | None:
+    def _has_caught_up(self, survey: Survey, now: Round, nodes: Collection[str]) -> bool | None:
         """Return whether the nodes had applied what any node had when the survey began; None if that is unknown."""
-        began = (self.before(survey), survey.rounds[0])
+        began = (self.seen.before(survey), survey.rounds[0])
         farthest = max((each.applied(node) or 0 for each in began for node in each.statuses), default=0)
-        applied = [now.applied(node) for node in _compared_nodes(mismatch)]
+        applied = [now.applied(node) for node in nodes]
         if any(index is not None and index < farthest for index in applied):
             return False
         return None if None in applied else True
 
-    def _may_lag(self, survey: Survey, mismatch: Mismatch) -> bool:
-        if mismatch.query.f not in self.settings.local:
-            return False
-        has_caught_up = self._has_caught_up(survey, survey.last, mismatch)
+    def _may_lag(self, survey: Survey, nodes: Collection[str]) -> bool:
+        has_caught_up = self._has_caught_up(survey, survey.last, nodes)
         if has_caught_up is not None:
             return not has_caught_up
         # Some libraries replay their log only when the next entry commits. A linearizable answer rules that out.
-        all_local = all(query.f in self.settings.local for query in survey.last.answers)
-        return survey.step is Step.RESTART and all_local
+        return survey.step is Step.RESTART and all(self._settings.rule(query).local for query in survey.last.answers)
+
+    # -- what the survey is worth -------------------------------------------------------------------------------------
+    def queries_with_state(self, heard: Round) -> list[Invocation]:
+        """Return the queries whose answers differ from those about an object without commands."""
+        return [
+            query for query, by_node in heard.answers.items() if self.excuses.shows_state(query, heard, min(by_node))
+        ]
+
+    def is_quiet(self, survey: Survey, for_s: float) -> bool:
+        """Return whether the latest commands have stopped changing the answers. Clocks may go on."""
+        if survey.step not in WITH_COMMANDS:
+            return survey.watched_s >= for_s
+        earlier = next((heard for heard in reversed(survey.rounds) if survey.since_s(heard) >= for_s), None)
+        return earlier is not None and all(
+            difference.is_order or (query.f, difference.field) in self.excuses.ticking
+            for query, _, difference in self.seen.changes(earlier, survey.last)
+        )
 
 
-def _compared_nodes(mismatch: Mismatch) -> set[str]:
-    """Return the nodes whose current answers make the mismatch."""
-    return {*mismatch.right_nodes, *(mismatch.left_nodes if mismatch.is_between_nodes else ())}
+def _identity(difference: Difference) -> tuple[Any, ...]:
+    """Return what is equal for as long as a difference lasts. An element that only one side has may hold a clock."""
+    return difference.shape, *(side if is_scalar(side) else None for side in (difference.left, difference.right))

@@ -1,19 +1,22 @@
-"""The fields in which two JSON answers differ."""
+"""The places in which two JSON answers differ. No name or value has a meaning here."""
 
 from __future__ import annotations
 
 import json
-from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import Any
 
-Path = tuple[str, ...]
+Path = tuple[str | int, ...]
+"""The keys and indexes that lead to a place in an answer."""
 EACH = "*"
-"""In a field, it stands for any element of a list, and for any id or name that is a key of an object."""
+"""In a field, it stands for any element of a list."""
 ORDER = "(order)"
 """The last part of the field that stands for the order of a list."""
+MAX_SHARED = 8
+"""A value that more elements of a list share does not help to tell them apart."""
 
 
 class Missing(Enum):
@@ -27,22 +30,65 @@ MISSING = Missing.MISSING
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """Two values at `path`, such as `jobs[id=7].owner`. `field` is the same for all jobs: ("jobs", "*", "owner")."""
+    """Two values at one place. `text` names it for the user, as in `jobs[id=7].owner`.
 
-    path: str
-    field: Path
+    An element may have another index on each side. A side that lacks the element gets the index of the other side.
+    """
+
+    text: str
+    left_path: Path
+    right_path: Path
     left: Any
     right: Any
 
     @property
     def is_order(self) -> bool:
         """Whether two lists have the same elements in another order."""
-        return self.field[-1:] == (ORDER,)
+        return isinstance(self.left, list) and isinstance(self.right, list)
 
     @property
     def is_presence(self) -> bool:
         """Whether only one side has the field or the element."""
         return self.left is MISSING or self.right is MISSING
+
+    @property
+    def shape(self) -> tuple[str, ...]:
+        """The path without its indexes, which is the same for all jobs: ("jobs", "*", "owner")."""
+        steps = tuple(step if isinstance(step, str) else EACH for step in self.right_path)
+        return (*steps, ORDER) if self.is_order else steps
+
+    @property
+    def field(self) -> Path:
+        """The end of the path from its last key on, which is what `ignore` names: ("owner",), or ("pair", 0)."""
+        if self.is_order or self.is_presence:
+            start = len(self.right_path) - len(field_of(self.right_path))
+            return self.shape[start:]
+        return field_of(self.right_path)
+
+
+def field_of(path: Path) -> Path:
+    """Return the end of a path from its last key on."""
+    keys = [index for index, step in enumerate(path) if isinstance(step, str)]
+    return path[max(keys, default=0) :]
+
+
+def is_scalar(value: Any) -> bool:
+    """Return whether a value is neither a list nor an object."""
+    return not isinstance(value, dict | list)
+
+
+def parts_of(value: Any) -> Iterable[tuple[str | int, Any]]:
+    """Return the items of an object or a list, each after its key or index."""
+    if isinstance(value, dict):
+        return value.items()
+    return enumerate(value) if isinstance(value, list) else ()
+
+
+def places(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
+    """Yield a value and all its parts, each after its path."""
+    yield path, value
+    for step, item in parts_of(value):
+        yield from places(item, (*path, step))
 
 
 def canonical(value: Any) -> str:
@@ -58,105 +104,95 @@ def canonical(value: Any) -> str:
     return repr(int(value) if isinstance(value, float) and value.is_integer() else value)
 
 
-def is_scalar(value: Any) -> bool:
-    """Return whether a value is neither a list nor an object."""
-    return not isinstance(value, dict | list)
+def differences(left: Any, right: Any) -> list[Difference]:
+    """Return the differences. Elements of lists are matched in any order; another order is one more difference.
 
-
-class Differ:
-    """Compares answers. A key of an object is data, and not the name of a field, if it has a digit or is in `names`.
-
-    The values of the `volatile` fields have no say in which elements of two lists belong together.
+    >>> left, right = [{"id": 1, "owner": "a"}, {"id": 2}], [{"id": 1, "owner": "b"}]
+    >>> [(each.text, each.field) for each in differences(left, right)]
+    [('[id=1].owner', ('owner',)), ('[]', ('*',))]
     """
+    return list(_compare(left, right, "", (), ()))
 
-    def __init__(self, names: Collection[str] = (), volatile: Collection[Path] = ()) -> None:
-        self._names = names
-        self._volatile = volatile
 
-    def compare(self, left: Any, right: Any, path: str = "", field: Path = ()) -> Iterator[Difference]:
-        """Yield the differences. Elements of lists are matched in any order; another order is one more difference.
+def _compare(left: Any, right: Any, text: str, left_path: Path, right_path: Path) -> Iterator[Difference]:
+    if left == right:
+        return
+    if isinstance(left, dict) and isinstance(right, dict):
+        for name in sorted(left.keys() | right.keys()):
+            sides = left.get(name, MISSING), right.get(name, MISSING)
+            yield from _compare(*sides, f"{text}.{name}" if text else name, (*left_path, name), (*right_path, name))
+    elif isinstance(left, list) and isinstance(right, list):
+        yield from _compare_lists(left, right, text, left_path, right_path)
+    else:
+        yield Difference(text, left_path, right_path, left, right)
 
-        >>> left, right = [{"id": 1, "owner": "a"}, {"id": 2}], [{"id": 1, "owner": "b"}]
-        >>> [(each.path, each.field) for each in Differ().compare(left, right)]
-        [('[id=1].owner', ('*', 'owner')), ('[id=2]', ('*',))]
-        """
-        if left == right:
-            return
-        left, right = _or_empty(left, right), _or_empty(right, left)
-        if isinstance(left, dict) and isinstance(right, dict):
-            for name in sorted(left.keys() | right.keys()):
-                inner = f"{path}.{name}" if path else name
-                yield from self._compare_entries(
-                    left.get(name, MISSING), right.get(name, MISSING), inner, self._field_of(field, name)
-                )
-        elif isinstance(left, list) and isinstance(right, list):
-            yield from self._compare_lists(left, right, path, field)
+
+def _compare_lists(
+    left: list[Any], right: list[Any], text: str, left_path: Path, right_path: Path
+) -> Iterator[Difference]:
+    partners, labels = _pair(left, right)
+    if len(partners) == len(left) == len(right) and any(old != new for old, new in partners.items()):
+        yield Difference(text, left_path, right_path, left, right)
+    for old, element in enumerate(left):
+        if old in partners:
+            new = partners[old]
+            inner = f"{text}[{labels.get(old, new)}]"
+            yield from _compare(element, right[new], inner, (*left_path, old), (*right_path, new))
         else:
-            yield Difference(path, field, left, right)
-
-    def _compare_entries(self, left: Any, right: Any, path: str, field: Path) -> Iterator[Difference]:
-        """Many encoders leave out a field that is null or empty. But an empty object under an id still exists."""
-        is_blank = all(side in (MISSING, None, [], {}) for side in (left, right))
-        if not is_blank or field[-1] == EACH:
-            yield from self.compare(left, right, path, field)
-
-    def _field_of(self, parent: Path, name: str) -> Path:
-        is_data = name in self._names or any(character.isdigit() for character in name)
-        return (*parent, EACH if is_data else name)
-
-    def _compare_lists(self, left: list[Any], right: list[Any], path: str, field: Path) -> Iterator[Difference]:
-        each = (*field, EACH)
-        sides = [self._steady(side, field) for side in (left, right)]
-        identity = _identity(*sides)
-        left_labels, right_labels = (_labels(side, identity) for side in sides)
-        lefts, rights = dict(zip(left_labels, left, strict=True)), dict(zip(right_labels, right, strict=True))
-        only_left, only_right = sorted(lefts.keys() - rights.keys()), sorted(rights.keys() - lefts.keys())
-        if not only_left and not only_right and left_labels != right_labels:
-            yield Difference(path, (*field, ORDER), left, right)
-        if identity is None and len(only_left) == len(only_right):  # probably the same elements with other values
-            for old, new in zip(only_left, only_right, strict=True):
-                rights[old] = rights.pop(new)
-        for label in lefts | rights:
-            text, copy = label
-            position = text if identity else f"copy {copy}" if copy > 1 else ""
-            inner = f"{path}[{position}]"
-            yield from self.compare(lefts.get(label, MISSING), rights.get(label, MISSING), inner, each)
-
-    def _steady(self, value: Any, field: Path) -> Any:
-        """Return a value without the volatile fields of its objects."""
-        if isinstance(value, list):
-            return [self._steady(item, (*field, EACH)) for item in value]
-        if not isinstance(value, dict) or not self._volatile:
-            return value
-        fields = {name: self._field_of(field, name) for name in value}
-        return {name: self._steady(value[name], inner) for name, inner in fields.items() if inner not in self._volatile}
+            yield Difference(f"{text}[]", (*left_path, old), (*right_path, old), element, MISSING)
+    for new in sorted(set(range(len(right))).difference(partners.values())):
+        yield Difference(f"{text}[]", (*left_path, new), (*right_path, new), MISSING, right[new])
 
 
-def _or_empty(value: Any, other: Any) -> Any:
-    """Return an empty list for a null that is compared with a list: Go encodes an empty slice in both ways."""
-    return [] if value is None and isinstance(other, list) else value
+def _pair(left: Sequence[Any], right: Sequence[Any]) -> tuple[dict[int, int], dict[int, str]]:
+    """Return the right index for each left element that has a partner, and labels such as `id=7` for some of them.
+
+    Equal elements belong together, then those that share the most values. If equally many are left on both sides, they
+    are taken for the same elements with other values.
+    """
+    partners = {index: index for index, pair in enumerate(zip(left, right, strict=False)) if pair[0] == pair[1]}
+    free: defaultdict[str, list[int]] = defaultdict(list)
+    for new, element in enumerate(right):
+        if new not in partners:
+            free[canonical(element)].append(new)
+    for old, element in enumerate(left):
+        if old not in partners and (equal := free[canonical(element)]):
+            partners[old] = equal.pop(0)
+    lefts = {old: element for old, element in enumerate(left) if old not in partners}
+    rights = {new: right[new] for new in sorted(new for indexes in free.values() for new in indexes)}
+    labels: dict[int, str] = {}
+    for old, new, label in _similar(lefts, rights):
+        if old in lefts and new in rights:
+            partners[old], labels[old] = new, label
+            del lefts[old], rights[new]
+    if len(lefts) == len(rights):
+        partners.update(zip(lefts, rights, strict=True))
+    return partners, labels
 
 
-def _identity(left: Sequence[Any], right: Sequence[Any]) -> str | None:
-    """Return the field that tells the objects of each list apart, and matches most of them across the lists."""
-    elements = [*left, *right]
-    if not elements or not all(isinstance(element, dict) for element in elements):
-        return None
-    scores: dict[str, tuple[int, bool]] = {}
-    for name in sorted(elements[0]):
-        if all(isinstance(element.get(name), str | int) for element in elements):
-            lefts, rights = ({element[name] for element in side} for side in (left, right))
-            if len(lefts) + len(rights) == len(elements) and lefts & rights:
-                scores[name] = len(lefts & rights), name.lower() in ("id", "key", "name")
-    return max(scores, key=lambda name: scores[name], default=None)
+def _similar(lefts: dict[int, Any], rights: dict[int, Any]) -> list[tuple[int, int, str]]:
+    """Return the pairs of elements that share values, the most alike first, each with its most telling value.
+
+    A place weighs as much as it has different values on both sides, so an id outweighs a state or a countdown.
+    """
+    old_owners, new_owners = _owners(lefts), _owners(rights)
+    shared = [leaf for leaf in old_owners if 0 < len(new_owners.get(leaf, ())) <= MAX_SHARED]
+    weights = Counter(path for path, _ in shared)
+    scores = Counter[tuple[int, int]]()
+    labels: dict[tuple[int, int], str] = {}
+    for path, value in sorted(shared, key=lambda leaf: -weights[leaf[0]]):
+        for pair in ((old, new) for old in old_owners[path, value] for new in new_owners[path, value]):
+            scores[pair] += weights[path]
+            labels.setdefault(pair, f"{'.'.join(map(str, path))}={json.dumps(value, ensure_ascii=False)}")
+    best_first = sorted(scores, key=lambda pair: (-scores[pair], abs(pair[0] - pair[1]), pair))
+    return [(*pair, labels[pair]) for pair in best_first]
 
 
-def _labels(elements: Sequence[Any], identity: str | None) -> list[tuple[str, int]]:
-    """Return a unique label for each element: its identity or else its content, and a count of equal ones."""
-    counts = Counter[str]()
-    labels: list[tuple[str, int]] = []
-    for element in elements:
-        text = canonical(element) if identity is None else f"{identity}={json.dumps(element[identity])}"
-        counts[text] += 1
-        labels.append((text, counts[text]))
-    return labels
+def _owners(elements: dict[int, Any]) -> dict[tuple[Path, Any], list[int]]:
+    """Return for each single value, with its path, the indexes of the elements that have it."""
+    owners: defaultdict[tuple[Path, Any], list[int]] = defaultdict(list)
+    for index, element in elements.items():
+        for path, value in places(element):
+            if is_scalar(value):
+                owners[path, value].append(index)
+    return owners

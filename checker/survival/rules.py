@@ -1,19 +1,49 @@
-"""What a workload declares about the answers to one of its queries."""
+"""What a class declares about the answers to one of its queries."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Any
+
+from capsize.checker.spec.answers import without_ignored
+from capsize.history.json_object import JsonObject
 
 
 @dataclass(frozen=True, slots=True)
 class QueryRule:
-    """How the answers to one query are compared."""
+    """How the answers to one query are checked."""
 
     local: bool = False
     """Whether a node answers from its own state, which may lag."""
+    has_body: bool = False
+    """Whether the model judges the answers."""
     ignore: tuple[str, ...] = ()
     """Fields that are not compared, at any depth: "ttl", "header.term", "jobs.*.age"."""
-    ordered: bool = False
-    """Whether the order of its lists is part of the state."""
-    modelled: bool = False
-    """Whether a model checks its answers during the load."""
+    compare: tuple[str, ...] = ()
+    """Fields that only commands may change, written like those of `ignore`."""
+    ordered: bool | None = None
+    """Whether the order of its lists is part of the state; None if the class does not say."""
+
+    @property
+    def is_checked_under_load(self) -> bool:
+        """Whether the model judges every answer, and not only the settled ones."""
+        return self.has_body and not self.local
+
+    def compares(self, path: Sequence[str | int]) -> bool:
+        """Return whether `compare` names the place at `path`, or a field around it."""
+        skeleton: Any = None
+        for step in reversed(path):
+            skeleton = {step: skeleton} if isinstance(step, str) else [skeleton]
+        return "*" in self.compare or without_ignored(skeleton, self.compare) != skeleton
+
+    @classmethod
+    def from_json(cls, stored: JsonObject) -> QueryRule:
+        """Return the rule that `dataclasses.asdict` wrote."""
+        return cls(
+            local=stored.get("local") is True,
+            has_body=stored.get("has_body") is True,
+            ignore=tuple(stored.texts("ignore")),
+            compare=tuple(stored.texts("compare")),
+            ordered=stored.get("ordered"),
+        )

@@ -6,19 +6,20 @@ After each step, capsize asks every node all queries, in several rounds. A step 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
+from capsize.checker.survival.rules import QueryRule
 from capsize.history.cluster.timeline import Line, Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.operation import Invocation, freeze, thaw
+from capsize.history.operation import Invocation, Value, freeze, thaw
 
 SETTINGS, STEP, ANSWERS = "state-check", "state-step", "state-answers"
 """The `f` of the lines."""
 
 Answers = Mapping[Invocation, Mapping[str, Any]]
-"""For each query, the JSON answer of each node that gave one."""
+"""For each query, the JSON answer or the `Refusal` of each node that gave one."""
 
 
 class Step(StrEnum):
@@ -26,13 +27,15 @@ class Step(StrEnum):
 
     START = "start"
     LOAD = "load"
+    COMMANDS = "commands"
+    """capsize sent further commands: to give empty objects some state, or to try the state after the restarts."""
     LEADER_CHANGE = "leader-change"
     RESTART = "restart"
     SNAPSHOT = "snapshot"
     SNAPSHOT_RESTART = "snapshot-restart"
     UPGRADE = "upgrade"
     CONTROL = "control"
-    """capsize sent some commands again, and then did nothing. So whatever changes now changes by itself."""
+    """capsize built twins of the objects that a step had changed, and then did nothing."""
 
 
 STEP_NAMES = {
@@ -42,8 +45,18 @@ STEP_NAMES = {
     Step.SNAPSHOT: "a snapshot",
     Step.SNAPSHOT_RESTART: "a restart from a snapshot",
     Step.UPGRADE: "the upgrade",
+    Step.COMMANDS: "further commands",
 }
 RESTARTS = (Step.RESTART, Step.SNAPSHOT_RESTART, Step.UPGRADE)
+WITH_COMMANDS = (Step.LOAD, Step.COMMANDS)
+"""The steps after which the answers may differ from those before."""
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """A node definitely refused a query, for another reason than that it does not lead. All refusals are equal."""
+
+    error: str = field(compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,20 +67,27 @@ class Settings:
     """How long a difference must last if no node can be behind."""
     catch_up_s: float
     """How long it must last otherwise."""
-    local: Sequence[str] = ()
-    """The queries that a node answers from its own state."""
-    ordered: Sequence[str] = ()
-    """The queries in whose answers the order of lists counts."""
-    ignored: Sequence[str] = ()
-    """The fields that the user ignores. The recorded answers do not have them."""
-    names: Sequence[str] = ()
-    """Texts that commands had as arguments."""
-    addresses: Sequence[str] = ()
-    """The names and addresses of the nodes."""
+    rules: Mapping[str, QueryRule] = field(default_factory=dict[str, QueryRule])
+    unused: Value = None
+    """The key of an object that never gets a command; None if the server has one state."""
     uncertain: Sequence[Any] = ()
     """The keys that had a command with an unknown outcome."""
     upgraded: Sequence[str] | None = None
     """The nodes that were upgraded during the load; None without `--then`."""
+
+    def rule(self, query: Invocation) -> QueryRule:
+        """Return the rule for a query."""
+        return self.rules.get(query.f, QueryRule())
+
+    def with_rules(self, given: Mapping[str, QueryRule]) -> Settings:
+        """Return the settings for another version of the class.
+
+        A new body judges nothing, because the run has not recorded the settled answers of its query as operations.
+        """
+        rules = dict(self.rules)
+        for f, rule in given.items():
+            rules[f] = replace(rule, has_body=rule.has_body and rules.get(f, QueryRule()).has_body)
+        return replace(self, rules=rules)
 
     def to_json(self) -> dict[str, Any]:
         """Return the value of the line."""
@@ -75,55 +95,79 @@ class Settings:
 
     @classmethod
     def from_json(cls, stored: JsonObject) -> Settings:
-        """Return the settings in a line."""
+        """Return the settings in a line. That of version 4 has lists of queries instead of `rules`."""
+        local, ordered = stored.texts("local"), stored.texts("ordered")
+        rules = {f: QueryRule(local=f in local, ordered=f in ordered or None) for f in (*local, *ordered)}
+        rules |= {f: QueryRule.from_json(stored.child("rules").child(f)) for f in stored.child("rules")}
         return cls(
             settle_s=stored["settle_s"],
             catch_up_s=stored["catch_up_s"],
-            local=stored.texts("local"),
-            ordered=stored.texts("ordered"),
-            ignored=stored.texts("ignored"),
-            names=stored.texts("names"),
-            addresses=stored.texts("addresses"),
+            rules=rules,
+            unused=stored.get("unused"),
             uncertain=stored.array("uncertain"),
             upgraded=None if stored.get("upgraded") is None else stored.texts("upgraded"),
         )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, eq=False)
 class Round:
     """The answers of all nodes at about one time."""
 
     time_ns: int
     answers: Answers
-    statuses: Mapping[str, Mapping[str, int]] = field(default_factory=dict[str, Mapping[str, int]])
-    """For each node, the term and the indexes that its status gave just before."""
+    statuses: Mapping[str, Mapping[str, Any]] = field(default_factory=dict[str, Mapping[str, Any]])
+    """For each node, the leader, the term and the indexes that its status gave just before."""
     errors: Mapping[str, str] = field(default_factory=dict[str, str])
     """For each node that did not answer every query, its last error."""
+    unexplained: Mapping[Invocation, Sequence[str]] = field(default_factory=dict[Invocation, Sequence[str]])
+    """The nodes for whose answers the model found no order. They may only be behind."""
+    undecided: Sequence[Value] = ()
+    """The keys whose history is too hard for the model, so that it cannot judge their answers."""
 
     def to_json(self, previous: Answers) -> dict[str, Any]:
         """Return the value of the line. It has only the queries whose answers differ from the `previous` ones."""
         changed = [
             {**query_to_json(query), "answers": _grouped(self.answers.get(query, {}))}
             for query in {**previous, **self.answers}
-            if self.answers.get(query) != previous.get(query)
+            if repr(self.answers.get(query)) != repr(previous.get(query))
         ]
-        return {"queries": changed, "statuses": dict(self.statuses), "errors": dict(self.errors)}
+        return {
+            "queries": changed,
+            "statuses": dict(self.statuses),
+            "errors": dict(self.errors),
+            "unexplained": [{**query_to_json(query), "nodes": nodes} for query, nodes in self.unexplained.items()],
+            "undecided": thaw(list(self.undecided)),
+        }
 
     @classmethod
     def from_line(cls, line: Line, previous: Answers) -> Round:
         """Return the round that `to_json` wrote."""
         stored, answers = JsonObject.of(line.value), dict(previous)
         for entry in stored.children("queries"):
-            query = Invocation(entry.text("f"), freeze(entry.get("key")), freeze(entry.get("value")))
-            groups = entry.children("answers")
-            answers[query] = {node: group.get("result") for group in groups for node in group.texts("nodes")}
-        answered = {query: by_node for query, by_node in answers.items() if by_node}
-        return cls(line.time_ns, answered, stored.child("statuses"), stored.child("errors"))
+            answers[_query_in(entry)] = {
+                node: Refusal(group.text("refused")) if "refused" in group else group.get("result")
+                for group in entry.children("answers")
+                for node in group.texts("nodes")
+            }
+        return cls(
+            line.time_ns,
+            {query: by_node for query, by_node in answers.items() if by_node},
+            stored.child("statuses"),
+            stored.child("errors"),
+            {_query_in(entry): entry.texts("nodes") for entry in stored.children("unexplained")},
+            [freeze(key) for key in stored.array("undecided")],
+        )
 
     def applied(self, node: str) -> int | None:
         """Return how far a node had applied its log; None if its status does not say."""
         status = self.statuses.get(node, {})
-        return status.get("applied_index", status.get("commit_index"))
+        index: int | None = status.get("applied_index", status.get("commit_index"))
+        return index
+
+    def answer(self, query: Invocation, node: str) -> Any:
+        """Return the answer of a node, or else that of another node; None if no node answered."""
+        by_node = self.answers.get(query)
+        return by_node[node if node in by_node else min(by_node)] if by_node else None
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -145,8 +189,21 @@ class Survey:
     @property
     def watched_s(self) -> float:
         """The time from the first round with an answer to the last round."""
-        first = next((each for each in self.rounds if each.answers), self.last)
-        return (self.last.time_ns - first.time_ns) / 1e9
+        return self.since_s(next((each for each in self.rounds if each.answers), self.last))
+
+    @property
+    def is_experiment(self) -> bool:
+        """Whether it only looks for the cause of an earlier change."""
+        return self.step is Step.CONTROL or "repeat" in self.facts
+
+    def since_s(self, earlier: Round) -> float:
+        """Return the time from a round to the last one."""
+        return (self.last.time_ns - earlier.time_ns) / 1e9
+
+
+def frozen(query: Invocation) -> Invocation:
+    """Return a query as it is read from a history."""
+    return Invocation(query.f, freeze(query.key), freeze(query.value))
 
 
 def query_to_json(query: Invocation) -> dict[str, Any]:
@@ -154,15 +211,16 @@ def query_to_json(query: Invocation) -> dict[str, Any]:
     return {"f": query.f, "key": thaw(query.key), "value": thaw(query.value)}
 
 
+def _query_in(entry: JsonObject) -> Invocation:
+    return frozen(Invocation(entry.text("f"), entry.get("key"), entry.get("value")))
+
+
 def _grouped(by_node: Mapping[str, Any]) -> list[dict[str, Any]]:
-    groups: list[dict[str, Any]] = []
+    groups: dict[str, dict[str, Any]] = {}
     for node, answer in by_node.items():
-        same = next((group for group in groups if group["result"] == answer), None)
-        if same is None:
-            groups.append({"nodes": [node], "result": answer})
-        else:
-            same["nodes"].append(node)
-    return groups
+        content = {"refused": answer.error} if isinstance(answer, Refusal) else {"result": answer}
+        groups.setdefault(repr(answer), {"nodes": [], **content})["nodes"].append(node)
+    return list(groups.values())
 
 
 def read_surveys(timeline: Timeline) -> list[Survey]:

@@ -6,115 +6,244 @@ state-changed    a change of leader, a restart, a snapshot or an upgrade changed
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from capsize.checker.checker import safety_verdict
-from capsize.checker.cluster.trouble import Trouble, trouble_after_heal
+from capsize.checker.cluster.trouble import trouble_after_heal
+from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.text import call_text
-from capsize.checker.survival.anomaly import anomaly_of
-from capsize.checker.survival.comparison import Assessment, Comparison, Result
-from capsize.checker.survival.ignored_fields import Why
-from capsize.checker.survival.surveys import SETTINGS, STEP_NAMES, Settings, Step, Survey, read_surveys
+from capsize.checker.survival.anomaly import anomaly_of, name_to_declare
+from capsize.checker.survival.by_model import ModelOfRun, Role
+from capsize.checker.survival.comparison import Assessment, Comparison, Guess, Result
+from capsize.checker.survival.control import Cause, Causes
+from capsize.checker.survival.excuses import Why
+from capsize.checker.survival.observations import Mismatch, Observations
+from capsize.checker.survival.rules import QueryRule
+from capsize.checker.survival.surveys import (
+    SETTINGS,
+    STEP_NAMES,
+    WITH_COMMANDS,
+    Refusal,
+    Settings,
+    Step,
+    Survey,
+    read_surveys,
+)
 from capsize.history.cluster.timeline import Timeline
+from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 
 NAME = "survival"
-DOUBTS = {
-    Result.UNSETTLED: "did not settle; if that is expected, name the field in the query's `ignore`",
-    Result.BEHIND: "differed, but the nodes are not known to have applied all entries (`applied_index` in the status)",
-    Result.NEEDS_CONTROL: "changed, but the run ended before it could tell whether that happens by itself",
-    Result.NEEDS_REPEAT: "changed once, which a late command with an unknown outcome can explain",
-}
+MAX_NAMED = 3
+NO_STATE = "every query answered as it does for an object without commands"
+UNTRIED = "the run ended before capsize could try whether that happens by itself"
+UNCLEAR = "capsize could not tell whether that happens by itself"
+BEHIND = "the nodes are not known to have applied all entries (`applied_index` in the status)"
 
 
-def check_survival(timeline: Timeline) -> Verdict | None:
-    """Return the verdict on the surveys of a run; None if it has none. It names only the first step that failed."""
+def check_survival(
+    history: History, rules: Mapping[str, QueryRule] | None = None, model: SpecModel | None = None
+) -> Verdict | None:
+    """Return the verdict on the surveys of a run; None if it has none. It names only the first step that failed.
+
+    `rules` replace the recorded ones. The answers that the `model` judges are operations: see `blame_steps`.
+    """
+    timeline = Timeline.of(history)
     surveys = read_surveys(timeline)
     if not surveys:
         return None
     if not timeline.lines(SETTINGS):
         reason = surveys[-1].facts.text("skipped") or "the run ended before"
         return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", (f"the nodes' state was not compared: {reason}",))})
-    comparison = Comparison(Settings.from_json(JsonObject.of(timeline.lines(SETTINGS)[-1].value)), surveys)
-    unchecked = {_subject(each): each.facts.text("skipped") for each in surveys if "skipped" in each.facts}
-    passed: list[Survey] = []
-    doubts: list[str] = []
-    was_cut_short = "interrupted" in timeline.phases or "done" not in timeline.phases
-    for survey in comparison.surveys:
-        if survey.step is Step.CONTROL:
-            continue
-        assessment = comparison.assess(survey)
-        if assessment.result is Result.SAME:
-            passed.append(survey)
-            unchecked |= _unanswered_parts(comparison, survey)
-        elif assessment.result is Result.UNANSWERED and was_cut_short:
-            break
-        elif assessment.result is Result.NEEDS_REPEAT:
-            unchecked[_subject(survey)] = _doubt(survey, assessment)
-        elif assessment.result not in (Result.DIVERGED, Result.CHANGED):
-            doubts.append(f"after {STEP_NAMES[survey.step]}, {_doubt(survey, assessment)}")
-        elif trouble := _trouble(timeline, comparison, survey, assessment):
-            doubts.append(f"after {STEP_NAMES[survey.step]}, {_fields(assessment)} differed, but {trouble.reason}")
-        else:
-            anomaly = anomaly_of(comparison, survey, assessment.mismatches)
-            return safety_verdict(NAME, [anomaly], _figures(comparison, passed, unchecked))
-    figures = _figures(comparison, passed, unchecked)
-    if doubts:
-        return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(doubts))}, figures=figures)
-    if was_cut_short:  # no answer differed, so this is no sign of a bug
-        gap = Finding("unknown", ("the run ended while it checked that the state survives",))
-        return Verdict(NAME, {Axis.COVERAGE: gap}, figures=figures)
-    return safety_verdict(NAME, [], figures)
+    skipped = {_subject(each): each.facts.text("skipped") for each in surveys if "skipped" in each.facts}
+    if not any(each.step is Step.SNAPSHOT for each in surveys):  # it comes last, unless it makes further steps possible
+        skipped["the state after further steps"] = "the run stopped before them"
+    return _Judgement(_comparison(history, rules, model), timeline, skipped).verdict()
 
 
-def _trouble(timeline: Timeline, comparison: Comparison, survey: Survey, assessment: Assessment) -> Trouble | None:
-    """Return trouble of the machine that may have kept a node from catching up."""
-    if not all(comparison.rests_on_time(survey, survey.last, each) for each in assessment.mismatches):
+def blame_steps(verdict: Verdict, history: History, rules: Mapping[str, QueryRule] | None, model: SpecModel) -> Verdict:
+    """Return the model's verdict, in which wrong answers of the idle cluster name their step and what it changed."""
+    unordered = (each for each in verdict.anomalies if each.name == "not-linearizable")
+    settled = [each for each in unordered if all(op.meta.get("settled") for op in each.operations)]
+    if not settled or not Timeline.of(history).lines(SETTINGS):
+        return verdict
+    comparison = _comparison(history, rules, model)
+    first = min((op for each in settled for op in each.operations), key=lambda op: op.call_ns)
+    survey = [each for each in comparison.seen.surveys if each.time_ns <= first.call_ns][-1]
+    keys = {op.key for each in settled for op in each.operations}
+    mismatches = [
+        each
+        for each in comparison.mismatches(survey, lambda each: comparison.role(each) is Role.FIXED)
+        if each.query.key in keys
+    ]
+    if not mismatches:  # all nodes agree on a wrong answer, and no step has changed it
+        return verdict
+    mismatches = [each for each in mismatches if each.is_between_nodes] or mismatches
+    anomaly = anomaly_of(comparison, mismatches, "The cluster was idle, and the class does not allow this answer.")
+    named = {each.query.key for each in mismatches}
+    others = [each for each in verdict.anomalies if each not in settled or each.operations[0].key not in named]
+    return replace(safety_verdict(verdict.checker, [anomaly, *others]), figures=verdict.figures)
+
+
+def _comparison(history: History, rules: Mapping[str, QueryRule] | None, model: SpecModel | None) -> Comparison:
+    timeline = Timeline.of(history)
+    settings = Settings.from_json(JsonObject.of(timeline.lines(SETTINGS)[-1].value)).with_rules(rules or {})
+    return Comparison(
+        Observations(settings, read_surveys(timeline)),
+        None if model is None else ModelOfRun(model, history),
+        has_trouble=trouble_after_heal(timeline) is not None,
+    )
+
+
+class _Judgement:
+    """Goes through the surveys once."""
+
+    def __init__(self, comparison: Comparison, timeline: Timeline, skipped: dict[str, str]) -> None:
+        self._comparison, self._seen, self._unchecked = comparison, comparison.seen, skipped
+        self._was_cut_short = "interrupted" in timeline.phases or "done" not in timeline.phases
+        self._trouble = trouble_after_heal(timeline)
+        self._assessments = {each: comparison.assess(each) for each in self._seen.surveys if not each.is_experiment}
+        self._causes = Causes(comparison, [each for one in self._assessments.values() for each in one.changes])
+        self._survived: list[Survey] = []
+        self._doubts: list[str] = []
+
+    def verdict(self) -> Verdict:
+        for survey, assessment in self._assessments.items():
+            if (anomaly := self._anomaly(survey, assessment)) is not None:
+                return safety_verdict(NAME, [anomaly], self._figures())
+            self._weigh(survey, assessment)
+        if self._doubts:
+            doubts = Finding("unknown", tuple(dict.fromkeys(self._doubts)))
+            return Verdict(NAME, {Axis.SAFETY: doubts}, figures=self._figures())
+        if gap := self._gap():  # no answer differed, so this is no sign of a bug
+            return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", (gap,))}, figures=self._figures())
+        return safety_verdict(NAME, [], self._figures())
+
+    def _gap(self) -> str | None:
+        if self._was_cut_short:
+            return "the run ended while it checked that the state survives"
+        if self._assessments and not any(self._comparison.queries_with_state(each.last) for each in self._assessments):
+            return f"comparing the state proved nothing: {NO_STATE}; add a query that shows the state"
         return None
-    return trouble_after_heal(timeline)
+
+    def _anomaly(self, survey: Survey, assessment: Assessment) -> Anomaly | None:
+        if assessment.result is Result.DIVERGED:
+            proof = f"The cluster was healed and idle, and the nodes still differed after {survey.watched_s:.0f} s."
+            return anomaly_of(self._comparison, assessment.mismatches, proof)
+        proved = [change for change in assessment.changes if self._causes.of(change) is Cause.STEP]
+        if not proved:
+            return None
+        twin = self._causes.twin_of(proved[0])
+        proof = "The cluster was idle, and the class declares this field in `compare`."
+        if twin is not None:
+            proof = (
+                f"The cluster was idle. capsize sent the object's commands again, and watched for "
+                f"{twin.control.watched_s:.0f} s: no timer makes this change."
+            )
+        untried = (Cause.UNTRIED, Cause.WATCHING)
+        fields = {change.field for change in proved}
+        alike = [each for each in assessment.changes if each.field in fields and self._causes.of(each) in untried]
+        return anomaly_of(self._comparison, proved, proof, alike)
+
+    def _weigh(self, survey: Survey, assessment: Assessment) -> None:
+        """Note the doubts about a survey without an anomaly, or else what it has shown."""
+        if assessment.result is Result.UNEXPLAINED:  # the check of the operations has the verdict
+            return
+        if assessment.result is Result.UNANSWERED and self._was_cut_short:
+            return
+        if assessment.result in (Result.SAME, Result.DIFFERENT):
+            doubts = list(filter(None, map(self._doubt_about, assessment.mismatches)))
+        else:
+            doubts = [self._why_unsettled(survey, assessment)]
+        self._doubts += [f"after {STEP_NAMES[survey.step]}, {each}" for each in list(dict.fromkeys(doubts))[:MAX_NAMED]]
+        compared = survey.last if survey.step in WITH_COMMANDS else self._seen.before(survey)
+        if doubts or _subject(survey) in self._unchecked:
+            return
+        if self._comparison.queries_with_state(compared):
+            self._survived.append(survey)
+        elif survey.step not in WITH_COMMANDS:
+            self._unchecked[_subject(survey)] = f"before it, {NO_STATE}"
+        self._unchecked |= self._unanswered_parts(survey)
+
+    def _doubt_about(self, mismatch: Mismatch) -> str | None:
+        """Return why a settled mismatch is neither excused nor proved."""
+        cause = None if mismatch.is_between_nodes else self._causes.of(mismatch)
+        if isinstance(cause, Why):
+            self._comparison.ignored.setdefault(mismatch.name, cause)
+            return None
+        if cause is Cause.LATE_COMMAND:
+            reason = f"{mismatch.name} changed once, which a late command with an unknown outcome can explain"
+            self._unchecked[_subject(mismatch.survey)] = reason
+            return None
+        guess = self._comparison.guess(mismatch)
+        reason = guess.value if guess is not None else UNCLEAR if cause is Cause.UNCLEAR else UNTRIED
+        verb = "differed between the nodes" if mismatch.is_between_nodes else "changed"
+        return f"{mismatch.name} {verb}, but {reason}; {_advice(mismatch, guess)}"
+
+    def _why_unsettled(self, survey: Survey, assessment: Assessment) -> str:
+        if assessment.result is Result.UNANSWERED:
+            query = next((f"{call_text(each)} of key {each.key}" for each in assessment.queries), "a query")
+            errors = "; ".join(f"{node}: {error}" for node, error in survey.last.errors.items())
+            return f"no node answered {query} within {(survey.last.time_ns - survey.time_ns) / 1e9:.0f} s ({errors})"
+        names = [*(each.name for each in assessment.mismatches), *(each.f for each in assessment.queries)]
+        fields = joined(sorted(set(names))[:MAX_NAMED])
+        if assessment.result is Result.BEHIND:
+            return f"{fields} was not as expected, but {BEHIND if self._trouble is None else self._trouble.reason}"
+        advice = "" if assessment.queries else "; if that is expected, name the field in the query's `ignore`"
+        return f"{fields} did not settle{advice}"
+
+    def _unanswered_parts(self, survey: Survey) -> dict[str, str]:
+        """Return what a survey without a difference could not compare, each with the reason."""
+        last, rule = survey.last, self._seen.settings.rule
+        answers = {
+            query: nodes
+            for query, by_node in last.answers.items()
+            if (nodes := [node for node, answer in by_node.items() if not isinstance(answer, Refusal)])
+        }
+        answered = {query.f for query in answers}
+        parts = {f"the query {f}": "no node answered it" for f in survey.facts.texts("queries") if f not in answered}
+        if last.undecided:
+            parts["the local answers of some objects"] = "the model could not decide their history in time"
+        if all(len(nodes) == 1 for nodes in answers.values()):
+            parts["that the nodes agree"] = "only one node could be asked, or answered"
+        elif heard := {node for query, nodes in answers.items() if rule(query).local for node in nodes}:
+            for node in sorted(last.errors.keys() - heard):
+                parts[f"the state of {node}"] = f"it did not answer: {last.errors[node]}"
+        return parts
+
+    def _figures(self) -> dict[str, Any]:
+        settings = self._seen.settings
+        ignored = {f"{f}.{name}": Why.DECLARED.value for f, rule in settings.rules.items() for name in rule.ignore}
+        ignored |= {name: why.value for name, why in sorted(self._comparison.ignored.items())}
+        first = next((survey.last.answers for survey in self._assessments), {})
+        return {
+            "queries": sum(query.key != settings.unused for query in first),
+            "nodes": max(map(len, first.values()), default=0),
+            "survived": list(dict.fromkeys(each.step.value for each in self._survived)),
+            "ignored": ignored,
+            "unchecked": self._unchecked,
+        }
 
 
 def _subject(survey: Survey) -> str:
     return f"the state after {STEP_NAMES[survey.step]}"
 
 
-def _fields(assessment: Assessment) -> str:
-    return joined(sorted({str(mismatch.field) for mismatch in assessment.mismatches})[:3])
-
-
-def _doubt(survey: Survey, assessment: Assessment) -> str:
-    if assessment.result is not Result.UNANSWERED:
-        return f"{_fields(assessment)} {DOUBTS[assessment.result]}"
-    query = next((f"{call_text(each)} of key {each.key}" for each in assessment.unanswered), "a query")
-    errors = "; ".join(f"{node}: {error}" for node, error in survey.last.errors.items())
-    return f"no node answered {query} within {(survey.last.time_ns - survey.time_ns) / 1e9:.0f} s ({errors})"
-
-
-def _unanswered_parts(comparison: Comparison, survey: Survey) -> dict[str, str]:
-    """Return what a survey without a difference could not compare, each with the reason."""
-    answers = survey.last.answers
-    answered = {query.f for query in answers}
-    parts = {f"the query {f}": "no node answered it" for f in survey.facts.texts("queries") if f not in answered}
-    if all(len(by_node) == 1 for by_node in answers.values()):
-        parts["that the nodes agree"] = "only one node could be asked, or answered"
-    elif comparison.settings.local:
-        heard = {node for query in answers if query.f in comparison.settings.local for node in answers[query]}
-        for node in sorted(survey.last.errors.keys() - heard):
-            parts[f"the state of {node}"] = f"it did not answer: {survey.last.errors[node]}"
-    return parts
-
-
-def _figures(comparison: Comparison, passed: Sequence[Survey], unchecked: dict[str, str]) -> dict[str, Any]:
-    ignored = dict.fromkeys(comparison.settings.ignored, Why.DECLARED.value)
-    ignored |= {str(field): why.value for field, why in sorted(comparison.ignored.reasons.items())}
-    answers = comparison.surveys[0].last.answers if comparison.surveys else {}
-    return {
-        "queries": len(answers),
-        "nodes": max(map(len, answers.values()), default=0),
-        "survived": list(dict.fromkeys(each.step.value for each in passed if _subject(each) not in unchecked)),
-        "ignored": ignored,
-        "unchecked": unchecked,
-    }
+def _advice(mismatch: Mismatch, guess: Guess | None) -> str:
+    """Return the declarations that settle a doubt, either way."""
+    f, name = mismatch.query.f, name_to_declare(mismatch)
+    if guess is Guess.ORDER:
+        return f"declare {f} with @query(ordered=True) or @query(ordered=False)"
+    is_state = f'declare {f} with @query(compare=["{name or "*"}"]) if that is a bug'
+    if guess is Guess.REFUSAL:
+        refusal = next(side for _, _, side in mismatch.sides if isinstance(side, Refusal))
+        return f"the error was: {refusal.error}; if that is an answer, let the client return it with `ok`"
+    if guess is Guess.BLANK:
+        return f"{is_state}, or else let the client always return the same one"
+    if name is None:
+        return f"{is_state}, or else let the client leave that part out"
+    return f'{is_state}, or else with @query(ignore=["{name}"])'

@@ -66,7 +66,7 @@ def test_ids_come_from_any_answer_but_not_from_refusals():
         workload.on_answer(0, Invocation(f, 0, {}), "ok", result)
     assert set(sent(workload, "owner", "ticket")) == {7, 8}
     assert [op.value for op in workload.state_queries([0]) if op.f == "owner"] == [{"ticket": 7}, {"ticket": 8}]
-    assert workload.query_rules["owner"].ignore == (".age",)
+    assert workload.query_rules["owner"].has_body
 
 
 def test_a_field_of_a_bodiless_answer_can_be_an_argument():

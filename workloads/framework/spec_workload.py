@@ -62,9 +62,10 @@ class SpecWorkload(Workload):
         self.query_rules = {
             method.name: QueryRule(
                 local=method.is_local,
-                ignore=(*method.ignore, *self._rehearsal.free_fields(method.name)),
+                has_body=method.has_body,
+                ignore=method.ignore,
+                compare=method.compare,
                 ordered=method.is_ordered,
-                modelled=method.has_body and not method.is_local,
             )
             for method in self._queries
         }
@@ -218,6 +219,19 @@ class SpecWorkload(Workload):
         keys = [0] if self.definition.one_state else keys
         queries = self._unless_skipped(self._queries)
         return [op for key in keys for each in queries for op in self._examples(each, key, MAX_STATE_QUERIES)]
+
+    def next_command(self, key: Value) -> Invocation | None:
+        """Return a further command for an object, after the load; None if there is none."""
+        with self._lock:
+            rng = stream(self.seed, "further", next(self._probe_numbers))
+            return self._generate(self._commands, self._objects[key], rng) if key in self._objects else None
+
+    def new_object(self) -> int:
+        """Return the key of an object that has had no command, and that the load does not use."""
+        with self._lock:
+            new = ServerObject(len(self._objects))
+            self._objects[new.key] = new
+            return new.key
 
     def probe_change(self, key: str, number: int) -> Invocation | None:
         if self.definition.one_state:

@@ -1,4 +1,4 @@
-"""The clients that ask the idle cluster. Their requests are not operations of the history."""
+"""The clients that ask the idle cluster. `recorded.py` sends those requests that are operations of the history."""
 
 from __future__ import annotations
 
@@ -8,9 +8,8 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from capsize.checker.spec.answers import without_ignored
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import Round
+from capsize.checker.survival.surveys import Refusal, Round, frozen
 from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.errors import DefiniteError, NotLeader
@@ -19,7 +18,11 @@ from capsize.run.clients.worker import error_text
 
 MAX_FAILURES = 3
 """After this many requests in a row without any response, a node is asked again only in the next round."""
-STATUS_FIELDS = ("term", "commit_index", "applied_index", "last_index")
+STATUS_FIELDS = ("leader", "term", "commit_index", "applied_index", "last_index")
+
+
+class NotConnected(ConnectionError):
+    """The client could not connect, so it has sent nothing."""
 
 
 class Asker:
@@ -43,7 +46,7 @@ class Asker:
         for node, task in tasks.items():
             of_node, error = task.result()
             for query, answer in of_node.items():
-                answers.setdefault(query, {})[node] = answer
+                answers.setdefault(frozen(query), {})[node] = answer
             if error is not None:
                 errors[node] = error
         return Round(0, answers, statuses, errors)
@@ -53,13 +56,13 @@ class Asker:
         refusals: list[DefiniteError] = []
         for _ in range(len(self.nodes)):
             try:
-                return self._send(self.nodes[0], request)
+                return self.send(self.nodes[0], request)
             except DefiniteError as refusal:
                 refusals.append(refusal)
                 self.nodes.append(self.nodes.pop(0))
         raise min(refusals, key=lambda refusal: isinstance(refusal, NotLeader))
 
-    def _send(self, node: str, request: Invocation) -> Any:
+    def send(self, node: str, request: Invocation) -> Any:
         """Return the JSON answer of a node; raises whatever its client raises."""
         if node not in self._clients:
             client = self._cluster.system.client(self._cluster.node(node), next(self._processes))
@@ -68,7 +71,7 @@ class Asker:
                 self._clients[node].open()
             except Exception as error:  # a client may raise anything
                 self._disconnect(node)
-                raise ConnectionError(error_text(error)) from error
+                raise NotConnected(error_text(error)) from error
         try:
             return thaw(freeze(self._clients[node].invoke(request).result))
         except DefiniteError:
@@ -95,11 +98,13 @@ class Asker:
             rule = self._rules.get(query.f, QueryRule())
             try:
                 if not rule.local or self._has_replica(node, query):
-                    answers[query], failures = without_ignored(self._send(node, query), rule.ignore), 0
+                    answers[query], failures = self.send(node, query), 0
             except Exception as error:  # a client may raise anything
                 last_error = error_text(error)
                 failures = 0 if isinstance(error, DefiniteError) else failures + 1
-        if not answers:
+                if _is_refusal(error):
+                    answers[query] = Refusal(str(error))
+        if all(isinstance(answer, Refusal) for answer in answers.values()):
             self._disconnect(node)
         return answers, last_error
 
@@ -111,13 +116,19 @@ class Asker:
         group = system.group_of(self._cluster.node(node), query.key) if "group_of" in system.capabilities() else None
         return group is not None and node in groups.voters(group)
 
-    def _statuses(self) -> dict[str, dict[str, int]]:
-        """Return each node's term and indexes, unless they say nothing about the answers through that node."""
+    def _statuses(self) -> dict[str, dict[str, Any]]:
+        """Return each node's leader, term and indexes, unless they say nothing about the answers through that node."""
         cluster = self._cluster
         if "status" not in cluster.system.capabilities() or cluster.groups.are_named or cluster.system.client_routes:
             return {}
         return {
-            node: {name: number for name in STATUS_FIELDS if isinstance(number := getattr(status, name), int)}
+            node: {name: value for name in STATUS_FIELDS if isinstance(value := getattr(status, name), int | str)}
             for node, status in cluster.statuses().items()
             if status is not None
         }
+
+
+def _is_refusal(error: Exception) -> bool:
+    """Return whether the node itself refused the query, and not because another node leads."""
+    never_arrived = isinstance(error.__cause__ or error.__context__, OSError)
+    return isinstance(error, DefiniteError) and not isinstance(error, NotLeader) and not never_arrived

@@ -1,58 +1,82 @@
-"""What the load did to each object, as far as the check of the state needs to know."""
+"""The commands that the idle cluster gets: new ones for used objects, and the old ones again for a twin."""
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Collection, Iterator
-from dataclasses import dataclass, field
+import itertools
+import threading
+from collections.abc import Sequence
 from typing import Any
 
+from capsize.checker.survival.observations import Mismatch
 from capsize.history.clock import Clock
-from capsize.history.operation import Invocation, Outcome, Value, thaw
+from capsize.history.operation import Invocation, Operation, Value, thaw
+from capsize.run.survival.recorded import RecordedRequests
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
-MAX_COMMANDS = 100
-MAX_NAMES = 500
-
-
-@dataclass(slots=True)
-class UsedObject:
-    """An object that got commands."""
-
-    first_ns: int
-    latest: deque[Invocation] = field(default_factory=lambda: deque[Invocation](maxlen=MAX_COMMANDS))
-    is_uncertain: bool = False
-    """Whether one of them has an unknown outcome."""
+MAX_OBJECTS, FURTHER_COMMANDS, FURTHER_S = 4, 48, 2.0
+"""Further commands go to this many objects, and end after this number or this time."""
+MAX_REPEATED = 100
+"""A server with one state gets only its latest commands again."""
+MAX_TWINS_S = 30.0
+"""No further twin is begun after this time."""
+SLACK_S = 2.0
+"""A twin is watched this much longer than its original had lived."""
 
 
-class CommandLog:
-    """`hear` is a listener of the recorder."""
+class Commands:
+    """A command without an answer ends each series: every further one could wait for its timeout, too."""
 
-    def __init__(self, reads: Collection[str], clock: Clock) -> None:
-        self.objects: dict[Value, UsedObject] = {}
-        self._reads, self._clock = reads, clock
+    def __init__(
+        self, workload: SpecWorkload, requests: RecordedRequests, clock: Clock, interrupted: threading.Event
+    ) -> None:
+        self._workload, self._requests, self._clock, self._interrupted = workload, requests, clock, interrupted
 
-    def hear(self, op: Invocation, node: str, outcome: Outcome, *_: object) -> None:
-        """Note a completed operation."""
-        if op.f in self._reads or outcome == "fail":
-            return
-        used = self.objects.setdefault(op.key, UsedObject(self._clock.now_ns()))
-        used.latest.append(op)
-        if outcome == "info":
-            used.is_uncertain = True
+    def send_further(self, keys: Sequence[Value]) -> list[Value]:
+        """Send new commands to the first few of these objects, in turns; return their keys."""
+        chosen, until_ns = list(keys[:MAX_OBJECTS]), self._clock.now_ns() + FURTHER_S * 1e9
+        for key in itertools.islice(itertools.cycle(chosen), FURTHER_COMMANDS):
+            op = self._workload.next_command(key)
+            if op is not None and self._requests.command(op)[0] == "info":
+                break
+            if self._clock.now_ns() > until_ns or self._interrupted.is_set():
+                break
+        return chosen
 
-    def first_ns(self, key: Value) -> int:
-        """Return the earliest time at which a command can have started a timer for this object."""
-        return self.objects[key].first_ns if key in self.objects else 0
+    def build_twins(self, changes: Sequence[Mismatch], most: int | None) -> list[dict[str, Any]]:
+        """Build twins of the changed objects, the youngest first; return those that got all their commands."""
+        history, until_ns = self._requests.history(), self._clock.now_ns() + MAX_TWINS_S * 1e9
+        changed_ns = {change.query.key: _first_seen_ns(change) for change in changes}
+        commands = {
+            key: [op for op in history.only(key) if op.f not in self._workload.reads and op.call_ns < time_ns]
+            for key, time_ns in changed_ns.items()
+        }
+        ages_s = {key: (changed_ns[key] - own[0].call_ns) / 1e9 for key, own in commands.items() if own}
+        twins: list[dict[str, Any]] = []
+        for key in sorted(ages_s, key=ages_s.__getitem__)[:most]:
+            done = sorted((op for op in commands[key] if op.outcome == "ok"), key=lambda op: op.return_ns or 0)
+            twin = key if self._workload.definition.one_state else self._workload.new_object()
+            if self._clock.now_ns() > until_ns or not self._repeat(done[-MAX_REPEATED:] if twin == key else done, twin):
+                break
+            twins.append({"of": thaw(key), "key": thaw(twin), "watch_s": round(ages_s[key] + SLACK_S, 1)})
+        return twins
 
-    def names(self) -> list[str]:
-        """Return the texts without digits that commands had as arguments. Answers may use them as keys of objects."""
-        texts = {text for used in self.objects.values() for op in used.latest for text in _texts(thaw(op.value))}
-        return sorted(text for text in texts if not any(map(str.isdigit, text)))[:MAX_NAMES]
+    def _repeat(self, commands: Sequence[Operation], key: Value) -> bool:
+        """Send commands to an object, with the ids that the server chooses this time; return whether all arrived."""
+        earlier: list[tuple[str, Any, Any]] = []
+        for old in commands:
+            op = Invocation(old.f, old.key, old.value)
+            new = self._workload.renamed(op, key, earlier)
+            if new is None and old.key != key:  # only a lost answer had its id
+                continue
+            outcome, result = self._requests.command(self._workload.recordable_repetition(new or op) or op)
+            if outcome != "ok" or self._interrupted.is_set():
+                return False
+            earlier.append((old.f, old.result, result))
+        return True
 
 
-def _texts(value: Any) -> Iterator[str]:
-    if isinstance(value, str):
-        yield value
-    elif isinstance(value, dict | list):
-        for item in value.values() if isinstance(value, dict) else value:
-            yield from _texts(item)
+def _first_seen_ns(change: Mismatch) -> int:
+    """Return the time of the first round in which the query had its changed answer."""
+    node, survey = change.right_nodes[0], change.survey
+    final = survey.last.answer(change.query, node)
+    return next(heard.time_ns for heard in survey.rounds if heard.answer(change.query, node) == final)

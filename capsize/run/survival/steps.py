@@ -38,7 +38,7 @@ def with_upgrade_postponed(plan: RunPlan) -> RunPlan:
     Nothing checks the answers to such a query under load, so the other nodes are upgraded when the cluster is idle.
     """
     steps = plan.schedule.steps
-    if all(rule.modelled for rule in plan.workload.query_rules.values()) or plan.config.schedule:
+    if all(rule.is_checked_under_load for rule in plan.workload.query_rules.values()) or plan.config.schedule:
         return plan
     if any(isinstance(step.fault, Downgrade) for step in steps):
         return plan

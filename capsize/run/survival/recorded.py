@@ -1,0 +1,70 @@
+"""The requests to the idle cluster that are operations of the history: all commands, and the settled answers."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Sequence
+from typing import Any
+
+from capsize.checker.survival.by_model import FIRST_PROCESS, SETTLED
+from capsize.errors import DefiniteError, NotLeader
+from capsize.history import load_history
+from capsize.history.columns import History
+from capsize.history.operation import Invocation, Outcome, freeze
+from capsize.history.recorder import Recorder
+from capsize.run.clients.worker import error_text
+from capsize.run.survival.asking import Asker, NotConnected
+from capsize.workloads import Workload
+
+
+class RecordedRequests:
+    """Sends through the clients of an `Asker`."""
+
+    def __init__(self, asker: Asker, recorder: Recorder, workload: Workload) -> None:
+        self._asker, self._recorder, self._workload = asker, recorder, workload
+        self._numbers = itertools.count(FIRST_PROCESS)
+        self._processes: dict[tuple[str, int], int] = {}
+
+    def history(self) -> History:
+        """Return all that the run has recorded so far."""
+        return load_history(self._recorder.path, strict=False)
+
+    def command(self, op: Invocation) -> tuple[Outcome, Any]:
+        """Send a command to the first node that does not refuse it; return the outcome and the JSON answer."""
+        nodes = self._asker.nodes
+        for _ in range(len(nodes)):
+            self._recorder.invoke(self._process(nodes[0]), op, nodes[0])
+            outcome, result = self._complete(op, nodes[0])
+            if outcome != "fail":
+                self._workload.on_answer(-1, op, outcome, result)
+                return outcome, result
+            nodes.append(nodes.pop(0))
+        return "fail", None
+
+    def settled_queries(self, queries: Sequence[tuple[Invocation, str]]) -> None:
+        """Ask each query of its node. All are called before the first returns, so no node must keep up with another."""
+        lanes = {node: itertools.count() for _, node in queries}
+        calls = [(query, node, next(lanes[node])) for query, node in queries]
+        for query, node, lane in calls:
+            self._recorder.invoke(self._process(node, lane), query, node)
+        for query, node, lane in calls:
+            self._complete(query, node, lane)
+
+    def _process(self, node: str, lane: int = 0) -> int:
+        if (node, lane) not in self._processes:
+            self._processes[node, lane] = next(self._numbers)
+        return self._processes[node, lane]
+
+    def _complete(self, op: Invocation, node: str, lane: int = 0) -> tuple[Outcome, Any]:
+        process, is_query = self._process(node, lane), op.f in self._workload.reads
+        try:
+            result = self._asker.send(node, op)
+        except Exception as error:  # a client may raise anything
+            outcome: Outcome = "fail" if is_query or isinstance(error, DefiniteError | NotConnected) else "info"
+            meta = {"not_leader": True} if isinstance(error, NotLeader) else None
+            self._recorder.complete(process, op, node, outcome, error=error_text(error), meta=meta)
+            if outcome == "info":
+                del self._processes[node, lane]
+            return outcome, None
+        self._recorder.complete(process, op, node, "ok", result=freeze(result), meta=SETTLED if is_query else None)
+        return "ok", result

@@ -1,0 +1,245 @@
+"""Asks all nodes in rounds, records what they say, and knows how long a survey lasts."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import replace
+from typing import Any
+
+from capsize.checker.cluster.trouble import trouble_after_heal
+from capsize.checker.liveness.limits import ELECTIONS
+from capsize.checker.spec.model import SpecModel
+from capsize.checker.survival.comparison import LOCAL_FACTOR, Assessment, Comparison, Result
+from capsize.checker.survival.control import TICK_S
+from capsize.checker.survival.observations import Observations
+from capsize.checker.survival.surveys import (
+    ANSWERS,
+    RESTARTS,
+    SETTINGS,
+    STEP,
+    STEP_NAMES,
+    WITH_COMMANDS,
+    Answers,
+    Refusal,
+    Round,
+    Settings,
+    Step,
+    Survey,
+    frozen,
+)
+from capsize.cluster.agent.polling import attempts
+from capsize.cluster.cluster import Cluster
+from capsize.cluster.node import Node
+from capsize.history.clock import Clock
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import Invocation, Value
+from capsize.history.recorder import Recorder
+from capsize.run.plan.planner import RunPlan
+from capsize.run.survival.asking import Asker
+from capsize.run.survival.modelled import ModelledAnswers
+from capsize.run.survival.recorded import RecordedRequests
+from capsize.seed import stream
+
+MAX_QUERIES = 500
+MIN_PAUSE_S, MAX_PAUSE_S = 0.2, 2.0
+"""Between two rounds. The pause grows with the length of the survey."""
+
+
+class Surveyor:
+    """`ask_empty_cluster` and `begin` work at any time; all else needs `start`."""
+
+    def __init__(
+        self,
+        plan: RunPlan,
+        cluster: Cluster,
+        recorder: Recorder,
+        clock: Clock,
+        interrupted: threading.Event,
+        show: Callable[[str], object],
+        has_crash: Callable[[], object],
+    ) -> None:
+        self._plan, self._recorder, self._clock = plan, recorder, clock
+        self._interrupted, self._show, self._has_crash = interrupted, show, has_crash
+        self._asker = Asker(cluster, plan.workload.query_rules, plan.config.timeout_s, interrupted)
+        self.requests = RecordedRequests(self._asker, recorder, plan.workload)
+        self._start_s = max(plan.system.start_timeout_s, ELECTIONS * plan.config.recovery_timeout_s)
+        self._seen = Observations(Settings(0.0, 0.0))
+        self._modelled: ModelledAnswers | None = None
+        self._queries: list[Invocation] = []
+        self._empty: list[Survey] = []
+        self._latest = Round(0, {})
+        """The last round as it was recorded, with its ignored fields."""
+        self._timeline, self._lines_read = Timeline(), 0
+        self._has_crashed = self._has_failed = False
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the verdict is certain, a node has crashed, or the run was interrupted."""
+        is_refuted = self._modelled is not None and self._modelled.is_refuted
+        return is_refuted or self._has_failed or self._has_crashed or self._interrupted.is_set()
+
+    def ask_empty_cluster(self, keys: Iterable[Value]) -> None:
+        """Record one round before the first command."""
+        self._queries = self._plan.workload.state_queries(keys)[:MAX_QUERIES]
+        try:
+            start = Survey(Step.START, self._record(STEP, {"step": Step.START.value}))
+            self._empty = [replace(start, rounds=[self._ask()])]
+        finally:
+            self._queries = []
+            self.disconnect()
+
+    def start(self, settings: Settings, *, without: Collection[str]) -> None:
+        """Record the settings. The nodes in `without` are not asked."""
+        self._asker.nodes = [node for node in self._asker.nodes if node not in without]
+        self._recorder.nemesis(SETTINGS, settings.to_json())
+        self._seen = Observations(settings, self._empty)
+        make_model = self._plan.workload.model
+        if make_model is not None and isinstance(model := make_model(), SpecModel):
+            self._modelled = ModelledAnswers(model, settings, self.requests, self._clock)
+
+    def ask_about(self, keys: Iterable[Value]) -> None:
+        """Add at most `MAX_QUERIES` about these objects. Those without arguments show whole objects, and come first."""
+        queries = self._plan.workload.state_queries(list(keys))
+        if len(queries) > MAX_QUERIES:
+            stream(self._plan.config.seed, "survival").shuffle(queries)
+            queries.sort(key=lambda query: (query.key != self._seen.settings.unused, bool(query.value)))
+        self._queries = list(dict.fromkeys([*self._queries, *queries[:MAX_QUERIES]]))
+
+    def kinds_of_queries(self) -> list[str]:
+        """Return the names of the queries that are asked."""
+        return sorted({query.f for query in self._queries})
+
+    def queries_with_state(self) -> list[Invocation]:
+        """Return the queries whose latest answers show some state."""
+        return self.comparison().queries_with_state(self._seen.surveys[-1].last)
+
+    def comparison(self) -> Comparison:
+        """Return the comparison of all rounds so far."""
+        lines = self._recorder.nemesis_lines[self._lines_read :]
+        self._lines_read += len(lines)
+        for line in lines:
+            self._timeline.add(line)
+        has_trouble = trouble_after_heal(self._timeline) is not None
+        return Comparison(self._seen, self._modelled and self._modelled.model, has_trouble=has_trouble)
+
+    def begin(self, step: Step, **facts: Any) -> Survey:
+        """Record that a step is over, or was `skipped`."""
+        line = {"step": step.value, **facts}
+        if self._modelled is not None and step in (Step.COMMANDS, Step.CONTROL):
+            self._modelled.after_commands()
+        return self._seen.add(Survey(step, self._record(STEP, line), JsonObject(line)))
+
+    def disconnect(self) -> None:
+        """Close all clients. The next request connects again."""
+        self._asker.close()
+
+    # -- how long a survey lasts --------------------------------------------------------------------------------------
+    def watch(self, survey: Survey, *, is_last: bool = False) -> Assessment:
+        """Ask until the answers have settled, or the time is over. The model's answers then become operations.
+
+        No step follows the last survey, so it need not wait for late effects.
+        """
+        settings = self._seen.settings
+        longest_s = 2 * max(LOCAL_FACTOR * settings.settle_s, settings.catch_up_s)
+        assessment = Assessment(Result.UNANSWERED)
+        for _ in self._rounds(survey, self._start_s + longest_s):
+            comparison = self.comparison()
+            assessment = comparison.assess(survey)
+            if assessment.result is Result.UNEXPLAINED:
+                self._record_answers(assessment.queries)
+            elif assessment.result in (Result.SAME, Result.DIFFERENT):
+                if (is_last or self._has_waited(comparison, survey)) and self._has_heard_all(survey):
+                    break
+            elif assessment.result in (Result.DIVERGED, Result.BEHIND):
+                break
+            if survey.watched_s >= longest_s:
+                break
+        self._has_failed = assessment.result is Result.DIVERGED
+        if not self.is_over:
+            self._record_answers(())
+        if survey.step is Step.LOAD:  # each further round would wait for their timeouts
+            self._queries = [query for query in self._queries if frozen(query) in survey.last.answers]
+        return assessment
+
+    def watch_until(self, survey: Survey, is_done: Callable[[], bool], expected_s: float) -> None:
+        """Ask until an experiment is done, or has taken far longer than expected."""
+        for _ in self._rounds(survey, self._start_s + 2 * expected_s):
+            if is_done():
+                return
+
+    def wait_for_service(self, restarted: Node) -> None:
+        """Wait until a restarted node responds and the cluster answers, as an operator would in a rolling upgrade."""
+        self.disconnect()
+        answered = [query for query in self._queries if _answering(self._latest.answers, frozen(query))]
+        for _ in attempts(self._seen.settings.catch_up_s, MIN_PAUSE_S):
+            heard = self._asker.ask_all(answered[:1])
+            is_back = restarted.name not in heard.errors or restarted.name in heard.statuses
+            serves = any(_answering(heard.answers, query) for query in heard.answers)
+            if (serves and is_back) or self._interrupted.is_set() or not restarted.process().alive:
+                return
+
+    def _has_waited(self, comparison: Comparison, survey: Survey) -> bool:
+        """Return whether late effects of commands, or of a restart on local copies, have had their time."""
+        settings = self._seen.settings
+        if survey.step in WITH_COMMANDS:
+            return comparison.is_quiet(survey, TICK_S) or survey.watched_s >= LOCAL_FACTOR * settings.settle_s
+        can_lag = survey.step in RESTARTS and any(rule.local for rule in settings.rules.values())
+        return not can_lag or survey.watched_s >= TICK_S
+
+    def _has_heard_all(self, survey: Survey) -> bool:
+        """Return whether all nodes have answered that will. In some systems, followers refuse all but local queries."""
+        settings, answers = self._seen.settings, survey.last.answers
+        if not survey.last.errors:
+            return True
+        if survey.step in WITH_COMMANDS:
+            nodes = len(self._asker.nodes)
+            needed = {frozen(query): nodes if settings.rule(query).local else 1 for query in self._queries}
+            patience_s = settings.settle_s
+        else:
+            needed = {query: len(by_node) for query, by_node in self._seen.before(survey).answers.items()}
+            patience_s = settings.catch_up_s
+        return survey.watched_s >= patience_s or all(len(answers.get(query, ())) >= needed[query] for query in needed)
+
+    def _rounds(self, survey: Survey, timeout_s: float) -> Iterator[None]:
+        """Ask again and again, at least once, until the verdict is certain or the time is over."""
+        while True:
+            self._show(_activity(survey))
+            self._seen.add_round(self._ask(is_judged=not survey.is_experiment))
+            if survey.last.errors and self._has_crash():
+                self._has_crashed = True
+            if self.is_over:
+                return
+            yield
+            pause_s = min(MAX_PAUSE_S, max(MIN_PAUSE_S, survey.watched_s / 8))
+            is_late = self._clock.now_ns() - survey.time_ns > timeout_s * 1e9
+            if is_late or self.is_over or self._interrupted.wait(pause_s):
+                return
+
+    # -- recording ----------------------------------------------------------------------------------------------------
+    def _ask(self, *, is_judged: bool = False) -> Round:
+        heard = self._asker.ask_all(self._queries)
+        if self._modelled is not None and is_judged:
+            heard = self._modelled.judge(heard)
+        self._latest = replace(heard, time_ns=self._record(ANSWERS, heard.to_json(self._latest.answers)))
+        return self._latest
+
+    def _record_answers(self, settled: Collection[Invocation]) -> None:
+        if self._modelled is not None:
+            self._modelled.record(self._latest, settled)
+
+    def _record(self, word: str, value: dict[str, Any]) -> int:
+        """Record a line, and return its time: the checker must see the same times as the run."""
+        self._recorder.nemesis(word, value)
+        return int(next(line for line in reversed(self._recorder.nemesis_lines) if line["f"] == word)["time_ns"])
+
+
+def _answering(answers: Answers, query: Invocation) -> list[str]:
+    return [node for node, answer in answers.get(query, {}).items() if not isinstance(answer, Refusal)]
+
+
+def _activity(survey: Survey) -> str:
+    if survey.is_experiment:
+        return "an answer has changed; watching whether it does that by itself"
+    return f"comparing the state after {STEP_NAMES[survey.step]}"

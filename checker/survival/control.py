@@ -1,0 +1,295 @@
+"""Why all nodes changed alike at a step. A timer, a late command, or a field about the server may have done it.
+
+capsize sends the commands of a changed object to a new one, its twin, and leaves that alone until it is as old as the
+original was. If the twin stays as it is, the step caused the change. If the twin goes the same way, time did. If it
+moves in another way, capsize takes the step again. A server with one state has no twins: it gets the commands again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from itertools import pairwise
+from typing import Any
+
+from capsize.checker.survival.comparison import LOCAL_FACTOR, Comparison
+from capsize.checker.survival.differences import MISSING, parts_of
+from capsize.checker.survival.excuses import Why, has_other_keys
+from capsize.checker.survival.observations import Field, Mismatch, Observations
+from capsize.checker.survival.surveys import Refusal, Round, Step, Survey
+from capsize.history.operation import Value, freeze, thaw
+
+MAX_WATCH_S = 120.0
+"""An older object needs the repeated step as well."""
+TICK_S = 1.2
+"""In this time, a clock that counts seconds shows."""
+
+Pattern = Sequence[str | int | None]
+"""A path in which None stands for any key or index."""
+
+
+class Cause(Enum):
+    """The cause of a change, unless that is a `Why`."""
+
+    STEP = auto()
+    UNTRIED = auto()
+    """The object has no twin."""
+    WATCHING = auto()
+    """The twin is still too young."""
+    NEEDS_REPEAT = auto()
+    LATE_COMMAND = auto()
+    """A command with an unknown outcome may have taken effect late, and the repeated step changed nothing."""
+    UNCLEAR = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Twin:
+    """The object `key` got the commands of another one, and must be watched for `watch_s` during the `control`."""
+
+    control: Survey
+    key: Value
+    watch_s: float
+
+
+class Causes:
+    """Answers for the rounds so far, like its comparison."""
+
+    def __init__(self, comparison: Comparison, changes: Sequence[Mismatch]) -> None:
+        """`changes` are the settled mismatches of all surveys in which the nodes agree."""
+        self._comparison, self._seen, self._settings = comparison, comparison.seen, comparison.seen.settings
+        self._moved: dict[Survey, set[Field]] = {}
+        self._causes: dict[Mismatch, Cause | Why] = {}
+        self._added = {change.field for change in changes if self._is_added_by_release(change)}
+
+    def of(self, change: Mismatch) -> Cause | Why:
+        """Return the cause of a change."""
+        if change not in self._causes:
+            self._causes[change] = self._find(change)
+        return self._causes[change]
+
+    def _find(self, change: Mismatch) -> Cause | Why:
+        if change.field in self._added and has_other_keys(change.difference) and self._meets_new_release(change):
+            return Why.RELEASE
+        may_be_late = thaw(change.query.key) in self._settings.uncertain and not self._seen.follows_restart(
+            change.survey
+        )
+        if self._settings.rule(change.query).compares(change.difference.right_path):
+            if not may_be_late:  # no request outlives all processes
+                return Cause.STEP
+        elif (cause := self._of_common_field(change)) is not None:
+            return cause
+        twin = self.twin_of(change)
+        if twin is None:
+            return Cause.UNTRIED
+        cause = self._by_twin(change, twin, needs_repeat=may_be_late)
+        if cause in (Cause.STEP, Cause.NEEDS_REPEAT) and self._comparison.guess(change) is not None:
+            return Cause.UNCLEAR
+        return Cause.LATE_COMMAND if may_be_late and cause is Cause.UNCLEAR else cause
+
+    def twin_of(self, change: Mismatch) -> Twin | None:
+        """Return the twin of the changed object. In version 4 of a history, the `keys` are their own twins."""
+        for control in self._controls(change):
+            twins = control.facts.children("twins")
+            for each in twins or [{"of": key, "key": key, **control.facts} for key in control.facts.array("keys")]:
+                if freeze(each["of"]) == change.query.key:
+                    return Twin(control, freeze(each["key"]), each["watch_s"])
+        return None
+
+    def _controls(self, change: Mismatch) -> list[Survey]:
+        later = self._seen.surveys[self._seen.surveys.index(change.survey) :]
+        return [each for each in later if each.step is Step.CONTROL]
+
+    # -- fields that belong to no object ------------------------------------------------------------------------------
+    def _of_common_field(self, change: Mismatch) -> Cause | Why | None:
+        """Return the cause if all objects changed alike, and one that had no state at the step has their value too.
+
+        If commands move that value, it may be state that all objects share.
+        """
+        if not self._seen.is_common(change):
+            return None
+        control = next(iter(self._controls(change)), None)
+        if control is None:
+            return Cause.UNTRIED
+        if control.watched_s < TICK_S:
+            return Cause.WATCHING
+        old, new = (
+            self._seen.values_by_key(change, heard, change.right_nodes[0])
+            for heard in (self._seen.before(control), control.last)
+        )
+        old_values, new_values = ({repr(value) for values in each.values() for value in values} for each in (old, new))
+        if len(new_values) > 1 or not (self._settings.unused in new or new.keys() - old.keys()):
+            return None
+        if change.field in self._comparison.excuses.ticking:
+            return Why.BY_ITSELF
+        return Why.SERVER if new_values == old_values else Cause.UNCLEAR
+
+    def _is_added_by_release(self, change: Mismatch) -> bool:
+        """Return whether the upgrade added a key that the new release also gives to a new object."""
+        twin, difference = self.twin_of(change), change.difference
+        if twin is None or twin.key == change.query.key or change.survey.step is not Step.UPGRADE:
+            return False
+        if difference.left is not MISSING or not has_other_keys(difference):
+            return False
+        return bool(self._seen.values_by_key(change, twin.control.last, change.right_nodes[0]).get(twin.key))
+
+    def _meets_new_release(self, change: Mismatch) -> bool:
+        """In a mixed cluster, any step may hand the queries to a leader of the other release."""
+        if change.survey.step is Step.UPGRADE:
+            return change.difference.left is MISSING
+        return bool(self._settings.upgraded)
+
+    # -- twins --------------------------------------------------------------------------------------------------------
+    def _by_twin(self, change: Mismatch, twin: Twin, *, needs_repeat: bool) -> Cause | Why:
+        control = twin.control
+        if control.watched_s < self._settings.settle_s:  # its node may still be applying the commands
+            return Cause.WATCHING
+        watch = _Watch(change, twin, self._seen, by_index=self._is_beside_clock(change))
+        if watch.goes_the_same_way():
+            return Why.BY_ITSELF
+        if watch.age_s() < min(twin.watch_s, MAX_WATCH_S):
+            return Cause.WATCHING
+        if not watch.had_something_to_lose():
+            return Cause.UNCLEAR
+        has_timers = watch.has_moved() or change.field in self._moved_fields(control)
+        if not (has_timers or needs_repeat or twin.watch_s > MAX_WATCH_S):
+            return Cause.STEP
+        if watch.has_moved(within_s=control.watched_s / 2) or change.survey.step is Step.UPGRADE:
+            return Cause.UNCLEAR
+        return self._by_repeat(change, watch, control)
+
+    def _is_beside_clock(self, change: Mismatch) -> bool:
+        """Return whether only its index may tell the place from a clock, as in `[total, ttl]`."""
+        ticking = self._comparison.excuses.ticking
+        names = {(f, *(step for step in field if isinstance(step, str))) for f, field in ticking}
+        return (change.query.f, *(step for step in change.difference.field if isinstance(step, str))) in names
+
+    def _by_repeat(self, change: Mismatch, watch: _Watch, control: Survey) -> Cause:
+        later = self._seen.surveys[self._seen.surveys.index(control) :]
+        again = next((each for each in later if each.step is change.survey.step), None)
+        if again is None or again.watched_s < repeat_s(self._comparison, change):
+            return Cause.NEEDS_REPEAT
+        old, new = (watch.values(heard) for heard in (self._seen.before(again), again.last))
+        return Cause.STEP if None not in (old, new) and old != new else Cause.UNCLEAR
+
+    def _moved_fields(self, control: Survey) -> set[Field]:
+        """Return the fields that changed in any object during a control."""
+        if control not in self._moved:
+            changes = (each for rounds in pairwise(control.rounds) for each in self._seen.changes(*rounds))
+            self._moved[control] = {(query.f, difference.field) for query, _, difference in changes}
+        return self._moved[control]
+
+
+def repeat_s(comparison: Comparison, change: Mismatch) -> float:
+    """Return how long the answers get to settle after the repeated step."""
+    settings = comparison.seen.settings
+    return settings.settle_s * (LOCAL_FACTOR if settings.rule(change.query).local else 1)
+
+
+class _Watch:
+    """The place of one change in the twin, round by round.
+
+    The twin has other ids, so places are counted. The `progress` of an answer is the number of places that have the new
+    value, or the number of elements, which is negative if the step lost one. The step has raised it to the `goal`.
+    """
+
+    def __init__(self, change: Mismatch, twin: Twin, seen: Observations, *, by_index: bool) -> None:
+        self._change, self._twin, self._seen = change, twin, seen
+        self._values: dict[Round, list[str] | None] = {}
+        self._is_own_twin = twin.key == change.query.key
+        self._most_results = max(len(seen.queries_about(twin.key, heard)) for heard in twin.control.rounds)
+        documents = {heard: self._of_twin(heard) for heard in twin.control.rounds}
+        self._documents = {heard: document for heard, document in documents.items() if document is not None}
+        old, new = (self._document(change.query.key, heard) for heard, _, _ in change.sides)
+        path = (repr(change.query.value), *change.difference.right_path)
+        self._pattern = _pattern(path, [old, new], list(self._documents.values()), by_index=by_index)
+        self._start, self._goal = (self._progress(each) for each in (old, new))
+        self._series = {heard: self._progress(document) for heard, document in self._documents.items()}
+        self._furthest = min(self._series, key=self._series.__getitem__, default=twin.control.last)
+        """The first round in which the twin was as far from the goal as it ever was."""
+
+    def values(self, heard: Round) -> list[str] | None:
+        """Return the twin's values at the place; None if some of its queries had no result in this round."""
+        if heard not in self._values:
+            document = self._of_twin(heard)
+            self._values[heard] = None if document is None else self._values_in(document)
+        return self._values[heard]
+
+    def _values_in(self, document: dict[str, Any]) -> list[str]:
+        found = _find([document], self._pattern)
+        return [""] * len(found) if self._is_about_presence else sorted(map(repr, found))
+
+    def age_s(self) -> float:
+        """Return how long the twin has been left alone."""
+        return self._twin.control.since_s(self._furthest)
+
+    def goes_the_same_way(self) -> bool:
+        """Return whether the twin has got at least as far by itself as the original did."""
+        least, latest = self._series.get(self._furthest, 0), self._series.get(self._twin.control.last, 0)
+        return self._start < self._goal and least < self._goal <= latest
+
+    def had_something_to_lose(self) -> bool:
+        """Return whether the commands gave the twin a state in which the change could have shown."""
+        values = [self.values(heard) for heard in self._documents]
+        if self._is_own_twin:
+            old = self._values_in(self._document(self._twin.key, self._seen.before(self._twin.control)))
+            is_moved_by_commands = any(each != old for each in values)
+            if not is_moved_by_commands or self._is_addition:
+                return is_moved_by_commands
+        is_short_of_goal = self._goal <= self._start or self._series.get(self._furthest, self._goal) < self._goal
+        return is_short_of_goal and (self._is_addition or any(values))
+
+    def has_moved(self, within_s: float = float("inf")) -> bool:
+        """Return whether the place has changed while the twin was left alone."""
+        since_s = min(within_s, self.age_s())
+        rounds = [heard for heard in self._documents if self._twin.control.since_s(heard) <= since_s]
+        return any(self.values(earlier) != self.values(later) for earlier, later in pairwise(rounds))
+
+    @property
+    def _is_addition(self) -> bool:
+        return _is_absent(self._change.difference.left)
+
+    @property
+    def _is_about_presence(self) -> bool:
+        return self._is_addition or _is_absent(self._change.difference.right)
+
+    def _progress(self, document: Any) -> int:
+        found = _find([document], self._pattern)
+        if self._is_about_presence:
+            return len(found) if self._is_addition else -len(found)
+        return found.count(self._change.difference.right)
+
+    def _of_twin(self, heard: Round) -> dict[str, Any] | None:
+        """Return the twin's document; None unless the round has as many results about it as the control's best one."""
+        is_whole = len(self._seen.queries_about(self._twin.key, heard)) >= self._most_results
+        return self._document(self._twin.key, heard) if is_whole else None
+
+    def _document(self, key: Value, heard: Round) -> dict[str, Any]:
+        """Return the answers to the changed kind of query about one object, by their arguments."""
+        queries = (query for query in self._seen.queries_about(key, heard) if query.f == self._change.query.f)
+        answers = {repr(query.value): heard.answer(query, self._change.right_nodes[0]) for query in queries}
+        return {arguments: answer for arguments, answer in answers.items() if not isinstance(answer, Refusal)}
+
+
+def _is_absent(value: Any) -> bool:
+    return value is MISSING or isinstance(value, Refusal)
+
+
+def _pattern(path: Sequence[str | int], originals: Sequence[Any], twins: Sequence[Any], *, by_index: bool) -> Pattern:
+    """Return the path for both objects. A key stands for any key if the twin has other ones instead: they are ids."""
+    pattern: list[str | int | None] = []
+    for step in path:
+        own, other = (
+            {key for each in _find(side, pattern) if isinstance(each, dict) for key in each}
+            for side in (originals, twins)
+        )
+        is_kept = by_index if isinstance(step, int) else step in other or other <= own
+        pattern.append(step if is_kept else None)
+    return pattern
+
+
+def _find(values: Sequence[Any], pattern: Pattern) -> list[Any]:
+    found = list(values)
+    for step in pattern:
+        found = [item for value in found for key, item in parts_of(value) if step in (None, key)]
+    return found

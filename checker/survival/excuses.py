@@ -1,0 +1,233 @@
+"""What the idle cluster has shown about a field, and what the class declares. Nothing else excuses a difference.
+
+Each excuse is an experiment on the field itself: capsize varied the time, the node or the leader, but not the state,
+and the field changed. `control.py` has the experiments that need further commands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from enum import StrEnum
+from functools import cached_property
+from itertools import combinations, pairwise
+from typing import Any
+
+from capsize.checker.survival.differences import MISSING, Difference, Path, field_of, is_scalar
+from capsize.checker.survival.observations import Field, Mismatch, Observations
+from capsize.checker.survival.surveys import WITH_COMMANDS, Refusal, Round, Step, Survey
+from capsize.history.operation import Invocation
+
+MIN_NODES = MIN_PLACES = 3
+"""This many are needed to see that a value depends on the node alone."""
+TELLING_LENGTH = 5
+"""Two nodes hardly give so many elements in the same order by chance."""
+
+
+class Why(StrEnum):
+    """Why a difference does not count."""
+
+    DECLARED = "declared"
+    BY_ITSELF = "changes by itself"
+    PER_NODE = "each node has its own"
+    SERVER = "describes the server"
+    ORDER = "has no fixed order"
+    RELEASE = "differs between the releases"
+
+
+class Excuses:
+    """Answers for the rounds so far: make new excuses after each round."""
+
+    def __init__(self, seen: Observations) -> None:
+        self._seen, self._settings = seen, seen.settings
+
+    def why(self, mismatch: Mismatch) -> Why | None:
+        """Return why a mismatch does not count; None if it does."""
+        if self.is_declared_state(mismatch):
+            return None
+        if mismatch.difference.is_order:
+            if self._settings.rule(mismatch.query).ordered is False:
+                return Why.DECLARED
+            return Why.ORDER if mismatch.field in self._shuffled else None
+        if self._keeps_changing(mismatch):
+            return Why.BY_ITSELF
+        if (mismatch.query.f, mismatch.difference.right_path) in self._own_from_start or self._is_own(mismatch):
+            return Why.PER_NODE
+        if self._follows_status(mismatch):
+            return Why.SERVER
+        return Why.RELEASE if self._is_between_releases(mismatch) else None
+
+    def is_declared_state(self, mismatch: Mismatch) -> bool:
+        """Return whether the class says that the difference counts."""
+        rule, difference = self._settings.rule(mismatch.query), mismatch.difference
+        if difference.is_order and rule.ordered is not None:
+            return rule.ordered
+        return rule.compares(difference.right_path)
+
+    # -- time ---------------------------------------------------------------------------------------------------------
+    @cached_property
+    def ticking(self) -> set[Field]:
+        """The fields that have ticked in some place."""
+        return {(f, field_of(path)) for f, path in self._ticking_places}
+
+    @cached_property
+    def _ticking_places(self) -> set[tuple[str, Path]]:
+        """The places that changed when no command could be the cause.
+
+        The unused object has no commands to catch up on. Other objects get time for that, and their node must not
+        have applied an entry meanwhile.
+        """
+        ticking: set[tuple[str, Path]] = set()
+        for survey in self._seen.surveys:
+            has_settled = survey.step in WITH_COMMANDS and survey.watched_s >= self._settings.settle_s
+            for earlier, later in pairwise(survey.rounds):
+                is_late = has_settled and survey.since_s(earlier) <= survey.watched_s / 2
+                for query, node, difference in self._seen.changes(earlier, later):
+                    is_idle = is_late and earlier.applied(node) == later.applied(node)
+                    if _is_value(difference) and (is_idle or query.key == self._settings.unused):
+                        ticking.add((query.f, difference.right_path))
+        return ticking
+
+    def _keeps_changing(self, mismatch: Mismatch) -> bool:
+        """Return whether the field is known to tick, and this very place has done so since the step.
+
+        A list may have another order on each node, so only a place outside lists may tick on another node.
+        """
+        if mismatch.field not in self.ticking:
+            return False
+        survey, difference = mismatch.survey, mismatch.difference
+        by_node = survey.last.answers[mismatch.query]
+        paths = {mismatch.right_nodes[0]: difference.right_path}
+        if all(isinstance(step, str) for step in difference.right_path):
+            paths = dict.fromkeys(by_node, difference.right_path)
+        return any(
+            change.right_path == path
+            for node, path in paths.items()
+            for earlier in reversed(survey.rounds)
+            for change in self._seen.differences(
+                earlier.answers.get(mismatch.query, {}).get(node, MISSING), by_node[node]
+            )
+            if _is_value(change)
+        )
+
+    # -- the node -----------------------------------------------------------------------------------------------------
+    @cached_property
+    def _own_from_start(self) -> set[tuple[str, Path]]:
+        """The places in which the nodes differed before the first command, when they had no state to differ in."""
+        return {
+            (query.f, difference.right_path)
+            for query, _, difference in self._between_nodes(self._seen.start)
+            if difference.right_path and not difference.is_order
+        }
+
+    def _is_own(self, mismatch: Mismatch) -> bool:
+        """Return whether each node gives a value of its own, whichever object has the field.
+
+        This is for fields that only used objects have, so that the start could not show them.
+        """
+        first, node = self._seen.surveys[0].last, mismatch.right_nodes[0]
+        empty = self._seen.without_state(mismatch.query, first, node)
+        if not _is_value(mismatch.difference) or self._seen.values_in(empty, mismatch.difference.field):
+            return False
+        nodes = {node for query, by_node in first.answers.items() if query.f == mismatch.query.f for node in by_node}
+        values = [
+            [repr(value) for values in self._seen.values_by_key(mismatch, first, node).values() for value in values]
+            for node in nodes
+        ]
+        has_one_each = all(len(own) >= MIN_PLACES and len(set(own)) == 1 for own in values)
+        return has_one_each and len({own[0] for own in values}) == len(nodes) >= MIN_NODES
+
+    def _is_between_releases(self, mismatch: Mismatch) -> bool:
+        """Return whether old and new nodes differ as releases may. They are compared again after the upgrade."""
+        surveys = self._seen.surveys
+        if any(each.step is Step.UPGRADE for each in surveys[: surveys.index(mismatch.survey) + 1]):
+            return False
+        left, right = (node in (self._settings.upgraded or ()) for _, node, _ in mismatch.sides)
+        if left == right:
+            return False
+        return has_other_keys(mismatch.difference) or self._seen.is_common(mismatch)
+
+    # -- the leader and the log ---------------------------------------------------------------------------------------
+    def _follows_status(self, mismatch: Mismatch) -> bool:
+        """Return whether the field equals one entry of the status on both sides, and did so before the first command.
+
+        A number that went back is not excused: the server may have lost its log.
+        """
+        (_, node, left), (_, _, right) = mismatch.sides
+        start = self._seen.start
+        empty = self._seen.without_state(mismatch.query, start, node)
+        at_start = self._seen.values_in(empty, mismatch.difference.field)
+        if not at_start or (isinstance(left, int) and isinstance(right, int) and right < left):
+            return False
+        entries = [_entries_with(heard, value) for heard, _, value in (*mismatch.sides, (start, node, at_start[0]))]
+        return bool(set.intersection(*entries))
+
+    # -- order --------------------------------------------------------------------------------------------------------
+    @cached_property
+    def _shuffled(self) -> set[Field]:
+        """The lists whose order depends on the request or on the process. A restart proves nothing: it may lose one."""
+        fields: set[Field] = set()
+        rounds = [self._seen.start]
+        for survey in self._seen.surveys:
+            if not self._seen.follows_restart(survey):
+                rounds.append(survey.last)
+                fields |= {(query.f, each.field) for query, each in self._reordered(survey)}
+        longest: dict[Field, tuple[int, bool]] = {}
+        for heard in rounds:
+            pairs: dict[tuple[Invocation, Field, int], set[tuple[str, str]]] = {}
+            for query, nodes, each in self._between_nodes(heard):
+                if each.is_order:
+                    pairs.setdefault((query, (query.f, each.field), len(each.left)), set()).add(nodes)
+            for (query, field, length), differing in pairs.items():
+                all_differ = differing == set(combinations(sorted(heard.answers[query]), 2))
+                longest[field] = max(longest.get(field, (0, False)), (min(length, TELLING_LENGTH), all_differ))
+        return fields | {field for field, evidence in longest.items() if evidence != (TELLING_LENGTH, False)}
+
+    def _reordered(self, survey: Survey) -> Iterator[tuple[Invocation, Difference]]:
+        """Yield the orders that changed from one request to the next, or when another leader gave the answer."""
+        before = self._seen.before(survey)
+        for earlier, later in pairwise([before, *survey.rounds]):
+            for query, _, difference in self._seen.changes(earlier, later):
+                if difference.is_order and (earlier is not before or not self._settings.rule(query).local):
+                    yield query, difference
+
+    def _between_nodes(self, heard: Round) -> Iterator[tuple[Invocation, tuple[str, str], Difference]]:
+        for query, by_node in heard.answers.items():
+            for nodes in combinations(sorted(by_node), 2):
+                for difference in self._seen.differences(by_node[nodes[0]], by_node[nodes[1]]):
+                    yield query, nodes, difference
+
+    # -- empty objects ------------------------------------------------------------------------------------------------
+    def shows_state(self, query: Invocation, heard: Round, node: str) -> bool:
+        """Return whether an answer differs from that about an unused object in more than clocks, nodes and its key."""
+        answer, empty = heard.answer(query, node), self._seen.without_state(query, heard, node)
+        if isinstance(answer, Refusal):
+            return False
+        no_state = self._ticking_places | self._own_from_start | self._of_key
+        differences = self._seen.differences(empty, answer)
+        return any(not each.is_order and (query.f, each.right_path) not in no_state for each in differences)
+
+    @cached_property
+    def _of_key(self) -> set[tuple[str, Path]]:
+        """The places in which two unused objects differ, as when an answer repeats the key."""
+        start = self._seen.start
+        return {
+            (query.f, difference.right_path)
+            for query, by_node in start.answers.items()
+            for node, answer in by_node.items()
+            for difference in self._seen.differences(self._seen.without_state(query, start, node), answer)
+        }
+
+
+def has_other_keys(difference: Difference) -> bool:
+    """Return whether one of two JSON objects has a key that the other lacks."""
+    return difference.is_presence and isinstance(difference.right_path[-1], str)
+
+
+def _is_value(difference: Difference) -> bool:
+    """Return whether both sides have a single value."""
+    sides = difference.left, difference.right
+    return all(is_scalar(side) and side is not MISSING and not isinstance(side, Refusal) for side in sides)
+
+
+def _entries_with(heard: Round, value: Any) -> set[str]:
+    return {name for status in heard.statuses.values() for name, entry in status.items() if str(entry) == str(value)}
