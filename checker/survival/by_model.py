@@ -54,7 +54,10 @@ class ModelOfRun:
         self._roles: dict[tuple[Invocation, Path, int], Role] = {}
 
     def explains(self, key: Value, answers: Iterable[tuple[Invocation, Any]] = (), now_ns: int = 0) -> Validity:
-        """Return whether an object's history is linearizable if these answers follow it, all together, by `now_ns`."""
+        """Return whether an object's history is linearizable if these answers follow it, all together, by `now_ns`.
+
+        If the search runs out of steps at one of these answers, that counts as False: it is worth a longer search.
+        """
         call_ns = self.history.last_ns + 1
         return_ns = max(now_ns, call_ns + 1)
         added = [
@@ -68,7 +71,9 @@ class ModelOfRun:
             outcome = self._decide(history)
         except SpecError:  # the check of the operations reports that
             return "unknown"
-        return "unknown" if isinstance(outcome, Exhausted) else isinstance(outcome, Legal)
+        if isinstance(outcome, Exhausted):
+            return False if added and outcome.suspect is not None else "unknown"
+        return isinstance(outcome, Legal)
 
     def role(self, query: Invocation, path: Path, time_ns: int) -> Role:
         """Return the role of a place, in a state that the object may have had at this time."""

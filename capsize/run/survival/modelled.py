@@ -14,6 +14,7 @@ from capsize.checker.survival.by_model import ModelOfRun
 from capsize.checker.survival.surveys import Refusal, Round, Settings
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Value
+from capsize.history.verdict import Validity
 from capsize.run.survival.recorded import RecordedRequests
 
 Answer = tuple[Invocation, str, Any]
@@ -83,23 +84,28 @@ class ModelledAnswers:
 
     def _unexplained(self, key: Value, answers: list[Answer]) -> list[Answer]:
         """Return the linearizable answers if the model refuses them, or else the local ones of some nodes."""
-        if key in self._undecided or self._explains(key, answers) or self._check_recorded(key) is not True:
+        if key in self._undecided or (valid := self._explains(key, answers)) is True:
+            return []
+        if self._check_recorded(key) is not True:
+            return []
+        if valid is not False:  # as operations, they would leave the whole history undecided
+            self._undecided.append(key)
             return []
         current = [each for each in answers if not self._settings.rule(each[0]).local]
-        if current and not self._explains(key, current):
+        if current and self._explains(key, current) is False:
             return current
         local = [each for each in answers if each not in current]
         by_node: Mapping[str, list[Answer]] = {
             node: [each for each in local if each[1] == node] for _, node, _ in local
         }
-        wrong = [each for own in by_node.values() if not self._explains(key, [*current, *own]) for each in own]
+        wrong = [each for own in by_node.values() if self._explains(key, [*current, *own]) is False for each in own]
         return wrong or local
 
-    def _explains(self, key: Value, answers: Iterable[Answer]) -> bool:
+    def _explains(self, key: Value, answers: Iterable[Answer]) -> Validity:
         distinct = [(query, answer) for query, _, answer in _distinct(answers)]
-        return self.model.explains(key, distinct, self._clock.now_ns()) is True
+        return self.model.explains(key, distinct, self._clock.now_ns())
 
-    def _check_recorded(self, key: Value) -> object:
+    def _check_recorded(self, key: Value) -> Validity:
         valid = self.model.explains(key)
         if valid is False:
             self.is_refuted = True
