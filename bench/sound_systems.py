@@ -37,6 +37,8 @@ SYSTEMS = {
     "jobs": RunConfig(seed=0, backend="local", system=str(JOBS / "system.toml"), workload=f"{JOBS / 'spec.py'}:Jobs"),
     "etcd-leases": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-leases"),
     "etcd-auth": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-auth"),
+    "etcd-expiry": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-expiry"),
+    "nats-expiry": RunConfig(seed=0, backend="local", system="nats", workload="nats-expiry"),
     "nats-streams": RunConfig(seed=0, backend="local", system="nats", workload="nats-streams"),
     "rheakv": RunConfig(
         seed=0, backend="local", nodes=3, system=str(EXAMPLES / "rheakv" / "rheakv.toml"), options={"storage": "Memory"}

@@ -10,7 +10,7 @@ KEYS = ["a", "b", "c", "d"]
 CHOSEN_IDS = [-(2**63), -1, 1, 2, 2**63 - 1]
 """A client may choose any int64 but 0 as the id."""
 TTLS_S = [86_400, 1_000_000_000]
-"""Longer than a run, because the class has no clock."""
+"""Longer than a run. The class `etcd_expiry.Expiry` lets leases expire."""
 GRANTED = seen("grant.lease")
 NO_LEASE = {"error": "requested lease not found"}
 

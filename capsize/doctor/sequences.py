@@ -19,6 +19,7 @@ from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.doctor.timers import last_looks, time_results
 from capsize.doctor.workload_cluster import LAG_S, WorkloadCluster
 from capsize.errors import DefiniteError, UsageError
+from capsize.history.clock import MonotonicClock
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Operation, freeze, thaw
@@ -73,12 +74,14 @@ def _client(cluster: WorkloadCluster, operations: list[Operation]) -> Generator[
     """Return a function that sends a request to a node that takes it, and appends it to `operations`."""
     asker = Asker(cluster, {}, cluster.timeout_s, threading.Event())
 
+    clock = MonotonicClock()
+
     def perform(request: Invocation) -> Operation:
-        op = Operation(len(operations), request.f, request.key, request.value, time.monotonic_ns(), None, "ok")
+        op = Operation(len(operations), request.f, request.key, request.value, clock.now_ns(), None, "ok")
         try:
-            op = replace(op, result=freeze(asker.send_anywhere(request)), return_ns=time.monotonic_ns())
+            op = replace(op, result=freeze(asker.send_anywhere(request)), return_ns=clock.now_ns())
         except DefiniteError as error:
-            op = replace(op, outcome="fail", error=str(error), return_ns=time.monotonic_ns())
+            op = replace(op, outcome="fail", error=str(error), return_ns=clock.now_ns())
         except Exception as error:  # any other exception: the outcome is unknown
             op = replace(op, outcome="info", error=error_text(error))
         operations.append(op)

@@ -193,6 +193,8 @@ def _headline(example: Anomaly, run: StoredRun) -> str:
     """Return what was seen. A checker reports only the first anomalies of a key, so a count is a lower bound."""
     if not _is_answer(example):
         return run.root_cause.sentence or first_sentence(example)
+    if "timer" in example.details:
+        return first_sentence(example)
     if assertion := failed_assertion(example):
         return assertion
     times = sum(each.name == example.name and _is_answer(each) for each in run.root_cause.order)

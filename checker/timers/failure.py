@@ -6,6 +6,7 @@ shows the timer or the event. Otherwise the answer is simply wrong, whatever the
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -243,10 +244,11 @@ def _answer(op: Operation) -> str:
 
 
 def _rounded(elapsed_s: float, limit_s: float) -> str:
-    """Return a duration with one decimal, or with as many as it takes to differ from the limit.
+    """Return a duration, rounded towards the limit, with as many decimals as it takes to differ from it.
 
-    >>> _rounded(1.234, 2), _rounded(1.972, 2)
-    ('1.2', '1.97')
+    >>> _rounded(1.2, 2), _rounded(1.234, 2), _rounded(1.962, 2), _rounded(4.56, 4)
+    ('1.2', '1.3', '1.97', '4.5')
     """
-    decimals = next((count for count in (1, 2) if round(elapsed_s, count) != limit_s), 3)
-    return f"{elapsed_s:.{decimals}f}"
+    towards = math.ceil if elapsed_s < limit_s else math.floor
+    texts = [f"{towards(round(elapsed_s * 10**count, 6)) / 10**count:.{count}f}" for count in (1, 2, 3)]
+    return next((text for text in texts if float(text) != limit_s), texts[-1])

@@ -20,6 +20,7 @@ GUIDE = (ROOT / "docs" / "how-to" / "test-a-state-machine.md").read_text()
 CLASS, WITHOUT_BODIES = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
 PATHS, (CORRECT, BUG) = re.findall(r"```diff\n-(.*)\n\+(.*)", GUIDE)
 DOCTOR, RUN, SHRINK, REPLAY = re.findall(r"^\$ capsize (.+)", GUIDE, re.MULTILINE)
+TIMEOUTS = (ROOT / "docs" / "how-to" / "test-timeouts.md").read_text()
 CAPSIZE = (sys.executable, "-m", "capsize")
 
 
@@ -52,22 +53,26 @@ def test_the_first_step_gives_the_files_of_the_example():
     assert len(CLASS.splitlines()) <= 40
 
 
-def is_reliable():
+def test_the_guide_to_timeouts_shows_the_class_of_the_example():
+    assert f"```python\n{(EXAMPLE / 'capsize-tests' / 'timeouts.py').read_text()}```" in TIMEOUTS
+
+
+def is_reliable(line):
     """Return whether a few runs of the finding can confirm a fix."""
-    return read_finding(Path(SHRINK.split()[-1])).tally.lower_bound > 0.45
+    return read_finding(Path(line.split()[-1])).tally.lower_bound > 0.45
 
 
-def shrink(duration):
+def shrink(command, duration):
     """Start or continue the search, and interrupt it once the finding is reliable. Return whether it is."""
-    argv = [*CAPSIZE, *SHRINK.split(), "--workers", "1", "--for", duration]
+    argv = [*CAPSIZE, *command.split(), "--workers", "1", "--for", duration]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         for line in process.stderr:
-            if line.startswith("measure") and is_reliable():
+            if line.startswith("measure") and is_reliable(command):
                 process.send_signal(signal.SIGINT)
                 break
         out, err = process.communicate()
     expect_exit(process.returncode, 0, out + err)
-    return is_reliable()
+    return is_reliable(command)
 
 
 @pytest.mark.slow
@@ -88,10 +93,36 @@ class TestOnRealNodes:
         capsize(f"{DOCTOR} --backend {backend}", 0)
         edit("scheduler.go", correct, bug)
         capsize(f"{RUN} --backend {backend} --disk plain --stop-at-anomaly", 1)
-        if not (shrink("3m") or shrink("12m")):  # a busy machine needs longer
+        if not (shrink(SHRINK, "3m") or shrink(SHRINK, "12m")):  # a busy machine needs longer
             raise Inconclusive("the bug did not reproduce reliably")
         edit("scheduler.go", bug, correct)
         assert capsize(REPLAY, 0)["findings"][0]["clean_runs"] >= 3
+
+    def test_an_early_expiry_is_found_and_shrunk_and_its_fix_is_confirmed(self):
+        correct, bug = re.search(r"```diff\n-(.*)\n\+(.*)", TIMEOUTS).groups()
+        run, reduce, replay = re.findall(r"^\$ capsize (.+)", TIMEOUTS, re.MULTILINE)
+        shutil.copy(EXAMPLE / "capsize-tests" / "timeouts.py", "capsize-tests")
+        edit("scheduler.go", correct, bug)
+        anomalies = capsize(f"{run} --backend local --disk plain --stop-at-anomaly", 1)["anomalies"]
+        assert {anomaly["name"] for anomaly in anomalies} == {"early-timer"}
+        if not (shrink(reduce, "3m") or shrink(reduce, "12m")):
+            raise Inconclusive("the bug did not reproduce reliably")
+        edit("scheduler.go", bug, correct)
+        assert capsize(replay, 0)["findings"][0]["clean_runs"] >= 3
+
+    @pytest.mark.long
+    @pytest.mark.parametrize(
+        ("correct", "bug", "name"),
+        [
+            ("if timeout > 0 {", "if timeout > time.Second {", "late-timer"),
+            ("if index+1 >= from {", "if index+1 >= from && index == 0 {", "silent-watch"),
+        ],
+    )
+    def test_a_claim_that_stays_and_a_watch_that_falls_silent_are_found(self, correct, bug, name):
+        run = re.search(r"^\$ capsize (.+)", TIMEOUTS, re.MULTILINE)[1]
+        shutil.copy(EXAMPLE / "capsize-tests" / "timeouts.py", "capsize-tests")
+        edit("scheduler.go", correct, bug)
+        assert name in {anomaly["name"] for anomaly in capsize(f"{run} --backend local", 1)["anomalies"]}
 
     @pytest.mark.long
     def test_the_class_without_bodies_finds_the_bug(self):

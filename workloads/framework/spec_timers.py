@@ -9,7 +9,7 @@ import heapq
 import itertools
 import time
 from collections.abc import Callable, Collection, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from capsize.checker.spec.timers import Delay
@@ -119,8 +119,8 @@ class TimerLoad:
         return heapq.heappop(self._looks) if self.has_due_looks else None
 
     def put_back(self, look: Look) -> None:
-        """Keep a look that got no answer for another client."""
-        heapq.heappush(self._looks, look)
+        """Keep a look that got no answer for another client, behind the others that are due."""
+        heapq.heappush(self._looks, replace(look, at_s=self.now_s()))
 
     @property
     def has_due_looks(self) -> bool:

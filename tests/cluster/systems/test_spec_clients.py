@@ -155,9 +155,10 @@ def test_the_workload_of_a_different_system_is_refused():
 @pytest.mark.long
 @pytest.mark.realtime
 @pytest.mark.download
-@pytest.mark.parametrize("workload", ["etcd-leases", "etcd-auth"])
-def test_etcd_agrees_with_its_class_while_leaders_are_killed(workload, tmp_path):
-    line = f"run --system etcd --workload {workload} --backend local --nodes 3 --faults kill-leader --time-limit 10"
+@pytest.mark.parametrize("workload", ["etcd-leases", "etcd-auth", "etcd-expiry", "nats-expiry"])
+def test_a_system_agrees_with_its_class_while_leaders_are_killed(workload, tmp_path):
+    system = workload.partition("-")[0]
+    line = f"run --system {system} --workload {workload} --backend local --nodes 3 --faults kill-leader --time-limit 10"
     argv = [sys.executable, "-m", "capsize", *line.split()]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, timeout=280, check=False)
     expect_exit(done.returncode, 0, done.stdout + done.stderr)
