@@ -1,9 +1,13 @@
-"""Says that a failure may not be the server's bug: a correct server may not survive its fault, or its restart."""
+"""Says that a failure may not be the server's bug: a correct server may not survive its fault or its restart,
+and a stall may rest on an inference.
+"""
 
 from __future__ import annotations
 
+from capsize.checker.explain.stalls import ASSUMPTIONS
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.text.joining import joined
 
@@ -21,7 +25,7 @@ def describe_caveat(history: History, anomaly: Anomaly | None, *, is_simulated: 
         if anomaly is None or not _was_answered_before(anomaly, fault.start_ns):
             caveats[fault.name] = facts.caveat
     if not caveats:
-        return _repeated_arguments(anomaly)
+        return _repeated_arguments(anomaly) or _inferences(anomaly)
     (name, caveat), *others = caveats.items()
     sentence = f"a correct server may fail, too: {name} {caveat}"
     return f"{sentence}; the run also had {joined([name for name, _ in others])}" if others else sentence
@@ -32,6 +36,12 @@ def _repeated_arguments(anomaly: Anomaly | None) -> str | None:
     if anomaly is None or not (key := anomaly.details.get("repeats")):
         return None
     return f"each restart gets `{key}` again; if that is only for a first start, write `{key}_once` instead"
+
+
+def _inferences(anomaly: Anomaly | None) -> str | None:
+    """Return what capsize has assumed for a stall, and how to override it."""
+    assumed = () if anomaly is None else JsonObject(anomaly.details).child("stall").texts("assumes")
+    return "; ".join(ASSUMPTIONS[name] for name in assumed if name in ASSUMPTIONS) or None
 
 
 def _was_answered_before(anomaly: Anomaly, time_ns: int) -> bool:

@@ -208,7 +208,7 @@ class Ending:
             return
         self._recorder.phase("survival", nodes=list(session.active.names))
         try:
-            self._is_fit = survival.run() is not False
+            self._is_fit = survival.run()
         except (AdapterError, BackendError) as error:  # the verdict on the load stands
             session.nemesis.report(f"the check of the state broke off: {error}")
         session.poller.detect_crashes()

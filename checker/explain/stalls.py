@@ -26,15 +26,15 @@ from capsize.text.joining import joined
 CONDITIONS = {PARTIAL_PARTITION: "a partial partition", STALLED_DISK: "a stalled disk"}
 ASSUMPTIONS: dict[str, str] = {
     Assumption.FOLLOWERS_SERVE: (
-        "capsize inferred from the load that followers serve; if one may refuse, let the client answer not_leader."
+        "capsize inferred from the load that followers serve; if one may refuse, let the client answer not_leader"
     ),
     Assumption.NEVER_REFUSED: (
         "capsize inferred from the load that a healthy server accepts this request; if it may refuse, let the client "
-        "answer ok with the refusal as the result."
+        "answer ok with the refusal as the result"
     ),
-    Assumption.ALL_VOTE: "capsize inferred which nodes vote; if it is wrong, add the hook `members` to the adapter.",
+    Assumption.ALL_VOTE: "capsize inferred which nodes vote; if it is wrong, add the hook `members` to the adapter",
     Assumption.NO_SHARED_STATE: (
-        "The adapter's client did not work in a new process, so capsize assumed that its clients share no stale state."
+        "capsize assumed that the clients share no stale state, because the adapter did not work in a new process"
     ),
 }
 
@@ -42,7 +42,7 @@ ASSUMPTIONS: dict[str, str] = {
 def as_anomaly(stall: Stall) -> Anomaly:
     """Return the anomaly of a stall."""
     lines = [f"{headline(stall)}.", _promise(stall), _leaders(stall), _errors(stall), _standing(stall)]
-    lines[2:2] = [ASSUMPTIONS[name] for name in stall.assumes if name in ASSUMPTIONS]
+    lines[2:2] = [f"{ASSUMPTIONS[name]}." for name in stall.assumes if name in ASSUMPTIONS]
     details = {"at_s": round(stall.start_ns / 1e9, 3), "nodes": list(stall.nodes), "stall": stall.to_json()}
     facts = Facts(nodes=tuple(stall.nodes), time_ns=stall.start_ns)
     return in_group(

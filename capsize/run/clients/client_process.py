@@ -24,6 +24,7 @@ from capsize.cluster.client import Client, GuardedClient, in_background
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import Node
+from capsize.cluster.protocols.json_lines import NotKnown
 from capsize.cluster.system import System
 from capsize.config import RunConfig
 from capsize.errors import AdapterError, DefiniteError
@@ -202,8 +203,10 @@ def _answer(requests: Connection, call: Callable[[], Value]) -> None:
     try:
         requests.send((None, call()))
     except Exception as error:  # a client may raise anything
-        kind = DefiniteError if isinstance(error, DefiniteError) else RuntimeError
-        requests.send((AdapterError if is_client_bug(error) else kind, error_text(error)))
+        if isinstance(error, DefiniteError):
+            requests.send((DefiniteError, str(error)))
+        else:
+            requests.send((AdapterError if is_client_bug(error) else NotKnown, error_text(error)))
 
 
 def _end_with_capsize() -> None:

@@ -19,8 +19,8 @@ ENABLING: tuple[tuple[str, dict[str, Any]], ...] = (
     ("auth/user/grant", {"user": "root", "role": "root"}),
     ("auth/enable", {}),
 )
-DONE_BEFORE = ("user name already exists", "role name already exists", "user name is empty")
-"""Answers to a step of `ENABLING` that an earlier attempt took. The last one means that etcd demands a login."""
+DONE_BEFORE = ("user name already exists", "role name already exists", "user name is empty", "user name not found")
+"""Answers to a step of `ENABLING` that an earlier attempt took. The last two mean that etcd demands a login."""
 INVALID_TOKEN = "invalid auth token"
 
 

@@ -7,6 +7,7 @@ from service_events import NODES, S, changed, fault, history_of, judged, line, o
 
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.progress import check_progress
+from capsize.diagnosis.caveat import describe_caveat
 from capsize.history.verdict import Axis
 
 LAST_WRITE = probes(["n2"], 31, 32, final=True, outcome="ok")
@@ -237,6 +238,8 @@ def test_a_stall_says_what_it_assumes_and_how_to_override_that(events, assumed, 
     (anomaly,) = judged(END, events).anomalies
     assert anomaly.details["stall"].get("assumes") == assumed
     assert words in " ".join(anomaly.because)
+    caveat = describe_caveat(history_of(END, events), anomaly, is_simulated=False)
+    assert caveat is None if assumed is None else words in caveat
 
 
 @pytest.mark.parametrize(("until_s", "expected"), [(63, "did-not-recover n1 n2 n3"), (50, "unknown")])
