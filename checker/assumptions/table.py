@@ -11,6 +11,7 @@ from capsize.checker.assumptions.ranking import rank
 from capsize.checker.assumptions.recheck import Key, OutOfSteps, Recheck
 from capsize.checker.checker import rollbacks_in
 from capsize.checker.models.model import Model, typed
+from capsize.checker.spec.model import SpecModel
 from capsize.history.columns import History
 from capsize.history.verdict import Verdict
 
@@ -80,6 +81,8 @@ def try_assumptions(
     """
     if rollbacks_in(history):
         return Attempt(not_tried="the history has a restore or a forced recovery")
+    if isinstance(model, SpecModel):
+        model = model.unconfirmed()
     keys = _illegal_keys(history, model, verdict)
     fits: list[Fit] = []
     undecided: list[str] = []

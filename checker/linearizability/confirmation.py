@@ -44,6 +44,8 @@ def decide_confirmed(history: History, model: SpecModel, budget: Budget) -> Outc
     """Return the outcome for one object. Raises SpecError if the class has an error, or cannot be confirmed."""
     if contradictions := EventLog(op for op in history if op.f in model.watches).anomalies:
         return Illegal(contradictions[0].name, (), anomaly=contradictions[0])
+    if not model.needs_confirmation:
+        return searched(history, model, budget)[1]
     model.note_id_types(op for op in history if op.f not in model.watches)
     with model.shared.watched():
         try:

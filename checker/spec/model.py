@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterable
 from typing import Any, ClassVar
 
@@ -40,7 +41,7 @@ class SpecModel(Model[frozenset[State]]):
         self.machine = Machine(self.definition, self.shared, self.new_table())
         self.unordered = {name for name, _ in self.machine.start().snapshot}
         """The attributes whose dicts the class has never iterated over, as far as the search has seen."""
-        self.takes_shortcuts = True
+        self.takes_shortcuts = self.needs_confirmation = True
         self.watches = frozenset({WATCH} - self.definition.methods.keys())
         """The name of the requests for events; empty if the class has an operation of that name."""
         self.is_timed = False
@@ -48,6 +49,12 @@ class SpecModel(Model[frozenset[State]]):
         self._methods = {**self.definition.methods, **time_steps(self.definition)}
         self._run: History | None = None
         self._clock: RunClock | None = None
+
+    def unconfirmed(self) -> SpecModel:
+        """Return the model for searches that decide no verdict. No ordinary instance confirms their outcomes."""
+        model = copy.copy(self)
+        model.needs_confirmation = False
+        return model
 
     def note_run(self, history: History) -> None:
         """Take the whole history whose objects are checked next. What happened to the others also delays timers."""

@@ -150,6 +150,12 @@ def test_no_server_is_accused_or_cleared_if_the_two_disagree(steps, monkeypatch)
         is_valid(UNCOPYABLE, *steps)
 
 
+def test_a_search_for_a_possible_cause_is_not_confirmed():
+    model, history = model_of(UNCOPYABLE)(), History.of(sequence(CHANGE, ("show", 1)))
+    assert check_linearizable(history, model.unconfirmed()).valid is False
+    assert check_linearizable(history, model).valid is True
+
+
 def test_an_order_that_only_the_copies_refuse_is_found_even_if_another_gets_further():
     def read(self):
         self.last = len(self.x[1]())

@@ -1,0 +1,145 @@
+"""What the rehearsal learns for the load, and the arguments that the load generates."""
+
+import itertools
+from random import Random
+
+import pytest
+
+from capsize.checker.models.model import SpecError
+from capsize.checker.spec.arguments import Supply, as_generator
+from capsize.checker.spec.definition import Definition
+from capsize.checker.spec.paths import values_at
+from capsize.checker.spec.rehearsal import rehearse
+from capsize.spec import Spec, any_order, command, query, seen, unique
+
+
+class Store(Spec):
+    def __init__(self):
+        self.files, self.version, self.flag = {}, 0, False
+
+    @command
+    def create(self):
+        if len(self.files) == 30:
+            return ["full", 0]
+        file = self.new_id("file")
+        self.files[file] = self.new_id("revision", increasing=True)
+        return [file, self.files[file]]
+
+    @command(version=seen("bump"), file=seen("file"))
+    def bump(self, version=0, file=None):
+        self.version += 1
+        return "odd" if self.version % 2 else self.version
+
+    @command(revision=seen("revision"))
+    def mark(self, revision=0):
+        self.flag = True
+
+    @query
+    def listing(self):
+        return {"by_name": self.files, "names": any_order([*self.files, "README"])}
+
+
+@pytest.fixture
+def rehearsal():
+    return rehearse(Definition.of(Store))
+
+
+def test_ids_are_found_in_records_keys_and_unordered_arrays(rehearsal):
+    assert set(rehearsal.seen_in("create", ["a", 7])) == {("file", "a"), ("revision", 7)}
+    listing = {"by_name": {"a": 7}, "names": ["README", "b"]}
+    assert set(rehearsal.seen_in("listing", listing)) == {("file", "a"), ("file", "b"), ("revision", 7)}
+
+
+def test_a_text_where_other_answers_have_numbers_is_no_argument(rehearsal):
+    assert [list(rehearsal.seen_in("bump", answer)) for answer in ("odd", 2)] == [[], [("bump", 2)]]
+
+
+def test_the_type_of_ids_is_taken_neither_from_keys_nor_from_refusals(rehearsal):
+    assert list(rehearsal.ids_in("create", ["full", 0])) == []
+    assert set(rehearsal.ids_in("listing", {"by_name": {"1": 7}, "names": [1]})) == {("file", 1), ("revision", 7)}
+
+
+def test_each_argument_has_the_kinds_of_its_source(rehearsal):
+    assert rehearsal.id_kinds(Definition.of(Store).methods["bump"]) == {"version": [], "file": ["file"]}
+
+
+def test_commands_differ_in_their_effects(rehearsal):
+    methods = Definition.of(Store).methods
+    effects = [rehearsal.effects(methods[f], {}) for f in ("bump", "mark", "listing")]
+    assert effects == [(True, True), (True, False), (False, False)]
+    assert rehearsal.accumulating == {"create"}
+
+
+@pytest.mark.parametrize(
+    ("members", "words"),
+    [
+        ({"a": command(lambda self: 1)}, "at least one @query"),
+        ({"b": query(lambda self: 1)}, "at least one @command"),
+        ({"a": command(x=seen("b"))(lambda self, x: 1), "b": query(lambda self: 1)}, "uses no earlier answer"),
+        ({"open": command(lambda self: 1)}, "connects a client"),
+        ({"a": command(weight=0)(lambda self: 1)}, "a number above 0"),
+        ({"a": command(weight="1")(lambda self: 1)}, "a number above 0"),
+        ({"a": command(weight=float("inf"))(lambda self: 1)}, "a number above 0"),
+        ({"a": command(local=True)(lambda self: 1)}, "local is neither"),
+    ],
+)
+def test_a_wrong_declaration_is_refused(members, words):
+    with pytest.raises(SpecError, match=words):
+        rehearse(Definition.of(type("Wrong", (Spec,), members)))
+
+
+@pytest.mark.parametrize(
+    ("members", "words"),
+    [
+        ({"mark": lambda self, revision=0: self.choose([])}, "nothing to choose"),
+        ({"mark": lambda self, revision=0: self.choose(itertools.count())}, "more than 10,000 choices"),
+        ({"__init__": lambda self: self.choose([1])}, "only a command or a query"),
+        ({"mark": lambda self, revision=0: setattr(self, "f", lambda: self)}, "a function that uses self"),
+        ({"mark": lambda self, revision=0: setattr(self, "other", Store())}, "another Spec"),
+        ({"listing": lambda self: {(1, 2): 3}}, "keys of a JSON object"),
+        ({"x": command(n=lambda rng: 1 // 0)(lambda self, n: n)}, "an argument of x raised"),
+    ],
+)
+def test_a_method_that_cannot_run_is_refused(members, words):
+    with pytest.raises(SpecError, match=words):
+        rehearse(Definition.of(type("Wrong", (Store,), members)))
+
+
+def test_the_options_of_a_query_are_kept():
+    declared = {"a": query(ordered=False, compare="owner", ignore=["x", "y"])(lambda self: 1)}
+    methods = Definition.of(type("Declared", (Store,), declared)).methods
+    assert (methods["a"].is_ordered, methods["a"].compare, methods["a"].ignore) == (False, ("owner",), ("x", "y"))
+    assert (methods["listing"].is_ordered, methods["listing"].compare) == (None, ())
+
+
+@pytest.mark.parametrize("given", [[], range(0), seen, unique, int, 5])
+def test_what_gives_no_values_is_no_generator(given):
+    with pytest.raises(TypeError, match="expected a list of values"):
+        as_generator(given)
+
+
+def test_a_list_may_mix_values_and_generators():
+    generator = as_generator([{"a": [1]}, range(2, 3), seen("job"), unique("v{}")])
+    supply = Supply(Random(1), itertools.count(1), {})
+    assert generator.examples(supply) == [{"a": [1]}, 2, "v1"]
+    assert (generator.sources(), generator.is_unique(), generator.is_ready(supply)) == (["job"], True, True)
+    assert not as_generator([1, seen("job")]).is_unique()
+    assert not as_generator([seen("job")]).is_ready(supply)
+    assert as_generator(range(-50, 50)).examples(supply)[-5:] == [-35, -1, 0, 1, 49]
+    with pytest.raises(ValueError, match="no place for the number"):
+        unique("v")
+
+
+@pytest.mark.parametrize(
+    ("path", "values"),
+    [
+        (["a", "1"], [2]),
+        (["a", "*"], [1, 2]),
+        (["a"], [1, 2]),
+        (["*", "c"], [3.5]),
+        (["b", None], ["c", "d"]),
+        (["b", "d"], []),
+    ],
+)
+def test_a_path_leads_to_numbers_and_texts(path, values):
+    assert values_at({"a": [1, 2], "b": {"c": 3.5, "d": True}}, path) == values
