@@ -15,6 +15,7 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from capsize.checker.spec.answers import without_ignored
+from capsize.checker.spec.rehearsal import rehearse
 from capsize.checker.survival.control import TICK_S
 from capsize.checker.survival.differences import differences
 from capsize.checker.survival.rules import QueryRule
@@ -27,6 +28,7 @@ from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.errors import AdapterError, Declined, DefiniteError
 from capsize.history.operation import Invocation, Value, freeze, thaw
 from capsize.workloads import Workload
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 SAMPLE = 1000
 """This many requests of a workload show its keys and its kinds of commands."""
@@ -228,6 +230,12 @@ class WorkloadCluster(ExaminedCluster):
     def _rule(self, query: Invocation) -> QueryRule:
         return self._workload.query_rules.get(query.f, QueryRule())
 
+    def _ignored(self, query: Invocation) -> list[str]:
+        """Return the fields that show no command: the ignored ones, and those for which the class answers `ANY`."""
+        workload = self._workload
+        free = rehearse(workload.definition).free_fields(query.f) if isinstance(workload, SpecWorkload) else []
+        return [*self._rule(query).ignore, *free]
+
     def _queries(self, key: str) -> list[Invocation]:
         """Return some queries that need no earlier answer; local ones only if there are no others."""
         name = self.object_key(key)
@@ -241,7 +249,7 @@ class WorkloadCluster(ExaminedCluster):
     def _answer(self, node: Node, query: Invocation) -> Any:
         """Return the JSON answer. Some workloads expect a refusal for an object that does not exist: that is None."""
         if self._workload.answers_refusals:
-            return without_ignored(thaw(freeze(self.query(node, query))), self._rule(query).ignore)
+            return without_ignored(thaw(freeze(self.query(node, query))), self._ignored(query))
         try:
             return thaw(freeze(self.query(node, query, within_s=self.system.election_s)))
         except AdapterError as error:
