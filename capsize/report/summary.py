@@ -138,11 +138,11 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
         others = sum(line.kind == "other-cause" for line in verdict.added_diagnosis)
         summary = replace(summary, cause=assumed.text("brief") or None, other_causes=others)
     headline, proof = _headline(example, run).removesuffix("."), first_sentence(example).removesuffix(".")
-    reasons = example.because[1:]
+    further = example.because[1:]
     if assertion := JsonObject.of(example.details.get("assertion")):
         keys = sum(each.name == example.name and _is_answer(each) for each in order)
         proof = f"at least {keys:,} keys have a wrong answer" if keys > 1 else headline
-        reasons = (f"State before that answer: {assertion.text('state')}",)
+        further = (f"State before that answer: {assertion.text('state')}",)
     unknown = [each.name for each in order if not each.known_bug and (each.name != example.name or example.known_bug)]
     liveness = verdict.axes.get(Axis.LIVENESS)
     if liveness and liveness.valid is False and not any(each.name in STOPPED or is_outage(each) for each in order):
@@ -152,7 +152,7 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
         headline=headline,
         example=example,
         proof=None if proof == headline else proof,
-        reasons=reasons,
+        reasons=further,
         others=tuple(dict.fromkeys(unknown)),
         known=tuple(matches(order)),
     )

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from capsize.checker.spec.answers import as_answer
 from capsize.checker.spec.definition import Definition, Method, Spec, raised_in
-from capsize.checker.spec.ids import Bindings, UnknownId, for_class, is_less, unguarded
+from capsize.checker.spec.ids import Bindings, UnknownId, can_be_id, for_class, is_less, unguarded
 from capsize.checker.spec.ledger import Ledger
 from capsize.checker.spec.state import OrderMatters, looked_at
 from capsize.checker.spec.text import call_text
@@ -107,7 +107,7 @@ class Call:
             return {}
         arguments: dict[str, Any] = thaw(self.request.arguments)
         for name, kinds in self.request.id_kinds.items():
-            if type(value := arguments.get(name)) in (int, str):
+            if can_be_id(value := arguments.get(name)):
                 ids = [known for kind, known in self.ledger.known(value).items() if kind in kinds]
                 if ids:
                     arguments[name] = for_class(value if value in ids else ids[0], is_guarded=self._is_guarded)
@@ -158,7 +158,7 @@ class Call:
             if first.kind != second.kind:
                 raise TypeError(f"a new {first.kind} id cannot be compared with a new {second.kind} id")
             return self.ledger.range_of(first).low < self.ledger.range_of(second).low
-        number = unguarded(right if second is None else left)
+        number: float = unguarded(right if second is None else left)
         if math.isinf(number):
             return (number > 0) == (second is None)
         if first is not None:

@@ -173,4 +173,4 @@ def _tree_of(function: Callable[..., Any]) -> ast.FunctionDef | None:
 @lru_cache(maxsize=8)
 def _functions_in(source: str) -> dict[tuple[str, int], ast.FunctionDef]:
     functions = [node for node in ast.walk(ast.parse(source)) if isinstance(node, ast.FunctionDef)]
-    return {(node.name, min(each.lineno for each in (node, *node.decorator_list))): node for node in functions}
+    return {(node.name, min([node.lineno, *(each.lineno for each in node.decorator_list)])): node for node in functions}

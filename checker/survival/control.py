@@ -18,6 +18,7 @@ from capsize.checker.survival.differences import MISSING, parts_of
 from capsize.checker.survival.excuses import Why, has_other_keys
 from capsize.checker.survival.observations import Field, Mismatch, Observations
 from capsize.checker.survival.surveys import Refusal, Round, Step, Survey
+from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value, freeze, thaw
 
 MAX_WATCH_S = 120.0
@@ -91,7 +92,9 @@ class Causes:
         """Return the twin of the changed object. In version 4 of a history, the `keys` are their own twins."""
         for control in self._controls(change):
             twins = control.facts.children("twins")
-            for each in twins or [{"of": key, "key": key, **control.facts} for key in control.facts.array("keys")]:
+            for each in twins or [
+                JsonObject({"of": key, "key": key, **control.facts}) for key in control.facts.array("keys")
+            ]:
                 if freeze(each["of"]) == change.query.key:
                     return Twin(control, freeze(each["key"]), each["watch_s"])
         return None

@@ -257,7 +257,7 @@ class SpecWorkload(Workload):
             for name in arguments:
                 if generators[name].is_unique():
                     arguments[name] = generators[name].generate(supply)
-        return Invocation(op.f, op.key, arguments)
+        return _invocation(self.definition.methods[op.f], op.key, arguments)
 
     def probe_query(self, key: Value) -> Invocation | None:
         key = 0 if self.definition.one_state else self._spare(key)

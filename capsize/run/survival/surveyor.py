@@ -122,7 +122,7 @@ class Surveyor:
         for line in lines:
             self._timeline.add(line)
         has_trouble = trouble_after_heal(self._timeline) is not None
-        return Comparison(self._seen, self._modelled and self._modelled.model, has_trouble=has_trouble)
+        return Comparison(self._seen, None if self._modelled is None else self._modelled.model, has_trouble=has_trouble)
 
     def begin(self, step: Step, **facts: Any) -> Survey:
         """Record that a step is over, or was `skipped`."""
