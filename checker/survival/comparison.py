@@ -12,12 +12,14 @@ from enum import Enum, auto
 from functools import cached_property
 from typing import Any
 
+from capsize.checker.spec.answers import without_ignored
 from capsize.checker.survival.by_model import ModelOfRun, Role
-from capsize.checker.survival.differences import MISSING, Difference, is_scalar
+from capsize.checker.survival.differences import MISSING, Difference, differences, is_scalar
 from capsize.checker.survival.excuses import Excuses, Why
 from capsize.checker.survival.observations import Mismatch, Observations
-from capsize.checker.survival.surveys import WITH_COMMANDS, Refusal, Round, Step, Survey
-from capsize.history.operation import Invocation
+from capsize.checker.survival.surveys import Refusal, Round, Step, Survey
+from capsize.history.columns import History
+from capsize.history.operation import Invocation, thaw
 
 LOCAL_FACTOR = 2
 """A local answer may come from a cache or another Raft group than the status, so it gets more time to settle."""
@@ -136,8 +138,8 @@ class Comparison:
         def compared(query: Invocation, old: Round, left: Sequence[str], right: Sequence[str]) -> list[Mismatch]:
             if query not in old.answers:
                 return []
-            differences = self.seen.differences(old.answer(query, left[0]), now.answer(query, right[0]))
-            mismatches = (Mismatch(survey, query, each, tuple(left), tuple(right), old) for each in differences)
+            found = self.seen.differences(old.answer(query, left[0]), now.answer(query, right[0]))
+            mismatches = (Mismatch(survey, query, each, tuple(left), tuple(right), old) for each in found)
             return list(filter(counts, mismatches))
 
         for query, by_node in now.answers.items():
@@ -166,6 +168,22 @@ class Comparison:
         if self._model is None:
             return Role.FREE
         return self._model.role(mismatch.query, difference.right_path, mismatch.survey.time_ns)
+
+    def is_recorded(self, survey: Survey, query: Invocation, history: History) -> bool:
+        """Return whether an unexplained answer is also an operation, apart from what the model leaves open."""
+        recorded = [
+            without_ignored(thaw(op.result), self._settings.rule(query).ignore)
+            for op in history.only(query.key)
+            if op.call_ns >= survey.time_ns and op.outcome == "ok" and Invocation(op.f, op.key, op.value) == query
+        ]
+        return any(
+            all(
+                self.role(Mismatch(survey, query, each, (node,), (node,), survey.last)) in (Role.FREE, Role.FURTHER)
+                for each in differences(survey.last.answer(query, node), answer)
+            )
+            for node in survey.last.unexplained[query]
+            for answer in recorded
+        )
 
     def _is_open(self, mismatch: Mismatch) -> bool:
         """Return whether a mismatch is left to the comparison, and has no excuse."""
@@ -273,8 +291,6 @@ class Comparison:
 
     def is_quiet(self, survey: Survey, for_s: float) -> bool:
         """Return whether the latest commands have stopped changing the answers. Clocks may go on."""
-        if survey.step not in WITH_COMMANDS:
-            return survey.watched_s >= for_s
         earlier = next((heard for heard in reversed(survey.rounds) if survey.since_s(heard) >= for_s), None)
         return earlier is not None and all(
             difference.is_order or (query.f, difference.field) in self.excuses.ticking

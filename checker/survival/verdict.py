@@ -62,7 +62,7 @@ def check_survival(
     skipped = {_subject(each): each.facts.text("skipped") for each in surveys if "skipped" in each.facts}
     if not any(each.step is Step.SNAPSHOT for each in surveys):  # it comes last, unless it makes further steps possible
         skipped["the state after further steps"] = "the run stopped before them"
-    return _Judgement(_comparison(history, rules, model), timeline, skipped).verdict()
+    return _Judgement(_comparison(history, rules, model), history, skipped).verdict()
 
 
 def blame_steps(verdict: Verdict, history: History, rules: Mapping[str, QueryRule] | None, model: SpecModel) -> Verdict:
@@ -102,7 +102,8 @@ def _comparison(history: History, rules: Mapping[str, QueryRule] | None, model: 
 class _Judgement:
     """Goes through the surveys once."""
 
-    def __init__(self, comparison: Comparison, timeline: Timeline, skipped: dict[str, str]) -> None:
+    def __init__(self, comparison: Comparison, history: History, skipped: dict[str, str]) -> None:
+        self._history, timeline = history, Timeline.of(history)
         self._comparison, self._seen, self._unchecked = comparison, comparison.seen, skipped
         self._was_cut_short = "interrupted" in timeline.phases or "done" not in timeline.phases
         self._trouble = trouble_after_heal(timeline)
@@ -151,8 +152,10 @@ class _Judgement:
 
     def _weigh(self, survey: Survey, assessment: Assessment) -> None:
         """Note the doubts about a survey without an anomaly, or else what it has shown."""
-        if assessment.result is Result.UNEXPLAINED:  # the check of the operations has the verdict
-            return
+        if assessment.result is Result.UNEXPLAINED and any(
+            self._comparison.is_recorded(survey, query, self._history) for query in assessment.queries
+        ):
+            return  # the check of the operations has the verdict
         if assessment.result is Result.UNANSWERED and self._was_cut_short:
             return
         if assessment.result in (Result.SAME, Result.DIFFERENT):
@@ -191,6 +194,8 @@ class _Judgement:
             return f"no node answered {query} within {(survey.last.time_ns - survey.time_ns) / 1e9:.0f} s ({errors})"
         names = [*(each.name for each in assessment.mismatches), *(each.f for each in assessment.queries)]
         fields = joined(sorted(set(names))[:MAX_NAMED])
+        if assessment.result is Result.UNEXPLAINED:
+            return f"the class refused an answer to {fields}, but capsize did not get that answer a second time"
         if assessment.result is Result.BEHIND:
             return f"{fields} was not as expected, but {BEHIND if self._trouble is None else self._trouble.reason}"
         advice = "" if assessment.queries else "; if that is expected, name the field in the query's `ignore`"

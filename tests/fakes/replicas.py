@@ -99,6 +99,7 @@ class Replicas(FakeSystem):
         self.log.append((self.now, f, key, arguments))
 
     def answer(self, node, op):
+        assert isinstance(op.value, dict), "clients get the arguments as a dict"
         self.now += 0.0005
         rule = self.workload.query_rules.get(op.f)
         copy = self.latest[self.leader_name if self.forwards else node]

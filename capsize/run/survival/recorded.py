@@ -6,11 +6,12 @@ import itertools
 from collections.abc import Sequence
 from typing import Any
 
+from capsize.checker.spec.arguments import Arguments
 from capsize.checker.survival.by_model import FIRST_PROCESS, SETTLED
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history import load_history
 from capsize.history.columns import History
-from capsize.history.operation import Invocation, Outcome, freeze
+from capsize.history.operation import Invocation, Outcome, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.clients.worker import error_text
 from capsize.run.survival.asking import Asker, NotConnected
@@ -44,7 +45,7 @@ class RecordedRequests:
     def settled_queries(self, queries: Sequence[tuple[Invocation, str]]) -> None:
         """Ask each query of its node. All are called before the first returns, so no node must keep up with another."""
         lanes = {node: itertools.count() for _, node in queries}
-        calls = [(query, node, next(lanes[node])) for query, node in queries]
+        calls = [(_for_client(query), node, next(lanes[node])) for query, node in queries]
         for query, node, lane in calls:
             self._recorder.invoke(self._process(node, lane), query, node)
         for query, node, lane in calls:
@@ -68,3 +69,9 @@ class RecordedRequests:
             return outcome, None
         self._recorder.complete(process, op, node, "ok", result=freeze(result), meta=SETTLED if is_query else None)
         return "ok", result
+
+
+def _for_client(query: Invocation) -> Invocation:
+    """Return a query of a round with its arguments as a dict."""
+    arguments: Any = Arguments(thaw(query.value))
+    return Invocation(query.f, query.key, arguments)

@@ -129,9 +129,7 @@ def test_trouble_of_the_machine_is_named_as_the_reason_for_a_doubt():
     assert "applied_index" not in reasons(verdict_of(diverged, lines=lines))
 
 
-def test_an_answer_that_the_model_refused_is_left_to_the_model():
-    verdict = verdict_of(load({0: 5}), step("restart", at(0, {0: 5}, unexplained={GET: ["n1"]})))
-    assert (verdict.valid, verdict.figures["survived"]) == (True, ["load"])
+def test_an_unexplained_answer_gets_no_advice_to_ignore_it():
     assert "`ignore`" not in reasons(verdict_of(load({OWN: 5}, unexplained={OWN: ["n1"]})))
 
 
@@ -374,6 +372,24 @@ def test_only_what_the_model_leaves_open_or_cannot_decide_is_compared(other, und
     )
     history = history_of(step("load", *rounds), operations=operations, rules=BODIES)
     assert check_survival(history, BODIES, model_of(Shop)()).valid == expected
+
+
+@pytest.mark.parametrize(
+    ("again", "valid"),
+    [
+        (operation(10**11, "get", {}, shown(0, now=1, extra=1)), True),
+        (operation(10**11, "get", {}, shown(1)), "unknown"),
+        (operation(10**11, "own", {}, shown(0)), "unknown"),
+        (operation(20, "get", {}, shown(0)), "unknown"),
+        (operation(10**11, "get", {}, shown(0))[:1], "unknown"),
+    ],
+)
+def test_an_answer_that_the_model_refused_is_left_to_the_model_only_if_it_is_an_operation(again, valid):
+    refused = step("restart", at(0, {0: shown(0)}, unexplained={GET: ["n1"]}))
+    history = history_of(load({0: shown()}), refused, operations=[*ADDED, *again], rules=BODIES)
+    verdict = check_survival(history, BODIES, model_of(Shop)())
+    assert (verdict.valid, verdict.figures["survived"]) == (valid, ["load"])
+    assert ("a second time" in reasons(verdict)) == (valid == "unknown")
 
 
 def blamed(*steps, settled=True, operations=()):
