@@ -38,7 +38,8 @@ def summary(text: str | None) -> str:
 
 def function_section(function: Any) -> str:
     """Return the signature of a function, as it is in the source, and its docstring."""
-    lines = inspect.getsource(function).splitlines()[: definition(function).body[0].lineno - 1]
+    tree = definition(function)
+    lines = inspect.getsource(function).splitlines()[tree.lineno - 1 : tree.body[0].lineno - 1]  # without decorators
     return "\n".join(
         ["```text", "\n".join(lines).removeprefix("def ").removesuffix(":"), "```", "", inspect.getdoc(function)]
     )
