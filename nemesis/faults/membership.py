@@ -63,7 +63,7 @@ def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WI
             active.admin.wipe(name)
             active.admin.add(name, within_s=within_s, voting=False)
             rejoining.add(name)
-        active.restart_unless_killed(node)
+        active.restart_unless_killed(node, but=active.holder("wiped", name))  # that fault killed it itself
     active.admin.add(name, within_s=within_s)
     rejoining.discard(name)
 

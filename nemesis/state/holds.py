@@ -55,6 +55,11 @@ class Holds:
         with self._lock:
             return bool(self._holders(state, name) - {HEALING, but})
 
+    def holder(self, state: str, name: str) -> int | None:
+        """Return a fault that holds `name` in `state`, if there is one."""
+        with self._lock:
+            return min(self._holders(state, name) - {HEALING}, default=None)
+
     def busy_disk(self, name: str) -> str:
         """Return the state in which a fault holds the disk of `name`, or ""."""
         return self._state(name, lambda rules: rules.disk)
