@@ -48,7 +48,7 @@ class Copy:
     def object(self, key):
         if key not in self.objects:
             new = self.objects[key] = object.__new__(self.cluster.server)
-            new.on, new.key, new.__server__ = self, key, self
+            new.on, new.own_key, new.__server__ = self, key, self
             new.__init__()
         return self.objects[key]
 

@@ -124,7 +124,7 @@ class OneNodeForgets(Counter):
 
 class KeepsDeletedJob(Counter):
     def loaded(self):
-        if self.on.node == "n2" and self.key == 0:
+        if self.on.node == "n2" and self.own_key == 0:
             self.jobs.append({"id": "old", "owner": "bob", "at": 0})
 
 
@@ -774,7 +774,7 @@ SOUND = {
     "a model and nodes that all lag": (Ledger, variant(Ledger, lag_s=dict.fromkeys(NODES, 7)), {}),
     "ANY only while a lock is held": (
         Lock,
-        variant(Lock, show=lambda s: {"holder": s.holder, "since": s.holder and f"{s.on.node}{s.key}"}),
+        variant(Lock, show=lambda s: {"holder": s.holder, "since": s.holder and f"{s.on.node}{s.own_key}"}),
         {},
     ),
     "ANY under unique names": (
@@ -867,7 +867,7 @@ GUESSES = {
     ),
     "the queries show no state": (
         Open,
-        variant(Forgets, show=lambda s: {"key": s.key, "now": s.now, "via": s.on.node}),
+        variant(Forgets, show=lambda s: {"key": s.own_key, "now": s.now, "via": s.on.node}),
         "proved nothing",
     ),
     "the run is interrupted": (Open, variant(Counter, interrupted_at=4), "ended while"),

@@ -45,15 +45,21 @@ def server_of(generated, losses, *, event=None, nodes=(), attribute=None):
 
         def __getattr__(self, f):
             if f in generated.operations:
-                return lambda **arguments: self.inner.call(f, arguments)
+                return lambda **arguments: self.call(f, arguments)
             if f != event or self.on.node not in nodes:
                 raise AttributeError(f)
             return self.lose
 
+        def call(self, f, arguments):
+            try:
+                return self.inner.call(f, arguments)
+            except TypeError:  # without bodies, `seen` also takes a refusal for an id
+                return "bad request"
+
         def lose(self):
             before = copy.deepcopy(self.inner.state())
             self.inner.lose(attribute)
-            losses.extend([self.key] * (self.inner.state() != before))
+            losses.extend([self.own_key] * (self.inner.state() != before))
 
     return Served
 
