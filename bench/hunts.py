@@ -307,6 +307,10 @@ def seconds_by_part(run: Path) -> dict[str, float] | None:
     }
 
 
+def _is_real_run(folder: Path) -> bool:
+    return not folder.is_symlink() and (folder / "capsize.log").exists()
+
+
 def timed_hunt(asked: argparse.Namespace, command: Sequence[str], folder: Path) -> dict[str, Any]:
     """Make a new hunt, and return its figures. Its `runs` are all that it made, also those that shrink a finding."""
     shutil.rmtree(folder, ignore_errors=True)
@@ -316,7 +320,7 @@ def timed_hunt(asked: argparse.Namespace, command: Sequence[str], folder: Path) 
     for _ in watch(hunt, seconds, 1.0):
         pass
     answer, wall_s = end_hunt(hunt), time.monotonic() - began_s
-    runs = [path.parent for path in folder.glob("*/history.jsonl") if (path.parent / "capsize.log").exists()]
+    runs = [path.parent for path in folder.glob("*/history.jsonl") if _is_real_run(path.parent)]
     parts = list(filter(None, map(seconds_by_part, runs)))
     return {
         "command": shlex.join(command),

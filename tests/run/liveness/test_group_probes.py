@@ -186,7 +186,7 @@ def test_in_the_end_each_group_must_serve_but_not_through_every_node(tmp_path, m
         return invoke(client, op)
 
     monkeypatch.setattr(FakeClient, "invoke", refusing)
-    monkeypatch.setattr(LastRequests, "send", lambda *given: ended.append(True) or send(*given))
+    monkeypatch.setattr(LastRequests, "send", lambda *given, **how: ended.append(True) or send(*given, **how))
     monkeypatch.setattr(limits, "MIN_LIMIT_S", 1.2)
     monkeypatch.setattr(final_reads, "REFUSED_ENOUGH", 2)
     config = RunConfig(
