@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from capsize.campaign.milder_faults import milder_steps, severity
+from capsize.campaign.milder_faults import milder_steps, severity, with_length
 from capsize.campaign.trial import Trial
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.schedule import Schedule, Step, by_time, parse
@@ -125,7 +125,7 @@ class Candidate:
         return replace(self, time_limit_s=0.0).digest
 
     def __str__(self) -> str:
-        faults = " + ".join(self.kinds) or "no fault"
+        faults = " + ".join(with_length(kind, self.schedule.steps) for kind in self.kinds) or "no fault"
         if len(self.kinds) > NAMED_KINDS:
             faults = f"{count(len(self.schedule.steps), 'fault')} of {len(self.kinds)} kinds"
         parts = [faults if self.every_s is None else f"{faults} in a loop"]

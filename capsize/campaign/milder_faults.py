@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS
-from capsize.nemesis.faults.skip_time import SkipTime
+from capsize.nemesis.faults.skip_time import USUAL_S, SkipTime
 from capsize.nemesis.schedule import Step
 from capsize.nemesis.target import is_one_node
 from capsize.nemesis.trigger import Failpoint
 
 RESTARTS = ("stop", "kill", "power-loss")
 """The plain ways to restart a node, the mildest first."""
-SKIPS_S = (1.0, 5.0, 15.0, 65.0, 310.0, 610.0, 1850.0, 3700.0, 22_000.0, 90_000.0)
-"""Each is a little more than a usual timeout."""
 ON_ANY_NODES = (*RESTARTS, "pause-process", "pause-disk")
 """These faults work the same on one node as on several."""
 
@@ -48,8 +46,14 @@ def _milder_restarts(fault: Fault) -> tuple[str, ...]:
     return RESTARTS[:2] if facts.kills and facts.layer in ("process", "files") else ()
 
 
+def with_length(kind: str, steps: Iterable[Step]) -> str:
+    """Return the name of a kind of fault; of a skip, with the longest one among `steps`."""
+    lengths_s = [step.fault.seconds for step in steps if step.kind == kind and isinstance(step.fault, SkipTime)]
+    return f"{kind} by {'up to ' if len({*lengths_s}) > 1 else ''}{max(lengths_s):,.12g} s" if lengths_s else kind
+
+
 def _shorter_skips(fault: Fault) -> list[float]:
-    return [seconds for seconds in SKIPS_S if isinstance(fault, SkipTime) and seconds < fault.seconds]
+    return [seconds for seconds in USUAL_S if isinstance(fault, SkipTime) and seconds < fault.seconds]
 
 
 def _can_hit_fewer(fault: Fault) -> bool:

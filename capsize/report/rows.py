@@ -224,16 +224,19 @@ def _role_of(row: Row, traces: Traces) -> str | None:
 def _fault_rows(
     proof: Sequence[Row], suspects: Collection[str], traces: Traces, start_ns: int, end_ns: int
 ) -> Iterator[Row]:
-    """Yield the faults that struck or lasted in this period, and the last restart of a suspect, however early."""
+    """Yield the faults that struck or lasted in this period; however early, the last skip and restart of a suspect."""
     involved = {node for row in proof for node in row.nodes}
     struck = [fault for fault in Timeline.of(traces.history).faults.values() if fault.landed or fault.recorded]
     struck = sorted((fault for fault in struck if fault.start_ns <= end_ns), key=lambda fault: fault.start_ns)
     restarts = [fault for fault in struck if _restarts(fault) and {*fault.targets} & {*suspects}]
+    skips = [fault for fault in struck if fault.facts.skips_time]
     for fault in struck:
         heal_ns, is_involved = fault.time_ns("heal"), not fault.targets or bool(involved & {*fault.targets})
         until_ns = end_ns if heal_ns is None else heal_ns
         if restarts and fault is restarts[-1]:
             rank = Rank.LOSS_OF_STATE
+        elif skips and fault is skips[-1]:
+            rank = Rank.CONTEXT
         elif until_ns < start_ns or (fault.facts.is_harmless and not is_involved):
             continue
         elif fault.facts.rolls_back_to or (is_involved and (fault.facts.loses_unsynced or fault.facts.damage)):

@@ -7,6 +7,7 @@ import math
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.milder_faults import with_length
 from capsize.diagnosis.cause.sentences import general_clause
 from capsize.text.formatting import count
 
@@ -47,10 +48,11 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
     others = [] if kinds else ["no fault"]
     for name in (*kinds, *(f"{option}={value}" for option, value in config.options.items())):
         without = finding.without.get(name, Tally())
+        shown = with_length(name, scenario.schedule.steps)
         if finding.tally.is_higher_than(without):
-            lines.append(("helps" if without.came_back else "needs", f"{name}  (without it: {without})"))
+            lines.append(("helps" if without.came_back else "needs", f"{shown}  (without it: {without})"))
         else:
-            others.append(name)
+            others.append(shown)
     lines.append(("with", ", ".join([*others, count(config.nodes, "node"), f"the workload {config.workload}"])))
     if config.skip_operations:
         lines.append(("load", f"leaves out these operations: {config.skip_operations.replace(',', ', ')}"))

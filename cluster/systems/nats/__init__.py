@@ -161,7 +161,7 @@ class Nats(System):
 
     def _workloads_without_timeouts(self) -> Collection[str]:
         """Not `queue`, whose messages come again after a timeout, and not its own class."""
-        return (*MAP_WORKLOADS, "watch")
+        return MAP_WORKLOADS
 
     def refuses(self, backend: str) -> Mapping[str, str]:
         return NO_CLOCK_IN_GO
