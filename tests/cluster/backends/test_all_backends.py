@@ -28,13 +28,13 @@ on_any_disk = pytest.mark.parametrize(
     "place",
     [
         pytest.param("local", marks=pytest.mark.root),
-        pytest.param("fuse", marks=[pytest.mark.fuse, *([pytest.mark.slow] if os.geteuid() == 0 else [])]),
-        pytest.param("docker", marks=[pytest.mark.docker, pytest.mark.slow]),
-        pytest.param("ssh", marks=[pytest.mark.docker, pytest.mark.slow]),
+        pytest.param("fuse", marks=pytest.mark.fuse),
+        pytest.param("docker", marks=pytest.mark.docker),
+        pytest.param("ssh", marks=pytest.mark.docker),
     ],
     indirect=True,
 )
-"""The places of `conftest.py`, for what does not depend on the disk: before a commit, one local place is enough."""
+"""The places of `conftest.py`, for what does not depend on the disk."""
 
 
 def eventually(holds: Callable[[], bool], what: str, within_s: float = WAIT_S) -> None:
