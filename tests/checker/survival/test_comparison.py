@@ -217,3 +217,9 @@ def test_some_differences_are_bugs_only_by_a_guess_or_by_a_declaration(old, new,
 def test_answers_are_quiet_when_only_clocks_and_orders_change(name, values, is_quiet):
     comparison = comparison_of(step(name, *(at(seconds, {0: value}) for seconds, value in values.items())))
     assert comparison.is_quiet(comparison.seen.surveys[0], 2) is is_quiet
+
+
+def test_only_settled_differences_to_the_earlier_answers_are_changes():
+    assert assess(*held(1, answers(get="bbb"))).changes == []
+    doubt = assess(*held(SETTLE_S, {GET: ([], [], None)}), before=at(0, {GET: []}))
+    assert (doubt.result, doubt.changes) == (Result.DIFFERENT, [])

@@ -225,3 +225,19 @@ def test_an_old_leader_may_lack_the_key_that_the_upgrade_adds(upgraded, expected
 def test_a_key_that_the_upgrade_adds_to_one_object_may_not_be_lost_in_another(new):
     steps = step("load", at(0, {0: {"x": 1}, 1: {}})), lasting("upgrade", 5, {0: new, 1: {"x": 1}})
     assert causes(*steps, stays({"x": 1}, of=1), stays({"x": 1}), upgraded=["n1"]) == [Cause.STEP]
+
+
+@pytest.mark.parametrize(
+    ("name", "old", "new"),
+    [("upgrade", {"x": 1}, {}), ("upgrade", {"x": 1}, {"x": 2}), ("restart", {}, {"x": 1})],
+)
+def test_only_a_key_that_the_upgrade_added_may_be_missing_in_a_mixed_cluster(name, old, new):
+    steps = step("load", at(0, {0: {"x": 1}, 1: old})), lasting("leader-change", 5, {0: {}, 1: old})
+    later = lasting(name, 5, {0: {}, 1: new}), stays({"x": 1}, of=1), stays({"x": 1})
+    assert causes(*steps, *later, upgraded=["n1"]) == [Cause.STEP]
+
+
+def test_a_key_that_the_upgrade_adds_may_not_get_another_value_at_another_step():
+    steps = step("load", at(0, {0: {"x": 1}, 1: {}})), lasting("restart", 5, {0: {"x": 0}, 1: {}})
+    later = lasting("upgrade", 5, {0: {"x": 0}, 1: {"x": 1}}), stays({"x": 1}, of=1), stays({"x": 1})
+    assert causes(*steps, *later, upgraded=["n1"]) == [Cause.STEP]

@@ -204,3 +204,9 @@ def test_one_state_is_empty_if_it_answers_as_at_the_start():
     start, load = once("start", {ask(n=1): 0, ask(n=2): 5}), once("load", {ask(n=1): 5, ask(n=2): 5, ask(n=3): 0})
     comparison = comparison_of(start, load)
     assert comparison.queries_with_state(comparison.seen.surveys[0].last) == [ask(n=1), ask(n=3)]
+
+
+def test_a_clock_outside_lists_may_tick_on_another_node():
+    load = series("load", {seconds: {"idle": seconds} for seconds in TICKS})
+    later = series("leader-change", {seconds: ({"idle": 0}, {"idle": 8 + seconds}) for seconds in (0, 1)})
+    assert why(load, later) == {"idle": Why.BY_ITSELF}

@@ -18,6 +18,7 @@ from surveyed import (
 )
 
 from capsize.checker.linearizability import check_linearizable
+from capsize.checker.linearizability.outcome import Exhausted, Suspect
 from capsize.checker.spec.model import model_of
 from capsize.checker.survival.by_model import ModelOfRun, Role
 from capsize.checker.survival.rules import QueryRule
@@ -243,7 +244,16 @@ def test_the_example_is_a_lost_object_or_else_the_shortest_difference():
     )
     assert anomaly_of({3: old[3], 0: old[0]}, {3: new[3], 0: new[0]}).key == 0
     refused = anomaly_of({1: old[1]}, {1: GONE})
-    assert (refused.details["actual_answer"], "404" in refused.events[-1]["ev"]) == ({"refused": "404"}, True)
+    assert (refused.details["actual_answer"], refused.events[-1]["ev"]) == (
+        {"refused": "404"},
+        'get() → refused ("404")',
+    )
+    assert refused.events[-1]["at_s"] == pytest.approx(3 + CATCH_UP_S, abs=0.01)
+
+
+def test_an_object_that_was_empty_before_is_not_lost():
+    anomaly = anomaly_of({0: {"x": 0}}, {0: GONE}, {0: {"x": 0}})
+    assert anomaly.details["lost_objects"] == []
 
 
 @pytest.mark.parametrize(
@@ -348,6 +358,78 @@ def test_answers_are_judged_after_the_history_of_their_object():
     model = ModelOfRun(model_of(Shop)(), History.from_events(ADDED))
     verdicts = [model.explains(key, [(ask("own", key), {"count": 1, "now": 0})]) for key in (0, 1)]
     assert (model.explains(0), verdicts) == (True, [True, False])
+
+
+class Counter(Spec, one_state=True):
+    def __init__(self):
+        self.count, self.coin = 0, None
+
+    @command
+    def add(self):
+        self.count += 1
+
+    @command
+    def toss(self):
+        self.coin = self.choose(["heads", "tails"])
+        return self.coin
+
+    @command
+    def ring(self):
+        self.after(0.1, self.tick)
+
+    def tick(self):
+        self.count += 1
+
+    @query
+    def get(self):
+        return {"count": self.count, "coin": ANY if self.coin == "heads" else self.coin}
+
+
+def counted(*events):
+    return ModelOfRun(model_of(Counter)(), History.from_events(sorted(events, key=lambda each: each["time_ns"])))
+
+
+def test_answers_follow_the_last_operation_whatever_its_key_if_the_server_has_one_state():
+    model = counted(*operation(10, "add", {}, None, key=3))
+    assert [model.explains(0, [(GET, {"count": count, "coin": None})]) for count in (0, 1)] == [False, True]
+
+
+def test_the_state_is_the_one_that_the_answers_show():
+    roles = [counted(*operation(10, "toss", {}, coin)).role(GET, ("coin",), 100) for coin in ("heads", "tails")]
+    assert roles == [Role.FREE, Role.FIXED]
+
+
+def test_a_failed_command_has_no_part_in_a_state_without_an_order():
+    call, answer = operation(10, "toss", {}, None)
+    model = counted(call, {**answer, "type": "fail"}, *operation(20, "add", {}, "wrong"))
+    assert model.role(GET, ("coin",), 100) is Role.UNKNOWN
+
+
+def test_a_state_that_needs_a_timer_fixes_no_place():
+    model = counted(*operation(10, "ring", {}, None), *operation(10**9, "get", {}, {"count": 1, "coin": None}))
+    assert (model.explains(0), model.role(GET, ("count",), 2 * 10**9)) == (True, Role.UNKNOWN)
+
+
+@pytest.mark.parametrize(("suspect", "with_answers"), [(None, "unknown"), (Suspect(0, "", ""), False)])
+def test_a_search_that_runs_out_refuses_only_a_new_answer_at_which_it_is_stuck(suspect, with_answers, monkeypatch):
+    exhausted = Exhausted("steps", (0, 1), 1, 0, suspect=suspect)
+    monkeypatch.setattr("capsize.checker.survival.by_model.decide_confirmed", lambda *_: exhausted)
+    model = ModelOfRun(model_of(Shop)(), History.from_events(ADDED))
+    assert (model.explains(0), model.explains(0, [(ask("pick"), 1)])) == ("unknown", with_answers)
+    assert model.role(GET, ("count",), 100) is Role.UNKNOWN
+
+
+def test_a_restore_may_have_lost_what_came_after_its_backup():
+    times = {"earliest_ns": 1, "latest_ns": 2, "stopped_ns": 30, "resumed_ns": 40}
+    restore = {
+        "time_ns": 40,
+        "process": "nemesis",
+        "type": "info",
+        "f": "rollback",
+        "value": {"kind": "restore", **times},
+    }
+    model = ModelOfRun(model_of(Shop)(), History.from_events([*ADDED, restore, *operation(50, "pick", {}, 0)]))
+    assert model.explains(0, [(OWN, {"count": 0, "now": 0})]) is True
 
 
 def shown(count=1, now=0, **more):
