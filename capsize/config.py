@@ -327,7 +327,7 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         brisk_faults=(("wipe-rejoin",),),
     ),
     "default-5": DefaultRun(
-        (("kill-catching-up", "kill"), ("clock-jump", "loss"), ("partition",)),
+        (("kill-catching-up", "kill"), ("clock-jump", "loss"), ("partition",), ("skip-time",)),
         SchedulePattern(),
         {"workload": ("watch", "large"), "concurrency": 2},
     ),
