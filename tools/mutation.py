@@ -5,13 +5,15 @@ Three more delete a condition: an operand of `and` or `or`, the test of an `if`,
 Numbers and strings are not mutated, nor is anything inside an f-string: tests assert facts, not sentences.
 
 mutmut's own runner skips properties, and starts pytest anew for each mutant. Here pytest collects once. Each mutant
-gets a fork, which replaces the code of one function and runs the tests that cover the mutated statement.
+gets a fork, which replaces the code of one function and runs the cheapest tests that cover the mutated statement.
+A mutant is caught if one of them fails, or if they compute many times as long as without it, as in an endless loop.
 """
 
 from __future__ import annotations
 
 import gc
 import importlib
+import itertools
 import multiprocessing
 import os
 import resource
@@ -61,8 +63,19 @@ TESTS = {
     **dict.fromkeys(DUTY_RULES, ("tests/run/liveness/test_duties.py", "tests/run/liveness/test_probe_requests.py")),
 }
 """What is mutated -> the tests that must notice it."""
+RANDOM_TESTS = (
+    "tests/checker/spec/test_brute_force.py",
+    "tests/checker/spec/test_generated.py",
+    "tests/checker/timers/test_against_brute_force.py",
+)
 MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")
 MIN_SCORE = 0.9
+BUDGET_S = 1.0
+"""The processor time for the tests of one mutant. If only a more expensive test notices it, it counts as missed."""
+STUCK_S = 300
+"""A fork that waits for this long is ended. Its mutant counts as missed, because the machine may just be busy."""
+TEST_FAILED = 3
+"""The exit code of a fork; 1 is an exception in this program."""
 
 
 @dataclass(frozen=True)
@@ -182,7 +195,7 @@ class MutationRun:
     def pytest_runtest_makereport(self, call: pytest.CallInfo[None]) -> None:
         """End a mutant's fork at the first failure: its report would cost more than the test."""
         if self._is_mutated and call.excinfo and not call.excinfo.errisinstance(pytest.skip.Exception):
-            os._exit(1)
+            os._exit(TEST_FAILED)
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         receiver, sender = self._forks.Pipe(duplex=False)
@@ -210,7 +223,9 @@ class MutationRun:
             by_line = baseline.tests_by_line[path]
             covering = {int(test) for line in mutant.statement_lines for test in by_line.get(line, ())}
             numbers = sorted(covering, key=lambda number: baseline.cpu_s[number] / (1 + 20 * catches[number]))
-            limit_s = 5 + round(5 * sum(baseline.cpu_s[number] for number in numbers))
+            totals_s = list(itertools.accumulate(baseline.cpu_s[number] for number in numbers))
+            numbers = numbers[: max(1, sum(total_s <= BUDGET_S for total_s in totals_s))]
+            limit_s = 2 + round(5 * sum(baseline.cpu_s[number] for number in numbers))
             function = functions[mutant.function_name]
             sound, function.__code__ = function.__code__, mutant.compile()
             caught.append(bool(numbers) and self._fails([tests[number] for number in numbers], limit_s))
@@ -228,8 +243,8 @@ class MutationRun:
         def run() -> None:
             self._is_mutated = True
             gc.disable()  # a collection would copy all pages of the parent
-            resource.setrlimit(resource.RLIMIT_CPU, (limit_s, limit_s))
-            signal.alarm(60 * limit_s)
+            resource.setrlimit(resource.RLIMIT_CPU, (limit_s, limit_s + 1))
+            resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
             for _ in _run_tests(tests):
                 self._current_test.value = min(self._current_test.value + 1, len(tests) - 1)
             os._exit(0)
@@ -237,8 +252,10 @@ class MutationRun:
         self._current_test.value = 0
         fork = self._forks.Process(target=run)
         fork.start()
+        fork.join(STUCK_S)
+        fork.kill()
         fork.join()
-        return fork.exitcode != 0
+        return fork.exitcode in (TEST_FAILED, -signal.SIGXCPU)
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -252,6 +269,7 @@ def main(arguments: Sequence[str]) -> int:
         tests += [test for test in TESTS[place] if test not in tests]
     options = ["-q", "--tb=no", "--assert=plain", "-p", "no:cacheprovider", "-m", "not slow and not realtime"]
     options += ["-k", "not random"]  # such tests are expensive, and a rule deserves an example
+    options += [f"--ignore={path}" for path in RANDOM_TESTS]
     return pytest.main([*options, *tests], plugins=[MutationRun(paths)])
 
 
