@@ -53,7 +53,8 @@ def with_length(kind: str, steps: Iterable[Step]) -> str:
 
 
 def _shorter_skips(fault: Fault) -> list[float]:
-    return [seconds for seconds in USUAL_S if isinstance(fault, SkipTime) and seconds < fault.seconds]
+    """Return the longest first: in a loop, very short ones add up, and fail so late that they only cost time."""
+    return [seconds for seconds in reversed(USUAL_S) if isinstance(fault, SkipTime) and seconds < fault.seconds]
 
 
 def _can_hit_fewer(fault: Fault) -> bool:

@@ -39,10 +39,12 @@ def test_a_candidate_keeps_its_tries_after_it_was_stored():
     assert candidate.with_options(nodes=5).digest != candidate.digest
 
 
-def test_a_skip_gets_shorter_ones_the_shortest_first():
+def test_a_skip_gets_shorter_ones_the_longest_first():
     step = {"at_s": 1, "duration_s": 0, "fault": {"fault": "skip-time", "seconds": 70}}
     long = Candidate(parse(json.dumps({"steps": [step]}), where="test"), 10.0)
     shorter = list(long.with_milder("skip-time"))
-    assert [candidate.schedule.steps[0].fault.seconds for candidate in shorter] == [5, 65]
-    assert str(shorter[1]).startswith("skip-time by 65 s")
-    assert [each.complexity for each in (*shorter, long)] == sorted({each.complexity for each in (*shorter, long)})
+    assert [candidate.schedule.steps[0].fault.seconds for candidate in shorter] == [65, 5]
+    assert str(shorter[0]).startswith("skip-time by 65 s")
+    assert [each.complexity for each in (*reversed(shorter), long)] == sorted(
+        {each.complexity for each in (*shorter, long)}
+    )
