@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from capsize.checker.explain import explained
 from capsize.checker.linearizability import check_linearizable
+from capsize.checker.spec.definition import Definition, Spec, command, query
 from capsize.checker.spec.model import model_of
 from capsize.history import History
 from capsize.history.operation import Operation, freeze
@@ -46,3 +47,11 @@ def states_after(model, *steps):
         request, actual = model.request(op), model.actual(op)
         states = {after for state in states for after in model.machine.successors(state, request, actual)}
     return states
+
+
+def method_of(function, *, is_query=False, **options):
+    """Return a class with one operation `f`, and that operation."""
+    members = {"change": command(lambda self: 0), "read": query(lambda self: 0)}
+    members["f"] = (query if is_query else command)(**options)(function)
+    definition = Definition.of(type("Example", (Spec,), members))
+    return definition, definition.methods["f"]
