@@ -13,6 +13,7 @@ from itertools import accumulate
 from capsize.checker.cluster.trouble import every_trouble
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.checker.spec.timers import Delay
+from capsize.history.cluster.active_faults import ActiveFault
 from capsize.history.cluster.clock_changes import NEVER_NS, skips, wall_shifts
 from capsize.history.cluster.timeline import Timeline, group_of_event
 from capsize.history.columns import History
@@ -20,6 +21,8 @@ from capsize.history.operation import Operation
 
 ROUNDING_NS = 20_000_000
 """A timer may be this much too early, because servers read coarse clocks and round times."""
+POLL_DELAY_NS = 500_000_000
+"""The history may show a new leader this much later, however short the election was."""
 
 Span = tuple[int, int]
 
@@ -35,7 +38,9 @@ class RunClock:
         limits = Limits.of(timeline)
         self.silence_s = limits.silence_s
         self.skips, self.wall_shifts = skips(history), wall_shifts(history)
-        self.disturbances = [*_faults(timeline), *_elections(history, ns(limits.election_s))]
+        self.drifts = [_span_of(fault) for fault in timeline.intended() if fault.name == "time-rate"]
+        """The spans in which even a monotonic clock may run too fast."""
+        self.disturbances = [*_faults(timeline), *_elections(history, ns(limits.election_s) + POLL_DELAY_NS)]
         # A skip can cause an election, which only the nodes' statuses would show.
         self.disturbances += [
             (skip.start_ns, skip.end_ns) for skip in self.skips if not skip.is_certain or not timeline.leaders
@@ -66,7 +71,7 @@ class RunClock:
         for skip in self.skips:
             if skip.end_ns >= start_ns and skip.start_ns <= due_ns:
                 due_ns = max(start_ns, skip.start_ns, due_ns - ns(skip.seconds))
-        for begin_ns, end_ns in () if delay.is_monotonic else self.wall_shifts:
+        for begin_ns, end_ns in self.drifts if delay.is_monotonic else self.wall_shifts:
             if end_ns >= start_ns:
                 due_ns = min(due_ns, max(start_ns, begin_ns))
         return due_ns
@@ -134,11 +139,15 @@ class Deadlines:
         return span[0], self._first_answers[bisect_left(self._calls, span[1])]
 
 
+def _span_of(fault: ActiveFault) -> Span:
+    return fault.start_ns, NEVER_NS if fault.end_ns is None else fault.end_ns
+
+
 def _faults(timeline: Timeline) -> Iterator[Span]:
     """Yield the spans of the faults, and of whatever else stops or restarts nodes."""
     for fault in timeline.intended():
         if not fault.facts.skips_time:
-            yield fault.start_ns, NEVER_NS if fault.end_ns is None else fault.end_ns
+            yield _span_of(fault)
     for line in timeline.lines("crash"):
         yield line.time_ns, NEVER_NS
     if (survival_ns := timeline.began_ns("survival")) is not None:
