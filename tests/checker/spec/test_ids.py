@@ -9,7 +9,7 @@ import pytest
 from spec_steps import LOST, is_valid, is_valid_on_copies, states_after, verdict
 
 from capsize.checker.models.model import SpecError
-from capsize.checker.spec.ids import MARK
+from capsize.checker.spec.ids import MARK, IdTable, Substitution, TextWithIds, unguarded
 from capsize.checker.spec.model import model_of
 from capsize.spec import ANY, Spec, command, including, query, seen
 
@@ -248,3 +248,65 @@ def test_a_stand_in_has_the_type_of_the_servers_ids(job):
 def test_an_error_shows_no_stand_in():
     with pytest.raises(SpecError, match=r"KeyError: .?<a new job id>"):
         model_of(jobs(stored=lambda self, job: {}[job]))()
+
+
+def table_of_ids():
+    """Return a table with an unknown number, text and increasing number."""
+    table = IdTable(lambda kind: kind != "number")
+    return table, *(table.unknown(kind, 0, 0, is_increasing=kind == "token") for kind in ("number", "text", "token"))
+
+
+def plain(unknown):
+    return unknown.stand_in(is_guarded=False)
+
+
+def test_only_a_guarded_stand_in_refuses_to_show_its_value():
+    _, number, text, token = table_of_ids()
+    assert (type(plain(number)), type(plain(text))) == (int, str)
+    for unknown in (number, text):
+        guarded = unknown.stand_in(is_guarded=True)
+        assert (unguarded(guarded), type(unguarded(guarded))) == (plain(unknown), type(plain(unknown)))
+        with pytest.raises(TypeError, match="no order"):
+            sorted([guarded, guarded])
+    with pytest.raises(TypeError, match="cannot calculate"):
+        plain(token) + 1
+
+
+def test_a_text_is_read_as_a_number_only_for_an_id_that_must_be_one():
+    _, number, text, token = table_of_ids()
+    assert [each.as_value("7") for each in (number, text, token)] == ["7", "7", 7]
+    assert [each.as_value("7", within_text=True) for each in (number, text, token)] == [7, "7", 7]
+    assert [token.as_value(shown) for shown in ("07", "a", 7)] == ["07", "a", 7]
+
+
+def test_a_new_id_has_the_type_of_the_known_ones_of_its_kind():
+    table, number, text, token = table_of_ids()
+    taken = table.bit("number", "a") | table.bit("text", 1)
+    table.bit("text", 2)
+    assert [each.is_text for each in (number, text, token)] == [False, True, False]
+    assert [table.unknown(kind, 0, taken, is_increasing=False).is_text for kind in ("number", "text")] == [True, False]
+    assert table.unknown("text", 0, 0, is_increasing=False) is text
+    assert (table.known_in(taken, "1"), table.known_in(taken, 2)) == ({"text": 1}, {})
+
+
+def test_an_answer_gets_unknown_ids_in_place_of_stand_ins():
+    table, number, text, _ = table_of_ids()
+    assert table.marked({plain(text): [plain(number), 1.5, "a"]}) == {text: [number, 1.5, "a"]}
+    assert table.marked(f"{plain(number)}") == TextWithIds((number,))
+    assert table.marked(f"{plain(text)}!") == TextWithIds((text, "!"))
+    assert table.marked(f"!{plain(text)}") == TextWithIds(("!", text))
+    for other in (-plain(number), int(plain(text)), int(f"{MARK}00000003"), (plain(text),)):
+        assert table.marked(other) == other
+    assert table.readable(f"{MARK}00000003") == f"{MARK}00000003"
+
+
+def test_a_substitution_replaces_the_known_ids_and_collects_the_others():
+    table, number, text, token = table_of_ids()
+    substitution = Substitution(table, {number: 0, text: 5})
+    values = [plain(number), plain(text), f"{plain(number)}", f"{plain(text)}-{plain(token)}", f"-{plain(text)}"]
+    assert list(map(substitution.apply, values)) == [0, 5, "0", f"5-{plain(token)}", "-5"]
+    assert substitution.apply(plain(number))
+    for value in (plain(token), None, (plain(number),), "a"):
+        assert substitution.apply(value) is value
+    assert substitution.unknown == [token, token]
+    assert table.filled(f"{plain(text)}", {}) == plain(text)

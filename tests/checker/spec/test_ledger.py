@@ -1,13 +1,17 @@
 """Ids that only grow: revisions and fencing tokens."""
 
 import itertools
+import math
 import operator
 import random
+from dataclasses import replace
 
 import pytest
 from spec_steps import LOST, is_valid_on_copies, states_after, verdict
 
 from capsize.checker.models.model import SpecError
+from capsize.checker.spec.ids import IdTable
+from capsize.checker.spec.ledger import Ledger
 from capsize.checker.spec.model import model_of
 from capsize.spec import Spec, command, query, seen
 
@@ -150,3 +154,51 @@ def _gives(steps, values):
     if any(answer not in (LOST, value) for (_, answer), value in zip(steps[:3], values, strict=True)):
         return False
     return all(getattr(server, f)(**arguments) == result for f, result, arguments in steps[3:])
+
+
+def ledger_of(*kinds):
+    """Return a ledger with one new increasing id for each of `kinds`, and these ids."""
+    ledger, ids = Ledger(IdTable(bool)), []
+    for origin, kind in enumerate(kinds):
+        ids.append(ledger.table.unknown(kind, origin, 0, is_increasing=True))
+        ledger = ledger.with_new(ids[-1])
+    return ledger, *ids
+
+
+def bounds(ledger):
+    return [each[1:] for each in ledger.ranges]
+
+
+def test_a_bound_of_one_id_moves_its_neighbours_of_the_same_kind():
+    ledger, _, middle, _, _ = ledger_of("a", "a", "a", "b")
+    assert bounds(ledger) == [(0, math.inf), (1, math.inf), (2, math.inf), (0, math.inf)]
+    narrowed = ledger.narrowed(middle, 5, 7)
+    assert bounds(narrowed) == [(0, 6), (5, 7), (6, math.inf), (0, math.inf)]
+    assert dict(narrowed.floors) == {"a": 7, "b": 1}
+    assert (ledger.narrowed(middle, high=0), bounds(ledger.narrowed(middle, high=1))[:2]) == (None, [(0, 0), (1, 1)])
+
+
+def test_a_value_that_an_id_does_not_have_narrows_its_range():
+    ledger, first, second = ledger_of("a", "b")
+    ledger = ledger.narrowed(first, 5, 7)
+    assert [bounds(ledger.without_value([first], value))[0] for value in (5, 6, 7)] == [(6, 7), (5, 7), (5, 6)]
+    assert ledger.narrowed(first, 5, 5).without_value([first, second], 5) is None
+
+
+def test_an_id_must_have_a_new_whole_number_in_its_range():
+    ledger, first = ledger_of("a")
+    ledger = replace(ledger.narrowed(first, 5, 9).without_value([first], 6), taken=ledger.table.bit("a", 7))
+    assert [value for value in [*range(4, 11), "x"] if ledger.objection(first, value) is None] == [5, 8, 9]
+    assert [value for value in range(4, 11) if ledger.with_values({first: value})] == [5, 8, 9]
+
+
+def test_values_are_refused_together_if_one_leaves_no_room():
+    ledger, first, second, other = ledger_of("a", "a", "b")
+    assert ledger.without_value([first], 0).with_values({second: 1, other: 1}) is None
+    assert ledger.with_values({first: 3, second: 4, other: 3}).known(3) == {"a": 3, "b": 3}
+
+
+def test_nothing_is_kept_about_a_forgotten_id():
+    ledger, first, second = ledger_of("a", "a")
+    kept = ledger.without_value([first, second], 5).only([second])
+    assert ([each.id for each in kept.ranges], kept.distinct, kept.unknown) == ([second], {(second, "5")}, {second})

@@ -15,8 +15,10 @@ from capsize.checker.checker import checked
 from capsize.checker.explain import explained
 from capsize.checker.linearizability import Linearizability, check_linearizable
 from capsize.checker.models import Inconsistent, Model
-from capsize.checker.models.model import SpecError
+from capsize.checker.models.model import SpecError, TooManyStates
+from capsize.checker.spec import model as spec_model
 from capsize.checker.spec.model import model_of
+from capsize.checker.spec.state import restore
 from capsize.cli import invoke
 from capsize.history import History
 from capsize.history.operation import freeze
@@ -308,3 +310,126 @@ def test_an_exception_makes_a_run_unknown():
     verdict = checked(Linearizability(model_of(Shop)()), history, Budget())
     assert verdict.valid == "unknown"
     assert verdict.axes[Axis.SAFETY].because[0].startswith("your class has an error: test_model.py:")
+
+
+def stepped(model, *steps):
+    state = model.init()
+    for op in sequence(*steps):
+        state = model.step(state, op)
+    return state
+
+
+@pytest.mark.parametrize(
+    ("step", "settled", "facts"),
+    [
+        (("pay", None), False, (True, False, False, True)),
+        (("pay", LOST), False, (True, False, False, True)),
+        (("total", 0), False, (True, True, True, True)),
+        (("total", LOST), False, (False, True, True, True)),
+        (("copy", 0), False, (False, True, True, False)),
+        (("copy", 0), True, (True, True, True, False)),
+        (("about", 0), True, (False, True, True, False)),
+        (("flush", 0), False, (False, True, False, False)),
+        (("watch", []), False, (False, True, True, False)),
+    ],
+)
+def test_the_model_says_what_an_operation_can_show(step, settled, facts):
+    model = model_of(type("Flushed", (Shop,), {"flush": command(lambda self: None)}))()
+    op = replace(sequence(step)[0], meta={"settled": settled})
+    assert (model.checks(op), model.observes(op), model.is_query(op), model.needs_leader(op)) == facts
+
+
+def test_other_engines_can_take_one_step_at_a_time(monkeypatch):
+    model = model_of(Shop)()
+    assert stepped(model, ("copy", 7), ("total", {"money": 0})) == model.init()
+    assert isinstance(stepped(model, ("total", {"money": 1})), Inconsistent)
+    steps = ("order", LOST), ("order", LOST), ("listing", [1, 2])
+    monkeypatch.setattr(spec_model, "MAX_STATES", 2)
+    assert len(stepped(model, *steps)) == 2
+    monkeypatch.setattr(spec_model, "MAX_STATES", 1)
+    with pytest.raises(TooManyStates):
+        stepped(model, *steps)
+
+
+def test_other_engines_cannot_run_timers():
+    def pay(self, amount):
+        self.odd, self.text = object(), "a"
+        self.after(1, self.cancel, 5)
+
+    model, step = model_of(type("Timed", (Shop,), {"pay": pay}))(), ("pay", None, {"amount": 1})
+    assert model.describe_state(stepped(model, step)) == 'money=0, odd=<object>, orders=[], text="a", timer cancel(5)'
+    with pytest.raises(TooManyStates):
+        stepped(model, step, step)
+
+
+@pytest.mark.parametrize(
+    ("f", "value", "arguments"),
+    [
+        ("order", None, {}),
+        ("pay", {"amount": 1}, {"amount": 1}),
+        ("pay", [["amount", 1]], {"amount": 1}),
+        *(("pay", value, {"amount": value}) for value in (1, ["ab"], [["a", 1, 2]], [[1, 2]], [["a", 1], 2])),
+    ],
+)
+def test_arguments_are_an_object_or_its_pairs_or_a_single_value(f, value, arguments):
+    model, (op,) = model_of(Shop)(), sequence((f, None))
+    assert model.request(replace(op, value=freeze(value))).arguments == arguments
+    with pytest.raises(SpecError, match="expected an object"):
+        model.request(replace(op, f="order", value=1))
+
+
+def test_an_operation_that_the_class_lacks_is_refused():
+    model = model_of(Shop)()
+    model.refuse_unknown(History.of(sequence(("order", 1), ("watch", []))))
+    with pytest.raises(Exception, match="steal"):
+        model.refuse_unknown(History.of(sequence(("steal", 1))))
+
+
+@pytest.mark.parametrize(
+    ("steps", "is_text"),
+    [
+        ([], True),
+        ([("order", {"id": 1.5}), ("order", {"id": "a"})], True),
+        ([("order", {"id": 1}), ("order", {"id": "a"})], False),
+        ([("cancel", "unknown", {"order": None}), ("cancel", "unknown", {"order": 1})], False),
+        ([("pay", None, {"amount": 1})], True),
+    ],
+)
+def test_the_first_id_in_the_history_gives_the_type_of_its_kind(steps, is_text):
+    model = model_of(Shop)()
+    model.note_id_types(sequence(*steps))
+    assert model.new_table().unknown("order", 0, 0, is_increasing=False).is_text is is_text
+
+
+@pytest.mark.parametrize(("count", "text"), [(3, "0 or 1 or 2"), (5, "0 or 1 or 2 or 2 more")])
+def test_only_a_few_expected_answers_are_listed(count, text):
+    model = model_of(type("Free", (Shop,), {"total": lambda self: self.choose(range(count))}))()
+    assert stepped(model, ("total", 9)).reason == f"expected {text}"
+
+
+@pytest.mark.parametrize(
+    ("takes_shortcuts", "options", "ignores_order", "skips"),
+    [
+        (True, {}, False, True),
+        (True, {"ignores_order": True, "any_argument_may_be_id": True}, True, False),
+        (False, {"ignores_order": True}, False, False),
+    ],
+)
+def test_a_machine_takes_only_the_shortcuts_that_the_model_allows(takes_shortcuts, options, ignores_order, skips):
+    model = model_of(type("Table", (Shop,), {"__init__": lambda self: vars(self).update(orders=[], money=0, t={})}))()
+    model.takes_shortcuts = takes_shortcuts
+    model.machine = model.new_machine(**options)
+    state, *_ = stepped(model, ("order", LOST), ("pay", None, {"amount": 1}))
+    assert (type(restore(Shop, state.snapshot).t) is not dict) is ignores_order
+    assert model.machine.has_skipped_an_argument is skips
+
+
+def test_the_clock_is_that_of_the_whole_run():
+    model = model_of(Shop)()
+    part, run = (History.of(sequence(*[("total", 0)] * count)) for count in (1, 2))
+    assert len(model.clock(part).answered) == 1
+    model.note_run(run)
+    clock = model.clock(part)
+    model.note_run(run)
+    assert (model.clock(part), len(clock.answered)) == (clock, 2)
+    assert (model.is_timed, model.needs_confirmation, model.unconfirmed().needs_confirmation) == (False, True, False)

@@ -1,6 +1,7 @@
 """What the rehearsal learns for the load, and the arguments that the load generates."""
 
 import itertools
+import types
 from random import Random
 
 import pytest
@@ -10,7 +11,7 @@ from capsize.checker.spec.arguments import Supply, as_generator
 from capsize.checker.spec.definition import Definition
 from capsize.checker.spec.paths import values_at
 from capsize.checker.spec.rehearsal import rehearse
-from capsize.spec import Spec, any_order, command, query, seen, unique
+from capsize.spec import ANY, Spec, any_order, command, query, seen, unique
 
 
 class Store(Spec):
@@ -143,3 +144,128 @@ def test_a_list_may_mix_values_and_generators():
 )
 def test_a_path_leads_to_numbers_and_texts(path, values):
     assert values_at({"a": [1, 2], "b": {"c": 3.5, "d": True}}, path) == values
+
+
+def rehearsed(base=Store, **members):
+    return rehearse(Definition.of(type("Changed", (base,), members)))
+
+
+class Tiny(Spec):
+    def __init__(self):
+        self.job = None
+
+    @command
+    def submit(self):
+        self.job = self.new_id("job")
+        return self.job
+
+    @query(job=seen("job"))
+    def read(self, job=None):
+        return self.job
+
+
+def test_a_key_that_may_be_a_number_waits_until_the_type_of_the_ids_is_known(rehearsal):
+    def files(answer, **options):
+        return [value for source, value in rehearsal.seen_in("listing", answer, **options) if source == "file"]
+
+    answer = {"by_name": {"-7": 1, "a": 2}, "names": ["8"]}
+    assert set(files(answer)) == set(files(answer, typed=["file"])) == {"-7", "a", "8"}
+    assert set(files(answer, typed=[])) == {"a", "8"}
+    only_keys = rehearsed(Tiny, submit=lambda self: {self.new_id("job"): 1})
+    assert list(only_keys.seen_in("submit", {"7": 1}, typed=[])) == [("job", "7")]
+
+
+def test_an_answer_is_read_only_at_the_places_of_its_own_operation(rehearsal):
+    assert list(rehearsal.ids_in("mark", ["a", 7])) == list(rehearsal.seen_in("mark", ["a", 7])) == []
+
+
+def test_fields_are_free_if_every_answer_has_any_there():
+    def read(self, job=None):
+        return {"age": ANY, "list": [self.job, ANY], "job": self.job or ANY, "keys": {self.job or "none": ANY}}
+
+    found = rehearsed(Tiny, read=read, other=query(lambda self: {"b": ANY}), whole=query(lambda self: ANY))
+    assert set(found.free_fields("read")) - {".keys.none"} == {".age", ".keys.*", ".list.*"}
+    assert (found.free_fields("other"), found.free_fields("whole")) == ([".b"], [])
+
+
+def test_an_id_that_is_a_number_or_part_of_a_text_is_found_later():
+    def submit(self):
+        self.job = self.new_id("job", increasing=True)
+        return f"job {self.job}"
+
+    found = rehearsed(Tiny, submit=submit, rank=query(lambda self: self.job is not None and self.job < 5))
+    assert (list(found.ids_in("read", 7)), list(found.ids_in("submit", "job 7"))) == ([("job", 7)], [])
+
+
+def test_a_class_gets_earlier_answers_as_arguments_but_no_refusals():
+    got = {"job": set(), "name": set(), "number": set()}
+
+    def use(self, job=None, name=None, number=None):
+        for kind, value in zip(got, (job, name, number), strict=True):
+            got[kind].add(value)
+
+    def submit(self):
+        self.job = None if self.job else self.new_id("job")
+        return {"job": self.job or "full", "name": "a", "number": 5}
+
+    sources = {"job": seen("job"), "name": seen("submit.name"), "number": seen("submit.number")}
+    spy = types.SimpleNamespace(use=use)
+    found = rehearsed(
+        Tiny, submit=submit, read=query(**sources)(lambda self, job, name, number: spy.use(self, job, name, number))
+    )
+    assert (got["name"], got["number"]) == ({"a"}, {5})
+    assert all(job.startswith("job-") for job in got["job"])
+    answer = {"job": "full", "name": "a", "number": 5}
+    assert set(found.seen_in("submit", answer)) == {("submit.name", "a"), ("submit.number", 5)}
+
+
+def test_operations_without_a_body_are_not_run_and_may_give_any_kind():
+    found = rehearsed(Tiny, other=query(lambda self: None), use=query(a=seen("other"))(lambda self, a: 1 // 0))
+    assert found.id_kinds(found._definition.methods["use"]) == {"a": ["job"]}
+    assert found.free_fields("other") == []
+    assert rehearsed(Tiny, submit=lambda self: None, read=query(a=seen("submit"))(lambda self, a: 0)).kinds == set()
+
+
+def test_timers_are_run_and_noted():
+    def submit(self):
+        self.after(2, self.end)
+
+    def end(self):
+        self.emit("end")
+
+    time = rehearsed(Tiny, submit=submit, end=end, read=query(lambda self: 0)).time
+    assert (list(time.delays), time.stoppers, time.has_events) == (["submit"], {"submit", "a timer"}, True)
+
+
+def test_an_event_is_no_lasting_effect():
+    found = rehearsed(Tiny, submit=lambda self: self.emit(1), read=query(lambda self: 0))
+    assert found.effects(found._definition.methods["submit"], {}) == (False, False)
+
+
+def test_a_state_that_grows_only_a_few_times_does_not_accumulate():
+    def grows(times):
+        def submit(self):
+            self.job = [0] * min(times, len(self.job or ()) + 1)
+
+        return rehearsed(Tiny, submit=submit, read=query(lambda self: 0)).accumulating
+
+    assert (grows(6), grows(99)) == (set(), {"submit"})
+
+
+@pytest.mark.parametrize(
+    ("members", "words"),
+    [
+        ({"submit": lambda self, ticks=itertools.count(): next(ticks)}, "two answers"),  # noqa: B008
+        ({"log": [], "submit": lambda self: self.log.append(1)}, "changes the class attribute log"),
+        ({"read": query(job=seen("other"))(lambda self, job: 0)}, "no answer has an id"),
+        ({"submit": lambda self: self.new_id("job") and 0}, "no answer has an id"),
+    ],
+)
+def test_the_rehearsal_finds_errors_of_the_class(members, words):
+    with pytest.raises(SpecError, match=words):
+        rehearsed(Tiny, **members)
+
+
+def test_ids_are_texts_unless_the_class_needs_numbers():
+    assert rehearsed(Tiny).has_text_ids
+    assert not rehearsed(Tiny, read=lambda self, job=None: f"{self.job or 0:d}").has_text_ids

@@ -54,7 +54,7 @@ class Samples:
         answer = "a"
         other = "b"
         answer = answer or len(other)
-        return answer
+        return answer  # noqa: RET504 (the variable is the case)
 
     def recursive(self, a):
         def inner():

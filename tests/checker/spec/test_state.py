@@ -2,6 +2,7 @@
 
 import copy
 import enum
+import itertools
 import json
 from collections import Counter, OrderedDict, defaultdict, deque, namedtuple
 from dataclasses import dataclass, field
@@ -9,7 +10,8 @@ from decimal import Decimal
 
 import pytest
 
-from capsize.checker.spec.state import OrderMatters, Saver, restore
+from capsize.checker.spec.ids import IdTable, Substitution
+from capsize.checker.spec.state import NODE_COST, OrderMatters, Saver, restore
 from capsize.spec import Spec
 
 
@@ -108,3 +110,92 @@ def test_objects_with_equal_attributes_stay_apart():
     thing = type("Thing", (), {})
     assert len(restore(Spec, snapshot(x={thing(), thing()})).x) == 2
     assert snapshot("x", x={thing(): 1, thing(): 1}) != snapshot("x", x={thing(): 1})
+
+
+class Packed:
+    def __init__(self, text):
+        self.text = text
+
+    def __getstate__(self):
+        return self.text
+
+    def __setstate__(self, state):
+        self.text = state.upper()
+
+
+def test_an_object_may_say_how_it_is_copied():
+    assert restore(Spec, snapshot(x=Packed("a"))).x.text == "A"
+    assert vars(restore(Spec, snapshot(x=Packed(None))).x) == {}
+
+
+def test_code_constants_and_members_of_enums_are_not_copied():
+    constant, instance = Job(), Spec()
+    instance.x = [constant, object(), len, dict.fromkeys, json, Job, snapshot, Level.NONE, True, 1.5]
+    restored = restore(Spec, Saver(constants={id(constant)}).save(instance)).x
+    assert all(one is other for one, other in zip(restored, instance.x, strict=True))
+
+
+@pytest.mark.parametrize("value", [[], set(), {}, Job()])
+@pytest.mark.parametrize("unordered", [(), ("x",)])
+def test_two_references_to_one_object_stay_so(value, unordered):
+    restored = restore(Spec, snapshot(unordered, x={"a": value, "b": (value,)}))
+    assert restored.x["a"] is restored.x["b"][0]
+    assert restored.x["a"] is not value
+
+
+def test_a_container_may_contain_itself():
+    items, things, table = [], set(), {}
+    items.append(items)
+    things.add(thing := type("Thing", (), {})())
+    thing.things, table["a"] = things, table
+    restored = restore(Spec, snapshot(items=items, things=things, table=table))
+    assert restored.items[0] is restored.items
+    assert next(iter(restored.things)).things is restored.things
+    assert restored.table["a"] is restored.table
+
+
+def test_the_order_counts_in_lists_and_tuples_but_not_in_sets():
+    assert snapshot(x=[(1,), (2,)]) != snapshot(x=[(2,), (1,)])
+    assert snapshot(x=(1, 2)) != snapshot(x=(2, 1))
+    for kind, items in itertools.product((set, frozenset), ([0, 8], [0.0, 8.0])):
+        assert snapshot(x=kind(items)) == snapshot(x=kind(items[::-1]))
+
+
+def test_a_value_of_a_table_is_restored_only_when_it_is_read():
+    def cost(table):
+        instance, saver = Spec(), Saver("x")
+        instance.x = table
+        saver.save(instance)
+        return saver.size
+
+    table = restore(Spec, snapshot("x", x={"a": [0] * 99, (1,): 0})).x
+    assert cost(table) < 99
+    assert dict(table.unordered_items()) == {"a": [0] * 99, (1,): 0}
+    assert cost(table) > 99
+
+
+def test_the_size_counts_leaves_and_containers():
+    instance, saver = Spec(), Saver()
+    instance.x = {"a": [1, 2, 3]}
+    saver.save(instance)
+    assert saver.size == 5 + 2 * NODE_COST
+
+
+def test_a_table_keeps_self_and_unknown_ids_within_reach():
+    table, instance = IdTable(bool), Spec()
+    job = table.unknown("job", 0, 0, is_increasing=False)
+    stand_in = job.stand_in(is_guarded=True)
+    instance.x = {"self": [instance], "in list": [stand_in], "plain": stand_in, "other": [[0] * 99], stand_in: 1}
+    for bindings in ({}, {job: "j"}):
+        saver = Saver("x", (), Substitution(table, bindings))
+        instance = restore(Spec, saver.save(instance))
+    assert saver.size < 99
+    assert dict(instance.x.unordered_items()) == {
+        "self": [instance], "in list": ["j"], "plain": "j", "other": [[0] * 99], "j": 1,
+    }  # fmt: skip
+
+
+@pytest.mark.parametrize("hold", [lambda self: Spec(), lambda self: lambda: self])
+def test_a_state_cannot_hold_another_instance_or_a_function_of_its_own(hold):
+    with pytest.raises(TypeError, match="the state"):
+        snapshot(x=hold(Spec()))

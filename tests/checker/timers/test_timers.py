@@ -265,7 +265,9 @@ class Ticker(Spec):
         return self.ticks
 
 
-@pytest.mark.parametrize(("ticks", "expected"), [(1, ["late-timer"]), (4, []), (5, ["early-timer"])])
+@pytest.mark.parametrize(
+    ("ticks", "expected"), [pytest.param(1, ["late-timer"], marks=pytest.mark.slow), (4, []), (5, ["early-timer"])]
+)
 def test_a_timer_may_start_the_next_one(ticks, expected):
     assert names(Story().call(0, "start").call(35, "read", result=ticks), Ticker) == expected
 
