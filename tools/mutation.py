@@ -71,7 +71,10 @@ RANDOM_TESTS = (
 MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")
 MIN_SCORE = 0.9
 BUDGET_S = 1.0
-"""The processor time for the tests of one mutant. If only a more expensive test notices it, it counts as missed."""
+"""The processor time that one mutant gets for the tests named after its file, and again for all others.
+
+If only a more expensive test notices the mutant, it counts as missed.
+"""
 STUCK_S = 300
 """A fork that waits for this long is ended. Its mutant counts as missed, because the machine may just be busy."""
 TEST_FAILED = 3
@@ -182,6 +185,11 @@ def _measure_baseline(tests: Sequence[pytest.Item], paths: Sequence[Path], pipe:
     pipe.send(Baseline(failed, by_line, cpu_s, list(sys.modules)))
 
 
+def _within_budget(numbers: Sequence[int], baseline: Baseline) -> list[int]:
+    totals_s = itertools.accumulate(baseline.cpu_s[number] for number in numbers)
+    return [number for number, total_s in zip(numbers, totals_s, strict=True) if total_s <= BUDGET_S]
+
+
 class MutationRun:
     """A plugin that replaces pytest's loop. Tests run only in forks, so no cache keeps a result of the sound code."""
 
@@ -217,14 +225,16 @@ class MutationRun:
         functions = {
             each.__code__.co_qualname: each for each in gc.get_referrers(vars(module)) if type(each) is FunctionType
         }
+        own = {number for number, test in enumerate(tests) if test.path.name == f"test_{path.name}"}
         caught: list[bool] = []
         catches: Counter[int] = Counter()
         for mutant in list_mutants(path):
             by_line = baseline.tests_by_line[path]
             covering = {int(test) for line in mutant.statement_lines for test in by_line.get(line, ())}
-            numbers = sorted(covering, key=lambda number: baseline.cpu_s[number] / (1 + 20 * catches[number]))
-            totals_s = list(itertools.accumulate(baseline.cpu_s[number] for number in numbers))
-            numbers = numbers[: max(1, sum(total_s <= BUDGET_S for total_s in totals_s))]
+            ranked = sorted(covering, key=lambda number: baseline.cpu_s[number] / (1 + 20 * catches[number]))
+            numbers = _within_budget([number for number in ranked if number in own], baseline)
+            numbers += _within_budget([number for number in ranked if number not in own], baseline)
+            numbers = sorted(numbers, key=ranked.index) or ranked[:1]
             limit_s = 2 + round(5 * sum(baseline.cpu_s[number] for number in numbers))
             function = functions[mutant.function_name]
             sound, function.__code__ = function.__code__, mutant.compile()
