@@ -1,7 +1,8 @@
 """Hashable snapshots of the mutable attributes of a `Spec`. Instances with equal snapshots behave alike.
 
-A snapshot is a tree. Its leaves are values that cannot change, and its nodes are `(type, content, is_flat)`. Pickles
-would not do: equal states get different pickles, so the search would not see that two orders lead to one state.
+A snapshot is a tree. Its leaves are values that cannot change, and its nodes are `(type, content, is_flat)`. Only
+a container can be flat: it then has nothing but leaves. Pickles would not do: equal states get different pickles, so
+the search would not see that two orders lead to one state.
 
 A dict remembers the order of its keys, so two insertions that commute still give two states. A snapshot can leave that
 order out of its comparisons for as long as the class never looks at it: see `Watched`.
@@ -148,14 +149,14 @@ class Saver:
             return None, value, repr(value)  # 0.0 equals -0.0
         if value is self._instance:
             self._self_references += 1
-            return _SELF, None, True
+            return _SELF, None, None
         if isinstance(value, bool | Enum):
             return None, value, kind
         if _is_code(value) or id(value) in self._constants:
-            return _Reference, _Reference(id(value), value), True
+            return _Reference, _Reference(id(value), value), None
         address = id(value)
         if address in self._visited:
-            return _AGAIN, self._shared.setdefault(address, len(self._shared)), True
+            return _AGAIN, self._shared.setdefault(address, len(self._shared)), None
         self._visited[address] = value
         if kind is dict or kind is Watched:
             node = self._dict(value, keeps_order=not is_table)
@@ -163,7 +164,7 @@ class Saver:
             node = self._collection(kind, value)
         else:
             node = self._object(value)
-        return (_SHARED, (self._shared[address], node), False) if address in self._shared else node
+        return (_SHARED, (self._shared[address], node), None) if address in self._shared else node
 
     def _items(self, items: Collection[Any]) -> Collection[Any]:
         """Return the snapshots of `items`; `items` itself if all are leaves."""
@@ -224,7 +225,7 @@ class Saver:
             parts = state if isinstance(state, tuple) else (state,)  # attributes, and perhaps slots
             state = tuple(each for part in parts if part for entry in part.items() for each in entry)
         flat_entries = tuple(each for entry in entries or () for each in entry)
-        return object, (make, self._save(arguments), self._save((state, tuple(items or ()), flat_entries))), False
+        return object, (make, self._save(arguments), self._save((state, tuple(items or ()), flat_entries))), None
 
 
 def _is_code(value: Any) -> bool:

@@ -161,3 +161,11 @@ def test_an_option_that_no_set_can_hold_has_no_likeness():
 def test_objects_deep_within_an_option_do_not_count(monkeypatch):
     monkeypatch.setattr(call, "MAX_DEPTH", 3)
     assert likeness(Node(Node(1))) == likeness(Node(Node(2)))
+
+
+def test_only_a_command_has_timers_and_events():
+    run(lambda self: self.emit(1))
+    with pytest.raises(SpecError, match="only a command"):
+        run(lambda self: self.emit(1), is_query=True)
+    with pytest.raises(TypeError, match="only a command"):
+        Call(None, Ledger(IdTable(bool)), (), {}, is_guarded=True).require_command("emit")

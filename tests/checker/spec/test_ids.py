@@ -9,7 +9,7 @@ import pytest
 from spec_steps import LOST, is_valid, is_valid_on_copies, states_after, verdict
 
 from capsize.checker.models.model import SpecError
-from capsize.checker.spec.ids import MARK, IdTable, Substitution, TextWithIds, unguarded
+from capsize.checker.spec.ids import MARK, IdTable, Substitution, TextWithIds, as_id, for_class, unguarded
 from capsize.checker.spec.model import model_of
 from capsize.spec import ANY, Spec, command, including, query, seen
 
@@ -310,3 +310,8 @@ def test_a_substitution_replaces_the_known_ids_and_collects_the_others():
         assert substitution.apply(value) is value
     assert substitution.unknown == [token, token]
     assert table.filled(f"{plain(text)}", {}) == plain(text)
+
+
+def test_a_fraction_is_no_id_and_only_a_guarded_zero_is_true():
+    assert (as_id(7.0), as_id(7.5)) == (7, None)
+    assert (bool(for_class(0, is_guarded=True)), bool(for_class(0, is_guarded=False))) == (True, False)

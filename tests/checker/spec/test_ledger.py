@@ -202,3 +202,10 @@ def test_nothing_is_kept_about_a_forgotten_id():
     ledger, first, second = ledger_of("a", "a")
     kept = ledger.without_value([first, second], 5).only([second])
     assert ([each.id for each in kept.ranges], kept.distinct, kept.unknown) == ([second], {(second, "5")}, {second})
+
+
+def test_an_id_that_need_not_increase_has_no_range():
+    ledger = Ledger(IdTable(bool))
+    job = ledger.table.unknown("job", 0, 0, is_increasing=False)
+    ledger = ledger.with_new(job).without_value([job], 5)
+    assert (ledger.ranges, ledger.floors) == ((), ())

@@ -222,3 +222,31 @@ class TestReplay:
             mismatch(Jobs, five, LOST_TOKEN, LOST_TOKEN, below(9, True, False, False), below(10, True, True, False))
             is None
         )
+
+
+def test_an_argument_is_only_an_id_of_its_own_kind():
+    def add(self):
+        self.jobs += [self.new_id("user"), self.new_id("job")]
+
+    machine = new(cls=type("Two", (Jobs,), {"add": add}))
+    found = jobs(machine, LOST_ADD, ("has", True, {"id_kinds": {"job": ["job"]}, "job": 5}))
+    assert [each.index(5) for each in found] == [1]
+
+
+def test_what_a_query_changes_is_discarded_also_if_it_shows_an_id():
+    cls = type("Counting", (Jobs,), {"show": lambda self: self.count_reads() and self.jobs})
+    assert walk(new(cls=cls), LOST_ADD, ("show", [5]), ("count_reads", 1))
+
+
+def test_a_first_state_that_cannot_be_copied_names_the_constructor():
+    with pytest.raises(SpecError, match=r"copying the state after Spoilt\(\)"):
+        new(cls=type("Spoilt", (Jobs,), {"__init__": lambda self: self.spoil()})).start()
+
+
+def test_the_work_of_a_step_is_that_of_its_calls_copies_and_comparisons():
+    machine = new()
+    ((_, state),) = walk(machine, LOST_ADD)
+    machine.cost = 0
+    machine.moves(state, request(machine, "has", {"job": ["job"]}, job=5), True)
+    call, copy, save = (machine_module.CALL_COST + times * state.size for times in (1, 3, 2))
+    assert machine.cost == 2 * call + copy + save + 2 * machine_module.COMPARISON_COST

@@ -269,3 +269,49 @@ def test_the_rehearsal_finds_errors_of_the_class(members, words):
 def test_ids_are_texts_unless_the_class_needs_numbers():
     assert rehearsed(Tiny).has_text_ids
     assert not rehearsed(Tiny, read=lambda self, job=None: f"{self.job or 0:d}").has_text_ids
+
+
+def test_a_kind_is_known_if_a_method_names_it_even_if_the_rehearsal_never_gets_there():
+    def submit(self):
+        return self.new_id("job") if self.job else 0
+
+    assert rehearsed(Tiny, submit=submit).kinds == set()
+
+
+def test_a_command_that_only_cancels_a_timer_is_noted():
+    members = {
+        "submit": lambda self: self.after(2, self.stop),
+        "stop": command(lambda self: self.cancel_timer(self.stop)),
+    }
+    members["stop"].__name__ = "stop"
+    assert "stop" in rehearsed(Tiny, **members, read=query(lambda self: 0)).time.stoppers
+
+
+def test_a_query_does_not_accumulate_and_a_command_does_from_a_certain_growth(monkeypatch):
+    def submit(self):
+        self.job = [0] * (len(self.job or ()) + 1)
+
+    monkeypatch.setattr("capsize.checker.spec.rehearsal.GROWTHS", 12)
+    assert rehearsed(Tiny, submit=submit, read=query(lambda self: 0)).accumulating == {"submit"}
+    monkeypatch.setattr("capsize.checker.spec.rehearsal.GROWTHS", 0)
+    assert rehearsed(Tiny, submit=submit, read=query(lambda self: 0)).accumulating == {"submit"}
+
+
+def test_a_field_that_is_free_only_later_is_not_free():
+    def submit(self):
+        self.job = (self.job or 0) + 1
+
+    assert (
+        rehearsed(Tiny, submit=submit, read=query(lambda self: {"a": ANY if (self.job or 0) > 20 else 0})).free_fields(
+            "read"
+        )
+        == []
+    )
+
+
+def test_an_id_within_a_text_has_its_value_in_later_arguments():
+    got = set()
+    spy = types.SimpleNamespace(add=got.add)
+    read = query(name=seen("submit"))(lambda self, name: spy.add(name))
+    rehearsed(Tiny, submit=lambda self: f"/{self.new_id('job')}", read=read)
+    assert {name[:5] for name in got} == {"/job-"}

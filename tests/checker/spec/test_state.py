@@ -199,3 +199,25 @@ def test_a_table_keeps_self_and_unknown_ids_within_reach():
 def test_a_state_cannot_hold_another_instance_or_a_function_of_its_own(hold):
     with pytest.raises(TypeError, match="the state"):
         snapshot(x=hold(Spec()))
+
+
+def test_aliases_within_a_set_are_restored_in_their_order():
+    kind, shared = type("Thing", (), {}), []
+    things = {kind() for _ in range(20)}
+    for number, thing in enumerate(things):
+        thing.number, thing.shared = number, shared
+    assert len({id(thing.shared) for thing in restore(Spec, snapshot(x=things)).x}) == 1
+
+
+def test_a_stand_in_is_replaced_in_an_object_that_does_not_show_it():
+    table, instance = IdTable(bool), Spec()
+    job = table.unknown("job", 0, 0, is_increasing=False)
+    instance.x = [Packed(job.stand_in(is_guarded=True))]
+    assert restore(Spec, Saver((), (), Substitution(table, {job: "j"})).save(instance)).x[0].text == "J"
+
+
+def test_an_object_may_have_attributes_and_slots():
+    value = type("Both", (), {"__slots__": ("a", "__dict__")})()
+    value.a, value.b = 1, 2
+    restored = restore(Spec, snapshot(x=value)).x
+    assert (restored.a, restored.b) == (1, 2)

@@ -30,10 +30,11 @@ def pending(owner):
 
 
 def test_a_timer_replaces_the_one_with_the_same_method_and_arguments():
-    owner = with_timers("a", "b")
+    owner = with_timers("a", "b", "c")
     start_timer(owner, owner.ring, ("a",), Delay(2, 0, is_monotonic=True))
+    start_timer(owner, owner.ring, ("c",), SOON)
     start_timer(owner, owner.other, ("b",), SOON)
-    assert pending(owner) == [("a", None), ("b", 1), ("b", None)]
+    assert pending(owner) == [("a", None), ("b", 1), ("c", None), ("b", None)]
     assert timers_of(owner)[0].delay == (2, 0, True)
 
 

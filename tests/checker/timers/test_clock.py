@@ -158,3 +158,11 @@ def test_a_leader_line_of_another_shape_is_ignored(fields):
 )
 def test_after_a_skip_or_a_slow_request_the_server_may_be_late_again(story, served_s, at_s):
     assert latest(story, *served_s) == at_s
+
+
+def test_a_watch_hides_no_later_request():
+    assert latest(calm().call(0, "watch").call(1, "write", outcome="fail"), 2) == 14
+
+
+def test_a_disturbance_that_began_within_another_one_lasts_with_it():
+    assert latest(calm().call(11, "write", end_s=13).call(12, "write", end_s=14)) == 16

@@ -6,6 +6,8 @@ from timed_histories import Story
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models.model import SpecError
 from capsize.checker.spec.model import model_of
+from capsize.checker.timers.clock import Deadlines, RunClock
+from capsize.checker.timers.events import EventLog
 from capsize.spec import ANY, Spec, command, query
 
 
@@ -136,3 +138,33 @@ class TestSilence:
 def test_an_answer_of_another_shape_accuses_no_server(result):
     with pytest.raises(SpecError, match=r"expected \[\[revision, event\]"):
         check(posted().watch(3, 1, result))
+
+
+def log_of(story):
+    return EventLog(story.history())
+
+
+def test_the_first_answer_with_an_event_counts_and_a_failed_watch_has_none():
+    story = Story().watch(1, 1, [[1, "a"]], end_s=9).watch(2, 1, [[1, "a"]], process=2).watch(3, 2, None, process=2)
+    log = log_of(story.watch(4, 2, [[2, "b"]], process=3, outcome="fail"))
+    assert (log.events, [watch.process for watch in log.receivers]) == (["a"], [2])
+
+
+@pytest.mark.parametrize(("start", "result"), [(1, [[1]]), (1, [5]), (1, [{"a": 1, "b": 2}]), ("1", [])])
+def test_a_watch_needs_a_first_revision_and_pairs(start, result):
+    with pytest.raises(SpecError, match="expected"):
+        log_of(Story().watch(1, start, result))
+
+
+def silences(story):
+    history = story.history()
+    return EventLog(history).silences(Deadlines(RunClock(history, ["watch"]), []), 30)
+
+
+def test_failed_watches_are_no_silence():
+    assert silences(polled(Story().watch(0, 1, [[5, A]]), [1, 40], outcome="fail")) == {}
+
+
+def test_after_a_shifted_wall_clock_a_silence_still_counts():
+    story = polled(posted().watch(1.5, 1, [[5, A]]).fault(-9, -8, "clock-jump"), [3, 40])
+    assert names(story) == ["silent-watch"]

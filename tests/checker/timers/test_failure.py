@@ -5,6 +5,7 @@ from timed_histories import Story
 
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.spec.model import model_of
+from capsize.checker.timers.failure import _rounded
 from capsize.spec import Spec, command, query
 
 
@@ -174,3 +175,44 @@ class Lease(Spec):
 def test_a_timer_is_named_after_the_id_among_its_arguments(shown, subject):
     story = Story().call(1, "grant").call(3, "show", result=[])
     assert subject in anomaly_of(story.call(2, "show", result=[7]) if shown else story, Lease).because[0]
+
+
+def test_a_class_need_not_cope_with_an_early_timer():
+    def burn(self, name):
+        assert name != "z"
+
+    story = look(Story().call(1, "bake", {"name": "z"}), 13, "cold", "z")
+    assert anomaly_of(story, type("Strict", (Oven,), {"burn": burn})).name == "late-timer"
+
+
+def three_dishes():
+    return Story().call(0, "bake", {"name": "x"}).call(1, "bake", {"name": "a"}).call(2, "bake", {"name": "b"})
+
+
+def test_a_timer_of_a_chain_is_traced_to_its_own_command():
+    story = three_dishes().call(5, "bake", {"name": "x"})
+    assert facts(look(look(story, 11, "hot"), 12, "burnt")) == ("early-timer", [1, 12], 11)
+
+
+def test_a_wrong_event_of_one_of_three_timers_names_that_one():
+    right = [f"{word} {name}" for name in "xab" for word in ("in", "on")]
+    story = three_dishes().call(5, "bake", {"name": "x"}).watch(11.5, 1, events(*right, "in x", "on x", "warm a"))
+    assert facts(story) == ("wrong-event", [1, 11.5], None)
+
+
+def test_a_late_timer_is_found_after_timers_and_watches():
+    story = baked().watch(2, 1, events("in a")).call(3, "bake", {"name": "b"})
+    story = look(look(look(story, 11.5, "hot"), 14, "cold", "b"), 15, "cold", "b")
+    assert facts(look(story, 16, "cold", "b")) == ("late-timer", [3, 15], 12)
+
+
+def test_a_late_timer_of_a_chain_is_not_shown_by_a_watch_or_a_timer():
+    story = look(baked().call(4, "bake", {"name": "b"}).watch(13, 1, events("in a")), 14.5, "hot", "b")
+    assert facts(look(story, 14.75, "cold")) == ("late-timer", [1, 14.75], 13.75)
+
+
+@pytest.mark.parametrize(
+    ("elapsed_s", "limit_s", "text"), [(1.234, 2, "1.3"), (1.962, 2, "1.97"), (4.56, 4, "4.5"), (4.0001, 4, "4.000")]
+)
+def test_a_duration_is_rounded_towards_the_limit_but_not_onto_it(elapsed_s, limit_s, text):
+    assert _rounded(elapsed_s, limit_s) == text

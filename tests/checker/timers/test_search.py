@@ -4,11 +4,13 @@ import pytest
 from timed_histories import Story
 
 from capsize.checker.budget import Budget
+from capsize.checker.linearizability.best_first import BYTES_PER_CONFIGURATION
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.spec.model import model_of
 from capsize.checker.spec.timers import RUN_TIMER
 from capsize.checker.timers.evidence import figures_of, lack_of_timers
-from capsize.checker.timers.search import TimedSearch
+from capsize.checker.timers.search import IN_TURN_PENALTY, TIMER_PENALTY, TimedSearch, TimedState, Window
+from capsize.history.operation import thaw
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.spec import Spec, command, query
 
@@ -157,3 +159,118 @@ def test_only_a_valid_check_lacks_timers():
     lack = lack_of_timers(Verdict("check", {Axis.SAFETY: Finding(True)}, figures=figures))
     assert "none of 2 timers" in lack.axes[Axis.COVERAGE].because[0]
     assert lack_of_timers(Verdict("check", {Axis.SAFETY: Finding(False)}, figures=figures)) is None
+
+
+def test_a_deadline_counts_from_the_answer_even_if_the_effect_showed_earlier():
+    assert is_legal(light(Story(), 0, end_s=0.4).call(0.1, "look", result="a").call(11.3, "look", result="a"))
+
+
+def test_a_failed_request_does_not_show_that_the_object_is_served():
+    assert is_legal(lit("a").fault(1, 2).call(3, "look", outcome="fail").call(20, "look", result="a"))
+
+
+def test_each_of_three_timers_has_its_own_window_and_position():
+    story = light(light(lit("a"), 1, "b"), 5, "c").call(5.5, "light", {"name": "a"}).call(12.5, "look", result="ac")
+    search, legal = searched(story.call(13, "ring").watch(14, 1, [[1, "ring"]]))
+    assert legal
+    assert [thaw(step.value) for step in search.steps_taken() if not isinstance(step, int)] == [{"position": 1}]
+    assert [turn.move is None for turn in search.turns()] == [False] * 7 + [True]
+
+
+def test_a_watch_may_be_the_first_step():
+    search, _ = searched(Story().call(0, "ring", is_lost=True).watch(1, 1, [[1, "ring"]]))
+    assert [turn.move is None for turn in search.turns()] == [False, True]
+
+
+class Chain(Lamps):
+    def dim(self, name):
+        self.lit.remove(name)
+        if name == "b":
+            self.light("c")
+
+
+def test_a_timer_that_a_timer_starts_counts_from_that_one():
+    def story(at_s):
+        story = light(light(lit("a"), 1, "b"), 9, "a")
+        return story.call(at_s, "is_lit", {"name": "c"}, True).call(at_s + 1, "is_lit", {"name": "c"}, False)
+
+    assert (is_legal(story(20), Chain), is_legal(story(19.5), Chain)) == (True, False)
+
+
+class Coin(Lamps):
+    @command
+    def toss(self):
+        self.lit.add(self.choose("ab"))
+
+
+def test_the_turns_follow_the_choice_that_the_order_made():
+    search, _ = searched(Story().call(0, "toss").call(1, "look", result="b"), Coin)
+    assert all(turn.move.state == turn.after.state for turn in search.turns())
+
+
+def test_all_work_and_memory_of_the_search_is_counted():
+    search, _ = searched(lit("a").call(1, "look", result="a"))
+    assert search.bytes - search.transitions.bytes >= 4 * BYTES_PER_CONFIGURATION
+    steps = search.transitions.steps
+    assert not search._is_new(search.furthest)
+    assert search.transitions.steps == steps + 1
+
+
+class Fragile(Lamps):
+    @command
+    def check(self):
+        return 1 // ("z" not in self.lit)
+
+
+@pytest.mark.parametrize(
+    ("story", "cls", "seen"),
+    [
+        (light(Story(), 0, "z").call(12, "check", result=1), Fragile, 0),
+        (light(light(lit("c"), 2, "a"), 4, "b").call(16, "is_lit", {"name": "b"}, False), Lamps, 1),
+        (light(light(light(lit("a"), 2, "b"), 4, "c"), 9, "a").call(16, "is_lit", {"name": "c"}, False), Lamps, 1),
+        (light(lit("b"), 12, "x").call(30, "is_lit", {"name": "c"}, False), Chain, 1),
+    ],
+)
+def test_only_the_timers_count_without_which_an_answer_is_impossible(story, cls, seen):
+    assert figures_of(searched(story, cls)[0]).seen == seen
+
+
+@pytest.mark.parametrize(
+    ("used", "window", "is_new", "replaces"),
+    [
+        (0b01, Window(10, 20), False, False),
+        (0b11, Window(11, 19), False, False),
+        (0b00, Window(10, 20), True, True),
+        (0b10, Window(10, 20), True, False),
+        (0b01, Window(9, 20), True, True),
+        (0b01, Window(10, 21), True, True),
+        (0b01, Window(11, 21), True, False),
+        (0b01, Window(9, 19), True, False),
+    ],
+)
+def test_a_configuration_is_dropped_only_for_one_that_allows_all_that_it_does(used, window, is_new, replaces):
+    search, _ = searched(Story())
+
+    def configuration(used, window):
+        return search.start._replace(used=used, state=search._number(TimedState(1, 0, (window,))))
+
+    first, second = configuration(0b01, Window(10, 20)), configuration(used, window)
+    assert search._is_new(first)
+    assert (search._is_new(second), search._is_current(first)) == (is_new, not replaces)
+
+
+@pytest.mark.parametrize(
+    ("events", "cls", "penalty"),
+    [
+        ([], Lamps, TIMER_PENALTY),
+        ([], Loud, TIMER_PENALTY),
+        ([[1, "b"]], Loud, IN_TURN_PENALTY),
+    ],
+)
+def test_a_timer_out_of_turn_sets_an_order_back_unless_a_watcher_got_its_event(events, cls, penalty):
+    story = light(lit("a"), 0.1, "b").call(10.5, "look", result="a").watch(10.6, 1, events)
+    assert searched(story, cls)[0].furthest.penalty == penalty
+
+
+def test_a_timer_in_turn_sets_an_order_back_only_a_little():
+    assert searched(lit("a").call(10.5, "look", result=""))[0].furthest.penalty == IN_TURN_PENALTY
