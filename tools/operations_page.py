@@ -18,11 +18,11 @@ THREADS, REQUESTS = 3, 300
 INTRODUCTION = """\
 # The operations of each workload
 
-A [client](client-protocol.md) gets these requests. To offer a workload, answer its operations and name it:
-`client.workloads = ["kafka"]` in a TOML file, or `workloads` in a class. With `read` and `cas`, capsize builds `set`,
+A [client](client-protocol.md) gets these requests. To offer a workload, answer its operations and list it:
+`client.workloads = ["kafka"]` in a TOML file, or `workloads` in a class. From `read` and `cas`, capsize builds `set`,
 `queue` and `lock` itself. To see whether the cluster serves, capsize also writes to string keys such as
 `"capsize-ready"`, unless `lacks` has `write`. Your own workload can
-[choose another change](../explanation/verdicts.md#what-probes-send). `large` pads its values to long texts.
+[choose another probe](../explanation/verdicts.md#what-probes-send). `large` pads its values to long texts.
 
 | workload | `f` | a `key` | a `value` | the client |
 |---|---|---|---|---|
@@ -35,7 +35,7 @@ ANSWERS = {
     "write": "stores the value",
     "put": "stores the value",
     "delete": "removes the key",
-    "cas": "stores the second value if the key has the first; returns whether it did",
+    "cas": "stores the second value if the key holds the first value; returns whether it swapped",
     "append": "appends the text",
     "incr": "adds the number; returns the sum",
     "add": "adds the value",
@@ -49,9 +49,9 @@ ANSWERS = {
     "echo": "returns the value",
     "generate": "returns an id that no other request gets",
     "send": "appends the message to the key's log; returns its offset",
-    "poll": "returns `[[offset, message], …]` from its position on, that position as `meta.from`, and moves past them",
-    "commit": "stores its position for all clients",
-    "assign": "goes to the stored position",
+    "poll": "returns `[[offset, message], …]` from its position (`meta.from`) on, then advances its position",
+    "commit": "commits its position for all clients",
+    "assign": "moves to the committed position",
     "kafka read": "returns the whole log as `poll` does, with `meta.from` 0",
     "set read": ELEMENTS,
     "g-set read": ELEMENTS,
