@@ -74,7 +74,7 @@ class DefiniteError(Exception):
 
 
 class NotLeader(DefiniteError):
-    """Raise this in a client if the node refused the operation because it does not lead, and so owes no service.
+    """Raise this in a client if the node refused the operation because it is not the leader.
 
     A node that should forward the operation, but knows or reaches no leader, raises a plain DefiniteError.
     """

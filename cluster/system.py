@@ -85,7 +85,7 @@ class Library:
 
 @dataclass(frozen=True, slots=True)
 class RareState:
-    """A state that many runs never reach, how a run shows that it did, and what reaches it."""
+    """A state that many runs never reach, with a pattern that detects it and settings that cause it."""
 
     seen: str
     """A regular expression: it matches in a node's log or trace, or in the history, if the run reached the state."""

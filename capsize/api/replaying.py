@@ -40,7 +40,7 @@ class ReplayedFinding(Result):
     anomaly: str | None
     """The anomaly of the run that failed; None if no run failed."""
     reproduced: bool
-    """Whether that is the bug of the finding, and not a different one."""
+    """Whether `anomaly` is the finding's own bug."""
     clean_runs: int
     """The runs that count toward the fix."""
     needed_runs: int | None

@@ -124,12 +124,12 @@ class Diagnosis:
 
 @dataclass(frozen=True, slots=True)
 class Anomaly:
-    """One contradiction, with the operations or node events that prove it, and its explanation in sentences.
+    """One contradiction, with its explanation and the operations or node events that prove it.
 
     `name` is a term of the field: lost-write, stale-read, dirty-read, not-linearizable, split-brain …
     `operations` is a witness: these operations alone are impossible. `events` come from the nodes' traces.
-    `details` has the reasons as JSON values, for the report. `known_bug` is the known bug that it matches.
-    `facts` is None in verdicts of earlier releases, and if the checker has only `operations` and `details` to give.
+    `details` has the reasons as JSON values, for the report. `known_bug` is the matching known bug.
+    `facts` is None if the checker gives only `operations` and `details`, or if an earlier release wrote the verdict.
     """
 
     name: str
@@ -149,9 +149,9 @@ class Verdict:
     `axes` has only the axes that the checker checks. `figures` are JSON values: operations checked, the engine of each
     key, steps, bytes, latency …
 
-    Checkers leave `cause` and `diagnosis` empty, and `merge` drops them. `capsize.diagnosis` fills them in the final
-    verdict: `cause` is the root cause in one sentence, `diagnosis` is what the recording adds to it. `diagnosis`
-    is None if the verdict was not diagnosed, as in earlier releases.
+    Checkers leave `cause` and `diagnosis` empty, and `merge` drops them. `capsize.diagnosis` sets both in the final
+    verdict. `cause` is the root cause in one sentence. `diagnosis` has further clues from the recording, or is None
+    if the verdict was not diagnosed.
     """
 
     checker: str

@@ -268,7 +268,7 @@ class Again:
 class Session(Invariant):
     """I20: a request changes the state at most once, even if the log holds it several times.
 
-    Its client and its number identify a request."""
+    The client and the sequence number identify a request."""
 
     id = "I20"
     name = "request-applied-twice"

@@ -68,9 +68,9 @@ class LeaderCompleteness(Invariant):
 
 
 class CommitRule(Invariant):
-    """I7: a leader advances its commit index only to an entry of its own term; that commits the older ones, too.
+    """I7: a leader advances its commit index only to an entry of its own term; older entries commit with it.
 
-    There is one exception. If a leader's disk is slower than the majority's, it may report an older entry first.
+    As an exception, a leader whose disk is slower than the majority's may first report an older entry as committed.
     """
 
     id = "I7"

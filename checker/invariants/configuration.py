@@ -20,13 +20,13 @@ class Used(NamedTuple):
 
 
 class Configurations(Invariant):
-    """I18: the rules for configurations and their changes.
+    """I18: configurations must follow these rules.
 
-    - A node uses the newest configuration in its log, and returns to the previous one if that entry is truncated. Or it
-      uses the newest one that it has applied, as etcd does.
+    - A node uses the newest configuration in its log. If that entry is truncated, the node returns to the previous
+      configuration. Alternatively, a node uses the newest applied configuration, as etcd does.
     - All nodes read the same voters from the same entry.
-    - A leader appends a configuration only after the previous one is committed. It uses an uncommitted one only after
-      an entry of its own term is committed.
+    - A leader appends a configuration only after the previous one is committed. The leader uses an uncommitted
+      configuration only after an entry of its own term is committed.
     - Consecutive configurations differ by at most one voter, so that their majorities overlap.
     """
 

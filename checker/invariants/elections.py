@@ -57,8 +57,7 @@ class ElectionSafety(Invariant):
 class VoteOnce(Invariant):
     """I2: a server votes for at most one candidate per term, itself included, also across restarts.
 
-    Leave this out for a system that by design lets a candidate vote again after it stepped down within the term,
-    as CCF does.
+    Some systems, such as CCF, let a candidate step down and vote again in the same term. Skip this invariant for them.
     """
 
     id = "I2"
@@ -177,7 +176,7 @@ class LogTerms(Invariant):
 class ElectedByMajority(Invariant):
     """I21: a new leader has votes of its own term from a majority, with each voter counted once.
 
-    This finds more bugs than I1, because a miscounted election only rarely gives a term two leaders.
+    This invariant finds more bugs than I1, because a miscounted election rarely produces two leaders.
     """
 
     id = "I21"
@@ -249,8 +248,8 @@ class ElectedByMajority(Invariant):
 class VoteNotRefused(Invariant):
     """I22: a follower that has not voted in a term does not refuse a candidate whose log is up to date.
 
-    A server may ignore such a request while it hears from a leader (thesis §4.2.3). If it refuses in the candidate's
-    own term, it breaks Figure 2, and some clusters can then elect no leader.
+    A server may ignore such a request while it hears from a leader (thesis §4.2.3). A refusal in the candidate's
+    own term breaks Figure 2, and some clusters can then elect no leader.
     """
 
     id = "I22"

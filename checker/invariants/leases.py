@@ -16,10 +16,10 @@ DRIFT = 0.1
 class LeaseKept(Invariant):
     """I25: after a server hears from a leader, it votes for no other candidate for the shortest election timeout.
 
-    This also holds across a restart. The leader's lease lasts for the same time. It counts from the start of a
-    heartbeat round that a majority answered.
+    This rule also holds across a restart. The leader's lease lasts for the same timeout. The lease begins at the
+    start of a heartbeat round that a majority answered.
 
-    A candidate to which the leader transfers its leadership is exempt. It may claim this only if a leader of the
+    The rule does not apply in a leadership transfer. A candidate may claim a transfer only if a leader of the
     previous term asked it to campaign. Each node is checked by its own clock.
     """
 

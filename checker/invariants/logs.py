@@ -90,8 +90,8 @@ def _kind_of_append(source: TraceEvent, event: TraceEvent, entry: Entry) -> str:
 class LogMatching(Invariant):
     """I4: two logs with the same index and term at some entry are identical up to and including that entry.
 
-    This must hold over the whole run. capsize compares the hashes of the payloads, which reveals a leader that lost
-    entries and reuses their index and term.
+    This must hold over the whole run. capsize compares the hashes of the payloads, so it notices if a leader reuses
+    the index and term of a lost entry.
     """
 
     id = "I4"
@@ -153,8 +153,8 @@ class LogMatching(Invariant):
 class TruncateOnConflict(Invariant):
     """I15: a node truncates its log only where a leader's entry conflicts, and never below its commit index.
 
-    A node must never remove an entry that was committed in that leader's term or earlier. It may remove an entry that
-    was committed in a later term, if it is outside the majority that committed it. A late message can cause that.
+    A node must never remove an entry that was committed in that leader's term or earlier. A late message may make a
+    node remove an entry that was committed in a later term. That node must be outside the committing majority.
     """
 
     id = "I15"

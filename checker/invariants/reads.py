@@ -11,14 +11,15 @@ from capsize.trace.replica import Replica, TracedCluster
 
 
 class ReadIndex(Invariant):
-    """I19: the steps of a ReadIndex read.
+    """I19: a ReadIndex read must follow these steps.
 
     - The leader sets the read's index to its commit index, after it has committed an entry of its own term.
-    - A majority confirms the leader in a round of acknowledgements that began later in the same term.
-    - The read waits until that index is applied, also on another node that serves it.
-    - A node acknowledges a round only after it has received it.
+    - A majority confirms the leader in a round of acknowledgements. The round begins after the index was set, in
+      the same term.
+    - The node that serves the read waits until it has applied the read's index.
+    - A node acknowledges a round only after receiving that round.
 
-    This invariant needs no clock. Whether the answer was fresh in real time is checked by linearizability.
+    This invariant needs no clock. The linearizability checker finds answers that were stale in real time.
     """
 
     id = "I19"

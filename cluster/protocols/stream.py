@@ -20,7 +20,7 @@ POLL_S = 0.05
 
 
 class Stream:
-    """Connects at once. After each `send`, the answer must arrive within `timeout_s`."""
+    """A TCP connection that opens at once. After each `send`, the answer must arrive within `timeout_s`."""
 
     def __init__(self, address: tuple[str, int], timeout_s: float) -> None:
         self.timeout_s = timeout_s

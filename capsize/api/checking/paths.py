@@ -105,7 +105,7 @@ def check(
 ) -> Check:
     """Check history files, folders of them, or stored runs, like `capsize check`.
 
-    Unlike the command, it raises an error at the first file that it cannot read.
+    Unlike the command, this function raises an error at the first unreadable file.
     """
     from capsize.api.checking.path_result import analyze_path, misspelled_options
     from capsize.history.formats.folders import histories_in
