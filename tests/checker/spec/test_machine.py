@@ -250,3 +250,36 @@ def test_the_work_of_a_step_is_that_of_its_calls_copies_and_comparisons():
     machine.moves(state, request(machine, "has", {"job": ["job"]}, job=5), True)
     call, copy, save = (machine_module.CALL_COST + times * state.size for times in (1, 3, 2))
     assert machine.cost == 2 * call + copy + save + 2 * machine_module.COMPARISON_COST
+
+
+def test_the_ordinary_instance_of_one_state_is_not_used_for_another():
+    machine = new(OrdinaryMachine)
+    states = [state for _, state in walk(machine, ("pick", None, {"count": 3}))]
+    assert [len(machine.moves(state, request(machine, "count_reads"), 1)) for state in states] == [1, 0, 0]
+
+
+def test_an_ordinary_instance_forgets_a_query_that_only_narrows_an_id():
+    cls = type("Counting", (Jobs,), {"below": lambda self, limit=0: self.count_reads() and self.jobs[0] < limit})
+    assert walk(new(OrdinaryMachine, cls), LOST_TOKEN, ("below", True, {"limit": 5}), ("count_reads", 1))
+
+
+def test_only_new_values_of_the_right_type_are_tried_as_ids(monkeypatch):
+    monkeypatch.setattr(ordinary, "MAX_GUESSES", 1)
+    cls = type("Labelled", (Jobs,), {"ordered": lambda self: [f"{len(self.jobs)} jobs", self.jobs[0], min(self.jobs)]})
+    assert jobs(new(OrdinaryMachine, cls), ("add", 7), LOST_ADD, ("ordered", ["2 jobs", 7, 5])) == [[7, 5]]
+
+
+def test_a_replay_compares_an_unknown_id_with_the_value_of_an_earlier_one():
+    five = "add", 5, {"increasing": True}
+    ((way, _),) = walk(new(), five, LOST_TOKEN, LOST_TOKEN)
+    replay = Replay(Definition.of(Jobs), SharedState(Jobs), way, {way[2].new_ids[0]: 20}, is_guarded=False)
+    replay.instance()
+    assert [replay.positions[step.new_ids[0]] for step in way[2:]] == [20, 21]
+
+
+def test_going_back_costs_all_calls_since_the_start():
+    machine = new(OrdinaryMachine)
+    ((steps, _),) = walk(machine, *[("clear", None)] * 9)
+    machine.cost = 0
+    machine.state_after(steps)
+    assert machine.cost > 3 * 10 * machine_module.CALL_COST
