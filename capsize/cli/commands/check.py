@@ -34,13 +34,13 @@ from capsize.history.formats import FORMATS
     default="",
     show_default=False,
     help="Check files by a workload (`capsize list workloads`), or your own workload or checker (module:name), instead "
-    "of a model. For runs, it runs in addition.",
+    "of a model. Stored runs also keep their own checks.",
 )
 @click.option(
     "--format",
     default="",
     show_default=False,
-    help=f"One of {', '.join(FORMATS)}; by default recognised. With --read, `lines` gives it lines of text.",
+    help=f"One of {', '.join(FORMATS)}; by default recognised. With --read, `lines` gives your function text lines.",
 )
 @click.option(
     "--field",
@@ -65,13 +65,13 @@ from capsize.history.formats import FORMATS
     metavar="FILE.py:FUNCTION",
     help="Convert each record of a log with your function; `capsize init --reader LOG` writes one.",
 )
-@click.option("--join", is_flag=True, help="Check all files as one history: each has some clients of one run.")
+@click.option("--join", is_flag=True, help="Check all files as one history: they come from clients of the same run.")
 @click.option(
     "--time-limit",
     default="",
     show_default=False,
     metavar="DURATION",
-    help="Search each history for at most this long (30s, 5m), then answer UNKNOWN with what is known.",
+    help="Search each history for at most this long (30s, 5m), then answer UNKNOWN with partial results.",
 )
 @click.option(
     "--budget",

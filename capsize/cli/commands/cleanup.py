@@ -27,9 +27,9 @@ COULD_NOT = 255
 def cleanup(label: Sequence[str], force: bool, as_json: bool, **hosts: Any) -> int:
     """Remove leftovers of crashed runs.
 
-    Removes the containers, networks, disks, mounts and processes of runs whose capsize process is dead. Lists runs that
-    still go on, or may do so in another container or on another machine, and leaves them alone. Also removes the images
-    that capsize built or copied for you, and those of its other versions. Touches nothing else.
+    Removes the containers, networks, disks, mounts and processes of runs whose capsize process is dead. Lists, but
+    keeps, runs that may still be active, for example on another machine. Also removes the images that capsize built or
+    copied for you, and the images of other capsize versions. Touches nothing else.
 
     With --nodes-file, also cleans up those hosts.
     """

@@ -97,8 +97,8 @@ def hunt(
 ) -> int:
     """Search for bugs for minutes or hours, and write them up.
 
-    Each run gets random faults, workload, sizes and settings. Any of these that you set with an option stays the same.
-    When a run fails, the hunt reproduces the failure, shrinks it, and writes an issue.
+    Each run gets random faults, workload, sizes and settings. Values that you set with an option stay fixed. When a run
+    fails, the hunt reproduces the failure, shrinks it, and writes an issue.
 
     The same command continues an unfinished hunt.
     """

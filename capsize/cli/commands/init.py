@@ -61,20 +61,20 @@ def init(
 ) -> int:
     """Write the files that you need to test the system in this folder.
 
-    FOLDER (capsize-tests) gets a description of the system, a client and a pytest test; .github/workflows gets a
-    workflow. Then fill in the places marked (1) and (2). Files that you changed are never replaced. The client speaks
+    FOLDER (default: capsize-tests) gets a description of the system, a client and a pytest test; .github/workflows gets
+    a workflow. Then fill in the places marked (1) and (2). Files that you changed are never replaced. The client speaks
     HTTP, or gRPC if the project has a .proto service (docs/how-to/test-a-grpc-server.md).
 
-    The server is a program of the project's build, a Dockerfile or a compose file (docs/how-to/test-an-image.md). Of
-    several candidates, you choose one at the prompt, or with --server.
+    The server is a program of the project's build, a Dockerfile or a compose file (docs/how-to/test-an-image.md). If
+    there are several candidates, choose one at the prompt, or with --server.
 
-    With --spec, the server needs no keys to read and write. FOLDER also gets a class, in which you describe its
+    Use --spec if the server is not a key-value store. FOLDER then also gets a class, in which you describe its
     operations (docs/how-to/test-a-state-machine.md).
 
-    With --core, FOLDER (capsize-core) gets a program that `capsize simulate --core` can run at once. Put your Raft
-    library into it (docs/how-to/simulate-a-library.md).
+    With --core, FOLDER (default: capsize-core) gets a program that `capsize simulate --core` can run at once. Put your
+    Raft library into it (docs/how-to/simulate-a-library.md).
 
-    With --reader, FOLDER (this one) gets a Python file whose function converts the records of your own log
+    With --reader, FOLDER (default: this folder) gets a Python file whose function converts the records of your own log
     (docs/how-to/check-a-log.md).
     """
     for flag, is_given in {"--spec": spec, "--server": server is not None, "--http": http}.items():

@@ -62,7 +62,8 @@ def replay(
     """Check whether a bug is still there.
 
     Runs a FINDING of `capsize shrink`, or each finding in a FOLDER, until it fails or the fix is confirmed. A fix is
-    confirmed when the chance that the clean runs are luck is below 5 %. A stored real RUN is repeated only once.
+    confirmed when so many runs have passed that the chance of luck is below 5 %. A stored real RUN is repeated only
+    once.
 
     Exit codes: 0 the fix is confirmed, 1 a run failed, 2 unknown.
     """

@@ -55,9 +55,9 @@ SHRUNK_SCHEDULE = "schedule-shrunk.json"
 @click.option("--for", "seconds", type=options.DURATION, default="10m", help="The longest time to search.")
 @click.option("--system", show_default=False, help="The system of the run, if it is no longer at its path.")
 @click.option(
-    "--opt", multiple=True, metavar="KEY=VALUE", help="Pass an option again whose credentials were not stored."
+    "--opt", multiple=True, metavar="KEY=VALUE", help="Pass an option again if its credentials were not stored."
 )
-@click.option("--backend", show_default=False, help="Run on this backend instead of that of the run.")
+@click.option("--backend", show_default=False, help="Run on this backend instead of the run's backend.")
 @options.workers
 @options.store
 @options.as_json
@@ -77,8 +77,8 @@ def shrink(
 ) -> int:
     """Reduce a failure to a small, reliable reproducer.
 
-    Run this while the bug is still in. It searches for the faults, load and settings that reproduce the anomaly of RUN
-    fastest, and then measures how often they do. The result is a finding: one file for `capsize replay`.
+    Run this before you fix the bug. capsize searches for the faults, load and settings that reproduce the anomaly of
+    RUN fastest, and then measures how often they do. The result is a finding: one file for `capsize replay`.
 
     Run the same command again to continue the search. Exit code 2 means that the anomaly did not reproduce.
     """
