@@ -38,8 +38,8 @@ RELEASED = {
         main_group members moments moves_votes name node_count node_names nodes one_founder only_on options
         own_client planned_hooks prepare provenance refuses rejoin_s release remove_member replica restore
         restores_online revisions roles same_ports set_up_cluster shape_messages snapshot start_timeout_s states
-        status stop_grace_s survives_partial_partitions survives_stalled_disks synced_files traces
-        transfer_leadership unchecked unfair workloads
+        status stop_grace_s survives_partial_partitions survives_stalled_disks synced_files time_may_jump
+        traces transfer_leadership unchecked unfair workloads
     """,
     Client: """
         close invoke keeps_s open reuses_program start_s timeout_s
@@ -50,7 +50,7 @@ RELEASED = {
         shortened stretch target to_json trigger when word
     """,
     Spec: """
-        choose new_id
+        after cancel_timer choose emit new_id
     """,
 }
 """Add a name here only if capsize never reads that member of a user's subclass, or guards each use itself."""

@@ -31,7 +31,7 @@ from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, m
 from capsize.run.plan.planner import plan_run
 from capsize.run.progress_listener import RunProgress
 from capsize.run.runner import Finished, OnFinished
-from capsize.text.progress_lines import warning
+from capsize.text.progress_lines import backend_line, left_out_line, warning
 
 
 @pytest.mark.parametrize(
@@ -233,7 +233,7 @@ def test_the_command_of_a_stored_campaign_names_its_seed(
 def test_the_runs_of_a_campaign_tell_their_place_once(capsys: pytest.CaptureFixture[str]) -> None:
     with Progress() as progress:
         for number in range(2):
-            for text in ("backend   local", "left out  pause-disk", f"run {number}", "warning   something"):
+            for text in (backend_line("local"), left_out_line("pause-disk"), f"run {number}", warning("something")):
                 progress.log(text)
     told = capsys.readouterr().err.splitlines()
     assert told[:4] == ["backend   local", "left out  pause-disk", "run 0", "warning   something"]
