@@ -113,3 +113,16 @@ class TestAnotherEngine:
         with pytest.raises(SpecError, match="behaves differently"):
             self.confirm(verdict_of(False, *self.history), verdict_of(True))
         self.confirm(verdict_of(False), verdict_of(True))
+
+
+def test_a_class_that_changes_what_its_instances_share_may_clear_a_server_but_not_accuse_it():
+    log = []
+    model = model_of(type("Logging", (Counter,), {"has": lambda self, job: log.append(job) or False}))()
+    assert isinstance(decide(model, ("has", False, {"job": 1})), Legal)
+    with pytest.raises(SpecError, match="changes the variable log"):
+        decide(model, ("has", True, {"job": 1}))
+
+
+def test_a_class_with_ids_may_have_watchers():
+    history = Story().watch(0, 1, []).call(1, "add", result=1).history()
+    assert isinstance(decide_confirmed(history, model_of(Counter)(), Budget()), Legal)

@@ -15,7 +15,7 @@ from capsize.checker.checker import checked
 from capsize.checker.explain import explained
 from capsize.checker.linearizability import Linearizability, check_linearizable
 from capsize.checker.models import Inconsistent, Model
-from capsize.checker.models.model import SpecError, TooManyStates
+from capsize.checker.models.model import SpecError, TooManyStates, Whole
 from capsize.checker.spec import model as spec_model
 from capsize.checker.spec.model import model_of
 from capsize.checker.spec.state import restore
@@ -433,3 +433,8 @@ def test_the_clock_is_that_of_the_whole_run():
     model.note_run(run)
     assert (model.clock(part), len(clock.answered)) == (clock, 2)
     assert (model.is_timed, model.needs_confirmation, model.unconfirmed().needs_confirmation) == (False, True, False)
+
+
+def test_only_the_model_of_a_class_with_one_state_ignores_keys():
+    whole = type("Single", (Shop,), {}, one_state=True)
+    assert [issubclass(model_of(cls), Whole) for cls in (Shop, whole)] == [False, True]
