@@ -92,7 +92,7 @@ def _early_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:
             )
             expected_s = each.timer.delay.seconds
             if not each.is_direct:  # count from the command at the start of the chain
-                expected_s = round(search.clock.most_elapsed_s(each.starter.call_ns, earliest_ns), 3)
+                expected_s = round(search.clock.most_elapsed_s(each.starter.call_ns, earliest_ns), 1)
             because = (
                 f"{subject} expired after at most {_rounded(elapsed_s, expected_s)} s; "
                 f"expected at least {expected_s:g} s.",

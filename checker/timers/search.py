@@ -155,7 +155,7 @@ class TimedSearch(Search):
         horizon_ns = self.horizon_ns(first, timed)
         if index < 0:
             kind, call_ns = self.transitions.timer_kind(~index), timed.windows[~index].earliest_ns
-            call_ns, return_ns = min(call_ns, horizon_ns), horizon_ns
+            call_ns, return_ns = min(call_ns - ROUNDING_NS, horizon_ns), horizon_ns  # each link of a chain may round
         else:
             op = self.operations[index]
             kind, call_ns = self.kinds[index], op.call_ns

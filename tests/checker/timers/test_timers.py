@@ -272,6 +272,10 @@ def test_a_timer_may_start_the_next_one(ticks, expected):
     assert names(Story().call(0, "start").call(35, "read", result=ticks), Ticker) == expected
 
 
+def test_each_timer_of_a_chain_may_round():
+    assert names(Story().call(0, "start").call(29.95, "read", result=4), Ticker) == []
+
+
 @pytest.mark.parametrize(
     ("statement", "message"),
     [
