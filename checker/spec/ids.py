@@ -91,7 +91,7 @@ def _has_no_order(*_: object) -> NoReturn:
     )
 
 
-def _has_no_value(*_: object) -> NoReturn:
+def _has_no_value(self: object, *_: object) -> NoReturn:
     raise TypeError("only the server knows a new id, so the class cannot calculate with it or take it apart")
 
 

@@ -53,7 +53,7 @@ def constants_at_ids(constants: Constants, answer: Any) -> set[tuple[UnknownId, 
         part = answer
         for step in place:
             if isinstance(part, list):
-                part = dict(enumerate(part))
+                part = dict[Any, Any](enumerate(part))
             part = part.get(step) if isinstance(part, dict) else None
         if isinstance(part, UnknownId):
             pairs.add((part, value))

@@ -46,7 +46,8 @@ def timers_of(instance: object) -> list[Timer]:
 
 def start_timer(instance: object, method: Any, arguments: tuple[Any, ...], delay: Delay) -> None:
     """Start a timer, in place of one with the same method and arguments. Raises TypeError."""
-    for name, value in (("seconds", delay.seconds), ("late", 0 if delay.late is None else delay.late)):
+    given: dict[str, object] = {"seconds": delay.seconds, "late": 0 if delay.late is None else delay.late}
+    for name, value in given.items():
         if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value < math.inf:
             raise TypeError(f"{name} is {value!r}; expected a number, 0 or more")
     new, timers = Timer(_name_of(instance, method), arguments, delay), timers_of(instance)

@@ -182,7 +182,8 @@ class SshBackend(Backend):
             self.miss(f"packets cannot be shaped ({failed}); run as root, or with sudo", "shape")
         else:
             self.miss(next(filter(None, pool.map(Node.why_no_shape, self.nodes)), ""), "shape")
-        why_no_vdso = next(filter(None, pool.map(lambda node: node.agent.clock.why_no_vdso(), self.nodes)), "")
+        reasons = [pool.submit(node.agent.clock.why_no_vdso) for node in self.nodes]
+        why_no_vdso = next(filter(None, (each.result() for each in reasons)), "")
         self.miss_clocks(why_no_vdso, next(filter(None, pool.map(Node.why_no_clock, self.nodes)), ""))
         self.miss(next(filter(None, pool.map(Node.why_no_pressure, self.nodes)), ""), "pressure")
         if "disks" in self.missing:

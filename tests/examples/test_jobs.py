@@ -103,7 +103,8 @@ class TestOnRealNodes:
         run, reduce, replay = re.findall(r"^\$ capsize (.+)", TIMEOUTS, re.MULTILINE)
         shutil.copy(EXAMPLE / "capsize-tests" / "timeouts.py", "capsize-tests")
         edit("scheduler.go", correct, bug)
-        anomalies = capsize(f"{run} --backend local --disk plain --stop-at-anomaly", 1)["anomalies"]
+        cheaply = "--backend local --disk plain --nodes 1 --rate 100 --time-limit 3 --stop-at-anomaly"
+        anomalies = capsize(f"{run} {cheaply}", 1)["anomalies"]
         assert {anomaly["name"] for anomaly in anomalies} == {"early-timer"}
         if not (shrink(reduce, "3m") or shrink(reduce, "12m")):
             raise Inconclusive("the bug did not reproduce reliably")

@@ -229,7 +229,7 @@ def _make_client(order: ClientOrder, questions: Connection) -> Client:
         return ask
 
     remote: type[Node] = type("RemoteNode", (Node,), {method: forwarded(method) for method in NODE_METHODS})
-    nodes = {name: object.__new__(remote) for name in order.nodes}
+    nodes: dict[str, Node] = {name: object.__new__(remote) for name in order.nodes}
     for name, attributes in order.nodes.items():
         attributes.give_to(nodes[name], nodes)
     config = order.config

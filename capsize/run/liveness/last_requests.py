@@ -117,7 +117,7 @@ class LastRequests:
 
     def _send(self, only_failing: bool) -> bool:
         probes, dead = self._probes, self.dead()
-        is_wanted = self._is_failing_change if only_failing else lambda duty: True
+        is_wanted: Callable[[Duty], bool] = self._is_failing_change if only_failing else lambda duty: True
         self._living = [node for node in self._living if node not in dead]
         self._excused = probes.deadlines.excused() | dead
         writes = self._attempts(Duty(), self._cluster_s) if probes.can_write else []

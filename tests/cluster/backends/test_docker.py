@@ -16,12 +16,16 @@ pytestmark = [pytest.mark.docker, pytest.mark.slow, pytest.mark.realtime]
 LABEL = f"test-engine-{os.getpid()}"
 
 
-def test_without_disks_a_container_gets_net_admin_alone_and_disk_faults_are_refused() -> None:
+def test_without_disks_a_container_gets_two_capabilities_and_disk_faults_are_refused() -> None:
     backend = DockerBackend(LABEL, disk="plain")
     try:
         one, two = backend.create(2)
         granted = connect().api.inspect_container(f"capsize-{LABEL}-n1")["HostConfig"]
-        assert (granted["CapAdd"], granted["Privileged"], granted["Devices"]) == (["NET_ADMIN"], False, None)
+        assert (granted["CapAdd"], granted["Privileged"], granted["Devices"]) == (
+            ["NET_ADMIN", "SYS_PTRACE"],
+            False,
+            None,
+        )
         assert not backend.capabilities() & {"disks", "power"}
         assert {"processes", "network", "shape", "clients", "pressure"} <= backend.capabilities()
         two.drop_from([one])

@@ -26,9 +26,12 @@ def python_programs(project: Project) -> Iterator[Program]:
     for file in project.named("pyproject.toml", "setup.cfg", "setup.py"):
         for module, function in ENTRY_POINT.findall(project.text(file)):
             for root in (file.parent, file.parent / "src"):
-                declared |= dict.fromkeys(_files_of(project, root, module)[-1:], function)
+                declared.update((each, function) for each in _files_of(project, root, module)[-1:])
 
-    imports = cache(lambda file: _imports(project.text(file)))
+    @cache
+    def imports(file: Path) -> list[str]:
+        return _imports(project.text(file))
+
     for file in project.with_suffix(".py"):
         runs = file.name == "__main__.py" or (not NO_PROGRAM.fullmatch(file.stem) and RUNS.search(project.text(file)))
         if runs or file in declared:
