@@ -19,6 +19,7 @@ from capsize.text.progress_lines import backend_line, warning
 PROGRAM = """
 from capsize.cli.progress import Progress
 from capsize.run.progress_listener import RunProgress
+from capsize.text.progress_lines import backend_line
 with Progress() as progress:
     progress.log(backend_line("[bold]here[/bold]"))
     for second in range(13):

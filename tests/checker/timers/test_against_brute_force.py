@@ -81,7 +81,8 @@ class Case:
             if any(begin <= now <= end for begin, end in self.faults):
                 tick = now
             if self.node_time(now + 1) - self.node_time(tick) > seconds:
-                return now + 1 if now in self.skips else now
+                is_skipped_over = self.node_time(now) - self.node_time(tick) < seconds
+                return now + 1 if is_skipped_over else now
         return LAST_TICK + 1
 
 

@@ -321,6 +321,8 @@ def test_a_file_whose_rest_would_not_fit_is_refused_after_its_beginning(
             file.write(b'{"type":"invoke","process":%d,"f":"write","value":"%064d","time_ns":1}\n' % (number, number))
         file.truncate(1 << 43)
     monkeypatch.setattr("capsize.history.formats.blocks.LARGE_BYTES", 4 << 20)
+    # The real size need not grow: the process may reuse memory that earlier tests have freed.
+    monkeypatch.setattr("capsize.history.formats.blocks._resident", iter(range(1, 1 << 40, 8 << 20)).__next__)
     with pytest.raises(HistoryError, match=r"too large for this machine: [4-6] of 8,388,608 MiB took"):
         read_history(path)
 
