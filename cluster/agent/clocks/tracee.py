@@ -12,6 +12,7 @@ import errno
 import os
 import signal
 import struct
+import sys
 from typing import Any
 
 from capsize.cluster.agent.host import read_text
@@ -82,6 +83,8 @@ class Tracee:
 
     def wait(self, *, block: bool = True, in_exec: bool = False) -> bool:
         """Return whether it has stopped. `in_exec`: it may get its process's id, and is this thread's only tracee."""
+        if sys.platform != "linux":
+            raise NotImplementedError("ptrace is used only on Linux")
         options = os.WSTOPPED | os.WEXITED | os.WNOWAIT | ALL_KINDS | OWN_THREAD | (0 if block else os.WNOHANG)
         try:
             event = os.waitid(os.P_ALL if in_exec else os.P_PID, self.thread, options)

@@ -142,6 +142,8 @@ class VdsoClock:
 
     # -- the intercepted calls ---------------------------------------------------------------------------------
     def _serve(self) -> None:
+        if sys.platform != "linux":
+            raise NotImplementedError("calls are intercepted only on Linux")
         sources = select.poll()
         sources.register(self._inbox, select.POLLIN)
         while True:
