@@ -185,12 +185,8 @@ class Surveyor:
         settings = self._seen.settings
         if survey.step in WITH_COMMANDS:
             return comparison.is_quiet(survey, TICK_S) or survey.watched_s >= LOCAL_FACTOR * settings.settle_s
-        if survey.step not in RESTARTS or not any(rule.local for rule in settings.rules.values()):
-            return True
-        before = self._seen.before(survey)
-        farthest = max(before.applied(node) or 0 for node in self._asker.nodes)
-        has_new_entry = all((survey.last.applied(node) or 0) > farthest for node in self._asker.nodes)
-        return has_new_entry or survey.watched_s >= TICK_S
+        can_lag = survey.step in RESTARTS and any(rule.local for rule in settings.rules.values())
+        return not can_lag or survey.watched_s >= TICK_S
 
     def _has_heard_all(self, survey: Survey) -> bool:
         """Return whether all nodes have answered that will. In some systems, followers refuse all but local queries."""
