@@ -24,7 +24,7 @@ from capsize.history.verdict import Validity
 BUDGET = Budget(steps=250_000)
 """For one object, while the cluster waits: some seconds."""
 MAX_STATES = 20
-"""So many of the states that an order allows are asked for the form of an answer."""
+"""The most states of one order that are asked for the form of an answer."""
 SETTLED = {"settled": True}
 """The `meta` of an answer that the model judges even if the query is local."""
 FIRST_PROCESS = 100_000

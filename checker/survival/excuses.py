@@ -20,7 +20,7 @@ from capsize.history.operation import Invocation
 MIN_NODES = MIN_PLACES = 3
 """This many are needed to see that a value depends on the node alone."""
 TELLING_LENGTH = 5
-"""Two nodes hardly give so many elements in the same order by chance."""
+"""From this length on, two nodes are unlikely to give a list in the same order by chance."""
 
 
 class Why(StrEnum):
