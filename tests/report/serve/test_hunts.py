@@ -59,7 +59,7 @@ def test_a_hunt_shows_what_it_found_and_what_it_never_saw(tmp_path: Path) -> Non
 @pytest.mark.parametrize(
     ("name", "heading", "sentence"),
     [
-        ("I16", "committed-without-a-majority", "An entry was committed with too few copies"),
+        ("I16", "committed-without-a-majority", "An entry was committed before a majority"),
         ("crashed-panic-index-out", "crashed-panic-index-out", "A server exited with an error"),
     ],
 )
