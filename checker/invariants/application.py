@@ -69,7 +69,7 @@ class AppliedAgreement(Invariant):
 class ApplyOrder(Invariant):
     """I11: a node applies each index once and in order, starting from its recovered state or installed snapshot.
 
-    If a node reports only some of its entries (`SOME_APPLIED`), a skipped index is no violation.
+    A skipped index is allowed if the node reports only some of the entries that it applies.
     """
 
     id = "I11"
@@ -126,7 +126,7 @@ class ApplyOrder(Invariant):
 
 
 class Ordering(Invariant):
-    """I12: base ≤ applied ≤ commit ≤ last on every node, at every event.
+    """I12: a node's snapshot index, applied index, commit index and last index are always in ascending order.
 
     The commit index may exceed the *durable* end of the log, because some systems write asynchronously.
     """
@@ -173,7 +173,7 @@ class Known(NamedTuple):
 
 
 class ReplicaDeterminism(Invariant):
-    """I17: after the same index every node's state machine has the same hash, also after a restart or a snapshot.
+    """I17: nodes that have applied the same index have the same state hash, even after a restart or a snapshot.
 
     The detail `changed_in_two_ways` means that one entry, applied to the same state, gave two different results.
     """

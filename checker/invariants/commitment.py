@@ -70,7 +70,8 @@ class LeaderCompleteness(Invariant):
 class CommitRule(Invariant):
     """I7: a leader advances its commit index only to an entry of its own term; older entries commit with it.
 
-    As an exception, a leader whose disk is slower than the majority's may first report an older entry as committed.
+    There is one exception. If a majority has a current entry that the leader has not yet synced, the leader may
+    commit up to an older entry.
     """
 
     id = "I7"

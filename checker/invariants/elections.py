@@ -248,8 +248,8 @@ class ElectedByMajority(Invariant):
 class VoteNotRefused(Invariant):
     """I22: a follower that has not voted in a term does not refuse a candidate whose log is up to date.
 
-    A server may ignore such a request while it hears from a leader (thesis §4.2.3). A refusal in the candidate's
-    own term breaks Figure 2, and some clusters can then elect no leader.
+    A server may ignore such a request while it hears from a leader (thesis §4.2.3). But it must not refuse the
+    vote, because the cluster may then be unable to elect a leader.
     """
 
     id = "I22"
@@ -309,8 +309,8 @@ class VoteNotRefused(Invariant):
 class NewerTermTaken(Invariant):
     """I23: a server that receives a newer term adopts it before it receives the next message.
 
-    There are two exceptions. A server may ignore requests for votes while it hears from a leader (thesis §4.2.3), and a
-    granted pre-vote carries a term that no server is in yet.
+    There are two exceptions. A server may ignore requests for votes while it hears from a leader (thesis §4.2.3). It
+    also does not adopt the term of a granted pre-vote, because that term has not begun.
     """
 
     id = "I23"

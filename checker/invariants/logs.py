@@ -153,8 +153,8 @@ class LogMatching(Invariant):
 class TruncateOnConflict(Invariant):
     """I15: a node truncates its log only where a leader's entry conflicts, and never below its commit index.
 
-    A node must never remove an entry that was committed in that leader's term or earlier. A late message may make a
-    node remove an entry that was committed in a later term. That node must be outside the committing majority.
+    A node must never remove an entry that was committed in that leader's term or earlier. A delayed message from an
+    old leader may remove a newer committed entry, but only on a node outside the majority that committed it.
     """
 
     id = "I15"

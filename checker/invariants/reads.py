@@ -14,8 +14,8 @@ class ReadIndex(Invariant):
     """I19: a ReadIndex read must follow these steps.
 
     - The leader sets the read's index to its commit index, after it has committed an entry of its own term.
-    - A majority confirms the leader in a round of acknowledgements. The round begins after the index was set, in
-      the same term.
+    - A majority confirms the leader in a round of acknowledgements. That round must begin after the index was set,
+      and in the same term.
     - The node that serves the read waits until it has applied the read's index.
     - A node acknowledges a round only after receiving that round.
 
