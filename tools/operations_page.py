@@ -19,10 +19,11 @@ INTRODUCTION = """\
 # The operations of each workload
 
 A [client](client-protocol.md) gets these requests. To offer a workload, answer its operations and list it:
-`client.workloads = ["kafka"]` in a TOML file, or `workloads` in a class. From `read` and `cas`, capsize builds `set`,
-`queue` and `lock` itself. To see whether the cluster serves, capsize also writes to string keys such as
+`client.workloads = ["kafka"]` in a TOML file, or `workloads` in a class. capsize can build `set`, `queue` and `lock`
+from `read` and `cas`. To see whether the cluster serves, capsize also writes to string keys such as
 `"capsize-ready"`, unless `lacks` has `write`. Your own workload can
-[choose another probe](../explanation/verdicts.md#what-probes-send). `large` pads its values to long texts.
+[choose another probe](../explanation/verdicts.md#what-probes-send).
+`large` is `register` with long texts as values.
 
 | workload | `f` | a `key` | a `value` | the client |
 |---|---|---|---|---|
@@ -85,6 +86,8 @@ def page() -> str:
     """Return the text of the page."""
     rows: list[str] = []
     for name in WORKLOADS:
+        if name == "large":  # it has the operations of `register`
+            continue
         for request in examples(name):
             key, value = ("" if part is None else f"`{json.dumps(part)}`" for part in (request.key, request.value))
             answer = ANSWERS.get(f"{name} {request.f}") or ANSWERS[request.f]
