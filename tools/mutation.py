@@ -5,7 +5,9 @@ Three more delete a condition: an operand of `and` or `or`, the test of an `if`,
 Numbers and strings are not mutated, nor is anything inside an f-string: tests assert facts, not sentences.
 
 mutmut's own runner skips properties, and starts pytest anew for each mutant. Here pytest collects once. Each mutant
-gets a fork, which replaces the code of one function and runs the cheapest tests that cover the mutated statement.
+gets a fork, which replaces the code of one function and runs tests that cover the mutated statement, above all cheap
+ones that take different ways through the function.
+
 A mutant is caught if one of them fails, or if they compute many times as long as without it, as in an endless loop.
 """
 
@@ -13,15 +15,14 @@ from __future__ import annotations
 
 import gc
 import importlib
-import itertools
 import multiprocessing
 import os
 import resource
 import signal
 import sys
 import time
-from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from multiprocessing.connection import Connection
@@ -70,7 +71,7 @@ RANDOM_TESTS = (
 )
 MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")
 MIN_SCORE = 0.9
-BUDGET_S = 1.0
+BUDGET_S = 1.5
 """The processor time that one mutant gets for the tests named after its file, and again for all others.
 
 If only a more expensive test notices the mutant, it counts as missed.
@@ -90,6 +91,7 @@ class Mutant:
     replacement: cst.CSTNode
     line: int
     statement_lines: range
+    function_lines: range
 
     def compile(self) -> CodeType:
         """Return the code of the mutated function."""
@@ -157,11 +159,16 @@ def list_mutants(path: Path) -> Iterator[Mutant]:
     """Yield the mutants of all functions and methods of a file."""
     wrapper = MetadataWrapper(cst.parse_module(path.read_text(encoding="utf-8")))
     positions = wrapper.resolve(PositionProvider)
+
+    def lines(node: cst.CSTNode) -> range:
+        return range(positions[node].start.line, positions[node].end.line + 1)
+
     for name, function in _functions(wrapper.module.body):
         for node, statement in _walk(function.body, function):
-            lines = range(positions[statement].start.line, positions[statement].end.line + 1)
             for original, replacement in _mutations(node):
-                yield Mutant(name, function, original, replacement, positions[original].start.line, lines)
+                yield Mutant(
+                    name, function, original, replacement, lines(original)[0], lines(statement), lines(function)
+                )
 
 
 def _run_tests(tests: Sequence[pytest.Item]) -> Iterator[bool]:
@@ -185,9 +192,32 @@ def _measure_baseline(tests: Sequence[pytest.Item], paths: Sequence[Path], pipe:
     pipe.send(Baseline(failed, by_line, cpu_s, list(sys.modules)))
 
 
+def _ways(tests_by_line: Mapping[int, list[str]], lines: Iterable[int]) -> dict[int, int]:
+    """Return for each test a number that is equal if two tests run the same ones of these lines."""
+    ways: dict[int, int] = defaultdict(int)
+    for line in lines:
+        for test in tests_by_line.get(line, ()):
+            ways[int(test)] |= 1 << line
+    return ways
+
+
+def _interleaved(numbers: Sequence[int], ways: Mapping[int, int]) -> list[int]:
+    """Return the first test of each way, then the second of each, and so on."""
+    counts: Counter[int] = Counter()
+    turns: dict[int, int] = {}
+    for number in numbers:
+        turns[number] = counts[ways[number]]
+        counts[ways[number]] += 1
+    return sorted(numbers, key=turns.__getitem__)
+
+
 def _within_budget(numbers: Sequence[int], baseline: Baseline) -> list[int]:
-    totals_s = itertools.accumulate(baseline.cpu_s[number] for number in numbers)
-    return [number for number, total_s in zip(numbers, totals_s, strict=True) if total_s <= BUDGET_S]
+    chosen, left_s = list[int](), BUDGET_S
+    for number in numbers:
+        if baseline.cpu_s[number] <= left_s:
+            chosen.append(number)
+            left_s -= baseline.cpu_s[number]
+    return chosen
 
 
 class MutationRun:
@@ -196,7 +226,6 @@ class MutationRun:
     def __init__(self, paths: Sequence[Path]) -> None:
         self.paths = paths
         self._forks = multiprocessing.get_context("fork")
-        self._current_test = self._forks.RawValue("i")
         self._is_mutated = False
 
     @pytest.hookimpl(tryfirst=True)
@@ -215,9 +244,31 @@ class MutationRun:
         for name in baseline.modules:  # once, and not in each fork
             with suppress(ImportError):
                 importlib.import_module(name)
-        caught = [each for path in self.paths for each in self._test_file(path, session.items, baseline)]
+        caught = self._test_files(session.items, baseline)
         score = sum(caught) / max(1, len(caught))
         pytest.exit(f"caught {sum(caught)} of {len(caught)} mutants: {score:.1%}", int(score < MIN_SCORE))
+
+    def _test_files(self, tests: Sequence[pytest.Item], baseline: Baseline) -> list[bool]:
+        """Return for each mutant whether a test failed. One worker for each core takes file after file."""
+        paths, results = self._forks.SimpleQueue(), self._forks.SimpleQueue()
+
+        def work() -> None:
+            self._current_test = self._forks.RawValue("i")
+            while (path := paths.get()) is not None:
+                try:
+                    results.put(self._test_file(path, tests, baseline))
+                except Exception as error:
+                    results.put(f"{path}: {error!r}")
+
+        workers = [self._forks.Process(target=work) for _ in range(os.cpu_count() or 1)]
+        for worker in workers:
+            worker.start()
+        for path in (*self.paths, *(None for _ in workers)):
+            paths.put(path)
+        by_file = [results.get() for _ in self.paths]
+        if errors := [each for each in by_file if isinstance(each, str)]:
+            pytest.exit("\n".join(errors), 2)
+        return [each for caught in by_file for each in caught]
 
     def _test_file(self, path: Path, tests: Sequence[pytest.Item], baseline: Baseline) -> list[bool]:
         """Return for each mutant of a file whether a test failed."""
@@ -228,12 +279,14 @@ class MutationRun:
         own = {number for number, test in enumerate(tests) if test.path.name == f"test_{path.name}"}
         caught: list[bool] = []
         catches: Counter[int] = Counter()
+        by_line = baseline.tests_by_line[path]
+        ways_in_file = _ways(by_line, by_line)
         for mutant in list_mutants(path):
-            by_line = baseline.tests_by_line[path]
             covering = {int(test) for line in mutant.statement_lines for test in by_line.get(line, ())}
             ranked = sorted(covering, key=lambda number: baseline.cpu_s[number] / (1 + 20 * catches[number]))
-            numbers = _within_budget([number for number in ranked if number in own], baseline)
-            numbers += _within_budget([number for number in ranked if number not in own], baseline)
+            varied = _interleaved(_interleaved(ranked, ways_in_file), _ways(by_line, mutant.function_lines))
+            numbers = _within_budget([number for number in varied if number in own], baseline)
+            numbers += _within_budget([number for number in varied if number not in own], baseline)
             numbers = sorted(numbers, key=ranked.index) or ranked[:1]
             limit_s = 2 + round(5 * sum(baseline.cpu_s[number] for number in numbers))
             function = functions[mutant.function_name]
