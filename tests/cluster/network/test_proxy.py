@@ -247,8 +247,7 @@ def test_a_link_to_a_port_where_nobody_listens_ends_the_connection(proxy: Proxy)
     with socket.create_server(("127.0.0.1", 0)) as gone:
         target = gone.getsockname()
     host, port = proxy.open(to="n2", target=target)
-    caller = socket.create_connection((host, port), timeout=60.0)
-    with caller, contextlib.suppress(ConnectionResetError):
+    with contextlib.suppress(ConnectionResetError), socket.create_connection((host, port), timeout=60.0) as caller:
         assert caller.recv(100) == b""
 
 
@@ -257,8 +256,8 @@ def test_a_connection_waits_for_a_port_that_a_running_node_opens_late(server: so
     with running(patient) as proxy, socket.socket() as late:
         late.bind(("127.0.0.1", 0))
         late.settimeout(60.0)
-        too_early = socket.create_connection(link(proxy, late), timeout=30.0)
-        with too_early, contextlib.suppress(ConnectionResetError):
+        address = link(proxy, late)
+        with contextlib.suppress(ConnectionResetError), socket.create_connection(address, timeout=30.0) as too_early:
             assert too_early.recv(100) == b"", "nothing shows that the node runs"
         assert proxy.ping()["ends_open"] == 0
         ends = connected(proxy, server)
