@@ -10,7 +10,7 @@ from capsize.checker.spec.timers import WATCH
 from capsize.history.operation import Invocation, Outcome, Value
 
 MAX_FAILURES = 3
-"""After this many failed watches of an object in a row, the end of a run does not wait for that watcher."""
+"""A watcher gives up on an object after this many failed watches since its last event."""
 
 
 class Watchers:
@@ -44,8 +44,11 @@ class Watchers:
 
     def note(self, thread: int, op: Invocation, outcome: Outcome, result: Any) -> None:
         """Take the outcome of a watch. The checker refuses an answer of another shape."""
-        self._failures[thread, op.key] = 0 if outcome == "ok" else self._failures.get((thread, op.key), 0) + 1
-        if outcome == "ok":
+        if outcome != "ok":
+            self._failures[thread, op.key] = self._failures.get((thread, op.key), 0) + 1
+        else:
+            if result:
+                self._failures.pop((thread, op.key), None)
             pairs = [each for each in result if isinstance(each, list) and each] if isinstance(result, list) else []
             following = max([self._start(thread, op.key), *(pair[0] + 1 for pair in pairs if type(pair[0]) is int)])
             self._next.setdefault(thread, {})[op.key] = following
@@ -63,9 +66,11 @@ class Watchers:
         return self._next.get(thread, {}).get(key, 1)
 
     def _lacking(self, thread: int) -> list[Value]:
+        """Return the objects in which this watcher is behind another one, and those with an awaited event."""
+        positions = self._next.get(thread, {})
         return [
             key
             for key, newest in self._newest.items()
-            if (self._start(thread, key) < newest or self._awaited.get(key) == newest)
+            if (positions.get(key, newest) < newest or self._awaited.get(key) == newest)
             and self._failures.get((thread, key), 0) < MAX_FAILURES
         ]

@@ -50,10 +50,11 @@ class EtcdWatch:
         `more_s` is how long to wait for each change after the first.
         """
         meta: dict[str, Value] = {}
+        wait_s = self._wait_s
         if self._stream is None or start != self.next:
             self._begin(start, timeout_s)
+            wait_s = WAIT_S  # etcd serves a watch that begins in the past only every 100 ms
         changes: list[Value] = []
-        wait_s = self._wait_s
         for _ in range(MAX_MESSAGES):
             try:
                 message = self._message(wait_s)
