@@ -8,7 +8,7 @@ So most objects are soon replaced, and a lasting one gets fewer commands as it a
 from __future__ import annotations
 
 import re
-from collections import deque
+from collections import Counter, deque
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -33,6 +33,8 @@ FULL_WEIGHT_UNTIL = 30
 """After this many accumulating commands, a lasting object gets them more rarely, so that its state stays small."""
 MAX_TIMERS, ANSWERS_PER_TIMER = 8, 25
 """Each timer that may have run unseen doubles the orders, too. So an object gets few, spread over its life."""
+FIRST_TIMERS = 2
+"""Each command may add this many, so that one kind of timer does not crowd out the others."""
 
 
 @dataclass(eq=False)
@@ -54,7 +56,8 @@ class ServerObject:
     accumulated: int = 0
     unknown: int = 0
     races: int = 0
-    timers: int = 0
+    timers: Counter[str] = field(default_factory=Counter[str])
+    """By the command that may have added them."""
     _texts: set[tuple[str, str]] = field(default_factory=set[tuple[str, str]])
 
     def remember(self, source: str, value: Any) -> None:
@@ -89,10 +92,11 @@ class ServerObject:
         share *= AFTER_UNKNOWN ** max(0, self.unknown - MAX_UNKNOWN)
         return max(MIN_SHARE, share) * (TROUBLED_LASTING if is_troubled else 1)
 
-    def takes_timer(self) -> bool:
-        """Return whether a command may add a timer. After `MAX_TIMERS`, they come ten times as rarely."""
-        due = 2 + self.answers / ANSWERS_PER_TIMER
-        return self.timers < min(due, MAX_TIMERS + (due - MAX_TIMERS) / 10)
+    def takes_timer(self, command: str) -> bool:
+        """Return whether this command may add a timer. After `MAX_TIMERS`, they come ten times as rarely."""
+        due = FIRST_TIMERS + self.answers / ANSWERS_PER_TIMER
+        most = min(due, MAX_TIMERS + (due - MAX_TIMERS) / 10)
+        return self.timers[command] < FIRST_TIMERS or self.timers.total() < most
 
     def accumulating_weight(self) -> float:
         """Return the factor for the weight of an accumulating command."""

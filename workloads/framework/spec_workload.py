@@ -183,7 +183,7 @@ class SpecWorkload(Workload):
                 if not self.definition.methods[op.f].is_local or source.partition(".")[0] == op.f:
                     target.remember(source, value)
             if op.f in self._time.delays:
-                target.timers += op.f in self._time.creators
+                target.timers[op.f] += op.f in self._time.creators
                 arguments = thaw(op.value)
                 ids = (value for _, value in self._rehearsal.seen_in(op.f, result))
                 self.timers.note_start(target, self._time.delays_of(op.f, arguments), [*arguments.values(), *ids])
@@ -387,7 +387,7 @@ class SpecWorkload(Workload):
     def _disturbing_timers(self, target: ServerObject) -> set[str]:
         """Return the commands that would end a timer which must run out, or add one too many."""
         stoppers = self._time.stoppers if self.timers.is_held(target) else set[str]()
-        return stoppers if target.takes_timer() else stoppers | self._time.creators
+        return stoppers | {command for command in self._time.creators if not target.takes_timer(command)}
 
     def _is_worn(self, target: ServerObject) -> bool:
         if not target.is_lasting:
