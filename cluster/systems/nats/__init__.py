@@ -39,7 +39,7 @@ from capsize.cluster.systems import releases
 from capsize.cluster.systems.nats.bugs import KNOWN_BUGS
 from capsize.cluster.systems.nats.client import LOG_BYTES, MESSAGE_BYTES, STREAM, JetStreamClient, JetStreamError
 from capsize.cluster.systems.nats.dedup import KEPT, Repeats
-from capsize.cluster.systems.nats.expiry_client import ExpiryClient, KnownStream
+from capsize.cluster.systems.nats.expiry_client import ExpiryClient, Known
 from capsize.cluster.systems.nats.spec_client import StreamsClient
 from capsize.cluster.systems.nats.streams import LastId, QueueClient, SetClient, StreamClient
 from capsize.config import SLOW_FAULTS
@@ -141,7 +141,7 @@ class Nats(System):
         """Stream -> its Raft group, for each stream that was created."""
         self._creators: dict[str, JetStreamClient] = {}
         """Stream -> the client that created it."""
-        self._known_streams: dict[str, KnownStream] = {}
+        self._known = Known()
         self._managed: set[str] = set()
         """The streams that the workload `nats-streams` has created. Some may be deleted by now."""
         self._lock = threading.Lock()
@@ -195,11 +195,12 @@ class Nats(System):
         return self._client(JetStreamClient, node)
 
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
+        is_everywhere = self._copies >= len(self.nodes)
         if workload == "nats-streams":
-            bucket = self._client(JetStreamClient, node)
-            return StreamsClient(bucket, self._managed, is_everywhere=self._copies >= len(self.nodes))
+            return StreamsClient(self._client(JetStreamClient, node), self._managed, is_everywhere=is_everywhere)
         if workload == "nats-expiry":
-            return ExpiryClient(self._client(JetStreamClient, node), self._managed, self._known_streams)
+            bucket = self._client(JetStreamClient, node)
+            return ExpiryClient(bucket, self._managed, self._known, is_everywhere=is_everywhere)
         kinds: dict[str, type[JetStreamClient]] = {"set": SetClient, "queue": QueueClient}
         return self._client(kinds[workload], node) if workload in kinds else None
 

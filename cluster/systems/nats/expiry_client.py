@@ -1,110 +1,165 @@
-"""The client of the workload `nats-expiry`: a method for each operation of its class."""
+"""The client of the workload `nats-expiry`: a method for each operation of its class.
+
+A replaced leader still answers queries. The clients drop each answer that is older than one they have had.
+"""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping
+import base64
 from dataclasses import dataclass, field
 from typing import Any
 
-from capsize.cluster.client import Client
 from capsize.cluster.protocols.revisions import nothing_written_yet
-from capsize.cluster.systems.nats.client import JetStreamClient, NatsConnection, answer_of
-from capsize.cluster.systems.nats.spec_client import PREFIX, PULL_NS
+from capsize.cluster.systems.nats.api_client import PREFIX, SECOND_NS, ApiClient
+from capsize.cluster.systems.nats.client import JetStreamClient, JetStreamError
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply, freeze, thaw
 
-CONSUMER = "worker"
+BUCKET = f"{PREFIX}entries"
+"""The entries of all objects are in this stream, which is configured like a key-value bucket with limit markers."""
+BUCKET_SETTINGS = {
+    "subjects": [f"{BUCKET}.*.*"],
+    "max_msgs_per_subject": 1,
+    "allow_rollup_hdrs": True,
+    "subject_delete_marker_ttl": 100 * 365 * 86_400 * SECOND_NS,
+}
 SUBJECTS = ("x", "y", "jobs")
-ACK_WAIT_NS = 2 * 10**9
+NO_CONSUMER = 10014
 
 
 @dataclass
-class KnownStream:
-    """What all clients together know of one stream."""
+class Known:
+    """What all clients together have seen."""
 
-    is_created: bool = False
-    last_sequence: int = 0
+    streams: set[str] = field(default_factory=set[str])
+    sequences: dict[str, int] = field(default_factory=dict[str, int])
+    """The highest sequence number of each stream and each entry."""
     ack_subjects: dict[str, str] = field(default_factory=dict[str, str])
-    """By the text of a delivered message."""
+    """By delivery."""
+    deleted_consumers: set[str] = field(default_factory=set[str])
+
+    def note(self, name: str, sequence: int) -> int:
+        """Remember a sequence number of a stream or an entry, and return it."""
+        self.sequences[name] = max(self.sequences.get(name, 0), sequence)
+        return sequence
 
 
-class ExpiryClient(Client):
-    """Creates each stream with its first request. It adds the stream's name to `created`."""
+class ExpiryClient(ApiClient):
+    """Creates each stream with the first request that needs it."""
 
-    def __init__(self, bucket: JetStreamClient, created: set[str], known: dict[str, KnownStream]) -> None:
-        self._bucket, self._created, self._known = bucket, created, known
-
-    def open(self) -> None:
-        self._bucket.timeout_s = self.timeout_s
-        self._bucket.open()
-
-    def close(self) -> None:
-        self._bucket.close()
+    def __init__(self, bucket: JetStreamClient, created: set[str], known: Known, *, is_everywhere: bool) -> None:
+        super().__init__(bucket, created, is_everywhere=is_everywhere)
+        self._known = known
 
     def invoke(self, op: Invocation) -> Reply:
-        stream = f"{PREFIX}{op.key}"
-        if not self._known.setdefault(stream, KnownStream()).is_created:
-            with nothing_written_yet():
-                self._create(stream)
-        result = getattr(self, op.f)(stream, **thaw(op.value))
+        result = getattr(self, op.f)(f"{PREFIX}{op.key}", **thaw(op.value))
         return Reply(freeze(result), {"asked": self._bucket.node.name})
 
     def publish(self, stream: str, subject: str, text: str, ttl: int | None = None) -> int:
-        headers = None if ttl is None else {"Nats-TTL": f"{ttl}s"}
-        sequence = int(self._request(f"{stream}.{subject}", text.encode(), headers)["seq"])
-        self._note_sequence(stream, sequence)
-        return sequence
+        self._ensure(stream)
+        return self._publish(stream, f"{stream}.{subject}", text, ttl)
+
+    def count(self, stream: str) -> dict[str, int]:
+        self._ensure(stream)
+        subjects = self._subjects(stream, ">")
+        return {subject: subjects.get(f"{stream}.{subject}", 0) for subject in SUBJECTS}
+
+    def local_count(self, stream: str) -> int:
+        if not self._is_everywhere:
+            return sum(self.count(stream).values())
+        info = self._local_info(stream)
+        return 0 if info is None else int(info["state"]["messages"])
+
+    def put(self, stream: str, key: str, text: str, ttl: int | None = None) -> None:
+        self._ensure(BUCKET, **BUCKET_SETTINGS)
+        subject = f"{BUCKET}.{stream}.{key}"
+        self._known.note(subject, self._publish(BUCKET, subject, text, ttl))
+
+    def get(self, stream: str, key: str) -> str | None:
+        self._ensure(BUCKET, **BUCKET_SETTINGS)
+        subject = f"{BUCKET}.{stream}.{key}"
+        if not self._subjects(BUCKET, subject):  # "no message found" does not say how old that answer is
+            return None
+        at_least = self._known.sequences.get(subject, 0)
+        message = self._api(f"STREAM.MSG.GET.{BUCKET}", last_by_subj=subject)["message"]
+        _require_recent(message["seq"], at_least)
+        self._known.note(BUCKET, self._known.note(subject, message["seq"]))
+        if b"Nats-Marker-Reason" in base64.b64decode(message.get("hdrs", "")):
+            return "expired"
+        return base64.b64decode(message["data"]).decode()
 
     def submit(self, stream: str, job: str) -> int:
         return self.publish(stream, "jobs", job)
 
-    def fetch(self, stream: str) -> str | None:
-        request = json.dumps({"batch": 1, "no_wait": True, "expires": PULL_NS}).encode()
-        message = self._connection().fetch(f"$JS.API.CONSUMER.MSG.NEXT.{stream}.{CONSUMER}", request)
-        if message.status:
+    def subscribe(self, stream: str, consumer: str, ack_wait: int, inactive: int) -> str:
+        self._ensure(stream)
+        self._put_consumer(
+            stream, consumer, "jobs", ack_wait=ack_wait * SECOND_NS, inactive_threshold=inactive * SECOND_NS
+        )
+        return consumer
+
+    def fetch(self, stream: str, consumer: str) -> str | None:
+        try:
+            message = self._pull(stream, consumer)
+        except DefiniteError:  # the consumer is gone, or has no leader
             return None
-        self._known[stream].ack_subjects[message.payload.decode()] = message.answer_to
-        return message.payload.decode()
+        if message is None:
+            return None
+        delivery = f"{consumer}: {message.payload.decode()}"
+        self._known.ack_subjects[delivery] = message.answer_to
+        return delivery
 
-    def acknowledge(self, stream: str, job: str) -> None:
-        if (subject := self._known[stream].ack_subjects.get(job)) is None:
-            raise DefiniteError(f"not sent: this process has not received {job}")
-        self._connection().request(subject, b"+ACK")
+    def acknowledge(self, stream: str, delivery: str) -> bool:
+        if (subject := self._known.ack_subjects.get(delivery)) is None:
+            raise DefiniteError(f"not sent: this process has not received {delivery}")
+        try:
+            self._connection().request(subject, b"+ACK")
+        except DefiniteError:
+            return False
+        return True
 
-    def count(self, stream: str) -> dict[str, int]:
-        """A replaced leader still answers. Its answer is dropped if it lacks a message that a client has seen."""
-        at_least = self._known[stream].last_sequence
-        state = self._api(f"STREAM.INFO.{stream}", subjects_filter=">")["state"]
-        if state["last_seq"] < at_least:
-            raise DefiniteError(f"the answer ends at sequence {state['last_seq']}, but {at_least} exists")
-        self._note_sequence(stream, state["last_seq"])
-        return {subject: state.get("subjects", {}).get(f"{stream}.{subject}", 0) for subject in SUBJECTS}
+    def exists(self, stream: str, consumer: str) -> bool:
+        was_deleted = consumer in self._known.deleted_consumers
+        if self._has_consumer(stream, consumer):
+            if was_deleted:
+                raise DefiniteError("a replaced leader has answered")
+            return True
+        if not was_deleted:
+            # Only a current leader of the metadata can commit this update, which changes nothing.
+            self._api(f"STREAM.UPDATE.{stream}", **self._config(stream), allow_msg_ttl=True)
+            if self._has_consumer(stream, consumer):
+                return True
+            self._known.deleted_consumers.add(consumer)
+        return False
 
-    def _create(self, stream: str) -> None:
-        self._created.add(stream)
-        settings = {"subjects": [f"{stream}.*"], "storage": "file", "num_replicas": self._bucket.replicas}
-        self._api(f"STREAM.CREATE.{stream}", name=stream, allow_msg_ttl=True, **settings)
-        config = {
-            "durable_name": CONSUMER,
-            "filter_subject": f"{stream}.jobs",
-            "ack_policy": "explicit",
-            "ack_wait": ACK_WAIT_NS,
-        }
-        self._api(f"CONSUMER.DURABLE.CREATE.{stream}.{CONSUMER}", stream_name=stream, config=config)
-        self._known[stream].is_created = True
+    def _has_consumer(self, stream: str, consumer: str) -> bool:
+        try:
+            self._api(f"CONSUMER.INFO.{stream}.{consumer}")
+        except JetStreamError as error:
+            if error.code != NO_CONSUMER:
+                raise
+            return False
+        return True
 
-    def _note_sequence(self, stream: str, sequence: int) -> None:
-        self._known[stream].last_sequence = max(self._known[stream].last_sequence, sequence)
+    def _ensure(self, stream: str, **settings: object) -> None:
+        if stream not in self._known.streams:
+            with nothing_written_yet():
+                self._create_stream(stream, allow_msg_ttl=True, **settings)
+            self._known.streams.add(stream)
 
-    def _api(self, endpoint: str, **body: object) -> Any:
-        return self._request(f"$JS.API.{endpoint}", json.dumps(body).encode())
+    def _publish(self, stream: str, subject: str, text: str, ttl: int | None) -> int:
+        headers = None if ttl is None else {"Nats-TTL": f"{ttl}s"}
+        return self._known.note(stream, self._request(subject, text.encode(), headers)["seq"])
 
-    def _request(self, subject: str, payload: bytes, headers: Mapping[str, str] | None = None) -> Any:
-        return answer_of(self._connection().request(subject, payload, headers))
+    def _subjects(self, stream: str, pattern: str) -> Any:
+        """Return the number of messages of each subject that has one, on the stream's leader."""
+        at_least = self._known.sequences.get(stream, 0)
+        state = self._api(f"STREAM.INFO.{stream}", subjects_filter=pattern)["state"]
+        _require_recent(state["last_seq"], at_least)
+        self._known.note(stream, state["last_seq"])
+        return state.get("subjects", {})
 
-    def _connection(self) -> NatsConnection:
-        connection = self._bucket.connection
-        assert connection is not None
-        connection.tcp.timeout_s = self.timeout_s
-        return connection
+
+def _require_recent(sequence: int, at_least: int) -> None:
+    if sequence < at_least:
+        raise DefiniteError(f"the answer ends at sequence {sequence}, but {at_least} exists")

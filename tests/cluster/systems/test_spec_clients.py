@@ -121,7 +121,7 @@ def test_a_refusal_of_jetstream_is_an_answer_unless_it_is_unavailable():
 
 def test_a_server_with_jetstream_disabled_does_not_claim_to_have_no_copy(monkeypatch):
     page = {}
-    monkeypatch.setattr("capsize.cluster.systems.nats.spec_client.get_json", lambda *_, **__: page)
+    monkeypatch.setattr("capsize.cluster.systems.nats.api_client.get_json", lambda *_, **__: page)
     client = StreamsClient(SimpleNamespace(node=SimpleNamespace(name="n1", reach=str)), set(), is_everywhere=True)
     assert client.invoke(Invocation("local_copy", 0, {})).result is None
     page["disabled"] = True
