@@ -74,7 +74,15 @@ def run_once(
         listener.finished(finished)
 
     argv = sys.argv if listener.is_command else shlex.split(config.command())
-    finished = execute(config, store, argv=argv, listener=listener, on_finished=deliver, library_module=LIBRARY_MODULE)
+    finished = execute(
+        config,
+        store,
+        argv=argv,
+        listener=listener,
+        on_finished=deliver,
+        library_module=LIBRARY_MODULE,
+        despite_anomalies=bool(ignore),
+    )
     return Run(
         exit_code=Ignored.of(finished.verdict, ignore).exit_code,
         verdict=finished.verdict,

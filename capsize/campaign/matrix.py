@@ -171,6 +171,7 @@ def execute(
     listener: ProgressListener,
     open_backend: ClusterFactory = create_cluster,
     workers: Workers | None = None,
+    despite_anomalies: bool = False,
 ) -> Iterator[RunOutcome]:
     """Execute all runs, and yield their outcomes in order. Ends after an interrupted run.
 
@@ -180,7 +181,7 @@ def execute(
     if not configs:
         return
     file = CampaignFile(root, configs[0].seed, argv, len(configs))
-    task = OneRun(root, tuple(argv), file.name, listener, open_backend)
+    task = OneRun(root, tuple(argv), file.name, listener, open_backend, despite_anomalies)
     tried = {config.system: Tried() for config in configs}
     has_noted = False
     with interruptible() as interruption:
@@ -249,10 +250,11 @@ class OneRun:
     campaign: str
     listener: ProgressListener
     open_backend: ClusterFactory
+    despite_anomalies: bool = False
 
     def __reduce__(self) -> tuple[Any, ...]:
         """In another process the run shows only warnings: the progress of several runs would be mixed up."""
-        return OneRun, (self.root, self.argv, self.campaign, _OnlyWarnings(), self.open_backend)
+        return OneRun, (self.root, self.argv, self.campaign, _OnlyWarnings(), self.open_backend, self.despite_anomalies)
 
     def execute(self, config: RunConfig) -> Finished:
         """Execute the run; raises CapsizeError if it cannot start."""
@@ -264,6 +266,7 @@ class OneRun:
             open_backend=self.open_backend,
             campaign=self.campaign,
             library_module=LIBRARY_MODULE,
+            despite_anomalies=self.despite_anomalies,
         )
 
 

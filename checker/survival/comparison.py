@@ -289,6 +289,20 @@ class Comparison:
             query for query, by_node in heard.answers.items() if self.excuses.shows_state(query, heard, min(by_node))
         ]
 
+    def is_applying(self, survey: Survey, after_s: float) -> bool:
+        """Return whether a node with local answers still lacks an entry that the statuses showed `after_s` ago.
+
+        In some systems, `applied_index` never reaches `commit_index`. The latter counts only if it did before the step.
+        """
+        now, surveys = survey.last, self.seen.surveys
+        nodes = {node for query, by_node in now.answers.items() if self._settings.rule(query).local for node in by_node}
+        earlier = next((heard for heard in reversed(survey.rounds) if survey.since_s(heard) >= after_s), now)
+        before = [self.seen.start, *(each.last for each in surveys)][surveys.index(survey)]
+        goal = max((each.applied(node) or 0 for each in (before, earlier) for node in nodes), default=0)
+        if all(before.applied(node) == before.committed(node) for node in nodes):
+            goal = max([goal, *(earlier.committed(node) or 0 for node in nodes)])
+        return any(index is not None and index < goal for index in map(now.applied, nodes))
+
     def is_quiet(self, survey: Survey, for_s: float) -> bool:
         """Return whether the latest commands have stopped changing the answers. Clocks may go on."""
         earlier = next((heard for heard in reversed(survey.rounds) if survey.since_s(heard) >= for_s), None)

@@ -73,24 +73,48 @@ class Excuses:
     def _ticking_places(self) -> set[tuple[str, Path]]:
         """The places that changed when no command could be the cause.
 
-        The unused object has no commands to catch up on. Other objects get time for that, and their node must not
-        have applied an entry meanwhile.
+        The unused object has no commands to catch up on. If a node may still be behind, the other nodes must tick, too.
         """
         ticking: set[tuple[str, Path]] = set()
         for survey in self._seen.surveys:
-            has_settled = survey.step in WITH_COMMANDS and survey.watched_s >= self._settings.settle_s
-            for earlier, later in pairwise(survey.rounds):
-                is_late = has_settled and survey.since_s(earlier) <= survey.watched_s / 2
-                for query, node, difference in self._seen.changes(earlier, later):
-                    is_idle = is_late and earlier.applied(node) == later.applied(node)
-                    if _is_value(difference) and (is_idle or query.key == self._settings.unused):
-                        ticking.add((query.f, difference.right_path))
+            ticks = list(self._idle_changes(survey))
+            ticked = {(query, node, difference.field) for _, query, node, difference in ticks}
+            for earlier, query, node, difference in ticks:
+                is_on_all = all((query, each, difference.field) in ticked for each in earlier.answers[query])
+                if is_on_all or not self._may_be_behind(survey, earlier, query, node):
+                    ticking.add((query.f, difference.right_path))
         return ticking
+
+    def _idle_changes(self, survey: Survey) -> Iterator[tuple[Round, Invocation, str, Difference]]:
+        """Yield the changes of the unused object, and late ones without a new entry; each with the round before it."""
+        for earlier, later, following in zip(
+            survey.rounds, survey.rounds[1:], [*survey.rounds[2:], None], strict=False
+        ):
+            is_late = survey.step in WITH_COMMANDS and self._is_late(survey, earlier)
+            for query, node, difference in self._seen.changes(earlier, later):
+                # A round reads the status first, so a local answer may have an entry that only the next status shows.
+                end = following if self._settings.rule(query).local else later
+                is_idle = is_late and end is not None and earlier.applied(node) == end.applied(node)
+                if _is_value(difference) and (is_idle or query.key == self._settings.unused):
+                    yield earlier, query, node, difference
+
+    def _is_late(self, survey: Survey, heard: Round) -> bool:
+        """Return whether a round is in the second half of a survey that has had time to settle."""
+        return survey.watched_s >= self._settings.settle_s and survey.since_s(heard) <= survey.watched_s / 2
+
+    def _may_be_behind(self, survey: Survey, heard: Round, query: Invocation, node: str) -> bool:
+        """Return whether a node's answer may still lack commands that the answer of another node has."""
+        if not self._settings.rule(query).local or query.key == self._settings.unused:
+            return False
+        if (index := heard.applied(node)) is None:
+            return survey.watched_s - survey.since_s(heard) < self._settings.catch_up_s
+        return any(index < (heard.applied(other) or 0) for other in heard.answers[query])
 
     def _keeps_changing(self, mismatch: Mismatch) -> bool:
         """Return whether the field is known to tick, and this very place has done so since the step.
 
-        A list may have another order on each node, so only a place outside lists may tick on another node.
+        A list may have another order on each node, so only a place outside lists may tick on another node. A place
+        that only shares its name with a clock must go on changing: a node that replays its log changes it, too.
         """
         if mismatch.field not in self.ticking:
             return False
@@ -99,15 +123,23 @@ class Excuses:
         paths = {mismatch.right_nodes[0]: difference.right_path}
         if all(isinstance(step, str) for step in difference.right_path):
             paths = dict.fromkeys(by_node, difference.right_path)
-        return any(
-            change.right_path == path
+        earlier_values = (
+            (earlier, node, change.left)
             for node, path in paths.items()
             for earlier in reversed(survey.rounds)
             for change in self._seen.differences(
                 earlier.answers.get(mismatch.query, {}).get(node, MISSING), by_node[node]
             )
-            if _is_value(change)
+            if _is_value(change) and change.right_path == path
         )
+        if mismatch.is_between_nodes or (mismatch.query.f, difference.right_path) in self._ticking_places:
+            return any(earlier_values)
+        late_values = {
+            value
+            for earlier, node, value in earlier_values
+            if self._is_late(survey, earlier) and earlier.applied(node) == survey.last.applied(node)
+        }
+        return len(late_values) > 1
 
     # -- the node -----------------------------------------------------------------------------------------------------
     @cached_property

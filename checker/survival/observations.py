@@ -84,23 +84,31 @@ class Observations:
         self.surveys[-1].rounds.append(self._as_compared(heard))
 
     def _as_compared(self, heard: Round) -> Round:
-        """Equal answers become one object. A node that refuses whatever a leader answers is taken for a follower."""
-        serving = {
-            node
-            for query, by_node in heard.answers.items()
-            for node, answer in by_node.items()
-            if not self.settings.rule(query).local and not isinstance(answer, Refusal)
-        }
+        """Equal answers become one object.
+
+        A node that refuses whatever a leader answers is taken for a follower, unless it has served beside another node.
+        """
+        serving = self._serving(heard)
+        earlier = map(self._serving, [self.start, *(survey.last for survey in self.surveys[:-1])])
+        expected = serving.union(*(nodes for nodes in earlier if len(nodes) > 1))
         answers: dict[Invocation, dict[str, Any]] = {}
         for query, by_node in heard.answers.items():
             rule = self.settings.rule(query)
             for node, answer in by_node.items():
-                if rule.local or node in serving or not serving:
+                if rule.local or node in expected or not serving:
                     name = query.f, repr(answer)
                     if name not in self._answers:
                         self._answers[name] = without_ignored(answer, rule.ignore)
                     answers.setdefault(query, {})[node] = self._answers[name]
         return replace(heard, answers=answers)
+
+    def _serving(self, heard: Round) -> set[str]:
+        return {
+            node
+            for query, by_node in heard.answers.items()
+            for node, answer in by_node.items()
+            if not self.settings.rule(query).local and not isinstance(answer, Refusal)
+        }
 
     def differences(self, left: Any, right: Any) -> list[Difference]:
         """Return the differences between two answers of the rounds."""

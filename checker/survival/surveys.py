@@ -164,6 +164,11 @@ class Round:
         index: int | None = status.get("applied_index", status.get("commit_index"))
         return index
 
+    def committed(self, node: str) -> int | None:
+        """Return how far a node knew its log to be committed; None if its status does not say."""
+        index: int | None = self.statuses.get(node, {}).get("commit_index")
+        return index
+
     def answer(self, query: Invocation, node: str) -> Any:
         """Return the answer of a node, or else that of another node; None if no node answered."""
         by_node = self.answers.get(query)

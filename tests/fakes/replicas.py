@@ -28,6 +28,7 @@ OPTIONS = {
     "lag_s": {},  # by node, how late local queries see an entry
     "step_s": 2.0,
     "has_index": True,
+    "never_applied": None,  # unless None, the status has a commit index: the length of the log plus this
     "forwards": False,  # whether the leader answers all queries that are not local
     "upgrades": False,
     "upgraded_first": (),
@@ -126,8 +127,10 @@ class Replicas(FakeSystem):
     def status(self, node):
         self.own[node.name].apply()
         role, index = "leader" if node.name == self.leader_name else "follower", self.own[node.name].index
+        applied = index if self.has_index else None
+        committed = None if self.never_applied is None else len(self.log) + self.never_applied
         return NodeStatus(
-            node.name, role, self.term, leader=self.leader_name, applied_index=index if self.has_index else None
+            node.name, role, self.term, leader=self.leader_name, applied_index=applied, commit_index=committed
         )
 
     def transfer_leadership(self, leader, to):
@@ -185,7 +188,7 @@ def _at_once(name, call):
 @patch("capsize.run.survival.commands.FURTHER_COMMANDS", 12)
 @patch("capsize.run.survival.asking.in_background", _at_once)
 @patch("capsize.run.survival.asking.BoundedClient", lambda client, timeout_s: client)
-def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
+def run(spec, server, folder, *, requests=30, seed=1, lines=(), despite_anomalies=False, **config):
     """Send a load to `server`, and check that its state survives. The event `loaded` comes in between."""
     workload = workload_of(spec)(seed, 1)
     replicas, world = Replicas(server, workload), World(3)
@@ -204,7 +207,7 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
     for line in lines:
         recorder.nemesis(*line)
     recorder.phase("survival", nodes=NODES)
-    is_fit = experiment.run()
+    is_fit = experiment.run(despite_anomalies=despite_anomalies)
     recorder.phase("interrupted" if replicas.is_set() else "done")
     recorder.close()
     cluster.destroy()

@@ -10,6 +10,7 @@ from by_hand import load_lasts_until
 from fake_cluster import FakeClient, FakeSystem, World, cluster_of
 from retry import expect_verdict
 
+from capsize.analysis.ignoring import Ignored
 from capsize.checker.liveness import limits
 from capsize.cluster.probe_requests import READY_KEY
 from capsize.config import RunConfig
@@ -61,7 +62,7 @@ def execute(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "MIN_LIMIT_S", 1.2)
     monkeypatch.setattr(FakeSystem, "election_s", 0.1, raising=False)
 
-    def execute(system, workload, hangs=lambda op, world, asked: False):
+    def execute(system, workload, hangs=lambda op, world, asked: False, **options):
         invoke, asked, world = FakeClient.invoke, [], World(3)
 
         def logging(client, op):
@@ -77,7 +78,10 @@ def execute(tmp_path, monkeypatch):
         )  # fmt: skip
         with load_lasts_until(lambda session: len(asked) >= SERVED_FIRST):
             finished = run(
-                config, tmp_path, open_backend=lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "fake")
+                config,
+                tmp_path,
+                open_backend=lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "fake"),
+                **options,
             )
         lines = map(json.loads, (finished.folder / "history.jsonl").read_text().splitlines()[1:])
         return finished.verdict, list(lines), asked
@@ -121,6 +125,18 @@ def test_a_kind_that_hangs_until_a_restart_is_reported_before_the_restart(execut
     verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:Jobs", hangs)
     expect_verdict(verdict.valid, False, verdict.axes)
     assert {anomaly.name for anomaly in verdict.anomalies} <= {"operation-stalled", "key-stalled", "node-stalled"}
+
+
+@pytest.mark.parametrize("despite_anomalies", [False, True])
+def test_the_state_is_compared_after_a_crash_only_if_anomalies_may_be_ignored(execute, despite_anomalies):
+    def crashes(op, world, asked):
+        if len(asked) >= SERVED_FIRST / 2 and world.code is None:
+            world.code, world.alive["n3"] = 70, False
+
+    verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:Jobs", crashes, despite_anomalies=despite_anomalies)
+    assert [anomaly.name for anomaly in verdict.anomalies] == ["crashed"]
+    expect_verdict(Ignored.of(verdict, ["crashed"]).exit_code, 0 if despite_anomalies else 2, verdict.axes)
+    assert ("restart" in verdict.figures.get("survival", {}).get("survived", ())) is despite_anomalies
 
 
 def test_repeated_changes_of_another_workload_are_lines_of_the_history(execute):

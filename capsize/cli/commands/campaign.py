@@ -103,7 +103,9 @@ def campaign(
         began = time.monotonic()
         with interruptible() as interruption:
             interruption.gentle = True
-            for ended in execute(configs, store, argv=argv, listener=progress, workers=pool):
+            for ended in execute(
+                configs, store, argv=argv, listener=progress, workers=pool, despite_anomalies=bool(ignore)
+            ):
                 outcome = replace(ended, ignore=ignore)
                 outcomes.append(outcome)
                 seconds = time.monotonic() - began

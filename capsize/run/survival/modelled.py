@@ -22,9 +22,15 @@ Answer = tuple[Invocation, str, Any]
 
 
 class ModelledAnswers:
-    """`is_refuted` turns true when the recorded history has an answer that the model refuses."""
+    """`is_refuted` turns true when the recorded history has an answer that the model refuses.
 
-    def __init__(self, model: SpecModel, settings: Settings, requests: RecordedRequests, clock: Clock) -> None:
+    With `despite_anomalies`, only a settled answer does that. An object with an earlier anomaly counts as undecided.
+    """
+
+    def __init__(
+        self, model: SpecModel, settings: Settings, requests: RecordedRequests, clock: Clock, *, despite_anomalies: bool
+    ) -> None:
+        self._despite_anomalies = despite_anomalies
         self.model = ModelOfRun(model, requests.history())
         self.is_refuted = False
         self._settings, self._requests, self._clock = settings, requests, clock
@@ -71,7 +77,7 @@ class ModelledAnswers:
             self.model.history = self._requests.history()
         for key in dict.fromkeys(query.key for query in settled):
             self._judged.pop(key, None)
-            if self._check_recorded(key) is False:
+            if self._check_recorded(key, may_refute=True) is False:
                 return
 
     def _by_key(self, heard: Round) -> dict[Value, list[Answer]]:
@@ -86,7 +92,7 @@ class ModelledAnswers:
         """Return the linearizable answers if the model refuses them, or else the local ones of some nodes."""
         if key in self._undecided or (valid := self._explains(key, answers)) is True:
             return []
-        if self._check_recorded(key) is not True:
+        if self._check_recorded(key, may_refute=not self._despite_anomalies) is not True:
             return []
         if valid is not False:  # as operations, they would leave the whole history undecided
             self._undecided.append(key)
@@ -105,9 +111,9 @@ class ModelledAnswers:
         distinct = [(query, answer) for query, _, answer in _distinct(answers)]
         return self.model.explains(key, distinct, self._clock.now_ns())
 
-    def _check_recorded(self, key: Value) -> Validity:
+    def _check_recorded(self, key: Value, *, may_refute: bool) -> Validity:
         valid = self.model.explains(key)
-        if valid is False:
+        if valid is False and may_refute:
             self.is_refuted = True
         elif valid is not True:
             self._undecided.append(key)

@@ -90,14 +90,16 @@ class Surveyor:
             self._queries = []
             self.disconnect()
 
-    def start(self, settings: Settings, *, without: Collection[str]) -> None:
+    def start(self, settings: Settings, *, without: Collection[str], despite_anomalies: bool) -> None:
         """Record the settings. The nodes in `without` are not asked."""
         self._asker.nodes = [node for node in self._asker.nodes if node not in without]
         self._recorder.nemesis(SETTINGS, settings.to_json())
         self._seen = Observations(settings, self._empty)
         make_model = self._plan.workload.model
         if make_model is not None and isinstance(model := make_model(), SpecModel):
-            self._modelled = ModelledAnswers(model, settings, self.requests, self._clock)
+            self._modelled = ModelledAnswers(
+                model, settings, self.requests, self._clock, despite_anomalies=despite_anomalies
+            )
 
     def ask_about(self, keys: Iterable[Value]) -> None:
         """Add at most `MAX_QUERIES` about these objects. Those without arguments show whole objects, and come first."""
@@ -181,8 +183,10 @@ class Surveyor:
                 return
 
     def _has_waited(self, comparison: Comparison, survey: Survey) -> bool:
-        """Return whether late effects of commands, or of a restart on local copies, have had their time."""
+        """Return whether late effects of commands, or of a step on local copies, have had their time."""
         settings = self._seen.settings
+        if survey.watched_s < settings.settle_s and comparison.is_applying(survey, TICK_S):
+            return False
         if survey.step in WITH_COMMANDS:
             return comparison.is_quiet(survey, TICK_S) or survey.watched_s >= LOCAL_FACTOR * settings.settle_s
         can_lag = survey.step in RESTARTS and any(rule.local for rule in settings.rules.values())

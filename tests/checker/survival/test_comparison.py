@@ -153,19 +153,26 @@ def test_a_known_clock_gets_the_time_to_tick_again():
         ({0: ("a", "a", GONE), 1: GONE, 2: "a"}, SETTLE_S, Result.DIVERGED),
         ({0: ("a", "a", BUSY), 1: GONE, 2: "a"}, CATCH_UP_S - 1, Result.UNSETTLED),
         ({0: ("a", "a", BUSY), 1: GONE, 2: "a"}, CATCH_UP_S, Result.DIFFERENT),
-        ({0: ("a", BUSY, BUSY), 1: (GONE, BUSY, BUSY), 2: ("a", BUSY, BUSY)}, 0, Result.SAME),
+        ({0: ("a", BUSY, BUSY), 1: (GONE, BUSY, BUSY), 2: ("a", BUSY, BUSY)}, CATCH_UP_S, Result.DIFFERENT),
         ({0: GONE, 1: GONE, 2: GONE}, SETTLE_S, Result.DIFFERENT),
         ({0: "a", 1: BUSY, 2: "a"}, 0, Result.SAME),
     ],
 )
-def test_a_lasting_refusal_is_a_result_unless_a_follower_refuses_everything(now, seconds, result):
+def test_a_lasting_refusal_is_a_result(now, seconds, result):
     assert assess(*held(seconds, now), before=at(0, {0: "a", 1: GONE, 2: "a"})).result is result
 
 
 def test_a_local_answer_does_not_make_a_follower_serve_and_a_local_refusal_always_counts():
     follower = {GET: ("a", BUSY, BUSY), OWN: "a"}
-    assert assess(at(0, follower)).result is Result.SAME
-    assert assess(at(0, {**follower, OWN: ("a", "a", BUSY)})).result is Result.UNSETTLED
+    before = at(0, {**follower, GET: (BUSY, "a", BUSY)})
+    assert assess(at(0, follower), before=before).result is Result.SAME
+    assert assess(at(0, {**follower, OWN: ("a", "a", BUSY)}), before=before).result is Result.UNSETTLED
+
+
+@pytest.mark.parametrize(("at_start", "result"), [("a", Result.UNSETTLED), (("a", "a", BUSY), Result.SAME)])
+def test_a_node_may_refuse_everything_if_it_never_served_beside_another(at_start, result):
+    comparison = comparison_of(step("start", at(0, {UNUSED: at_start})), step("load", at(0, {0: ("a", "a", BUSY)})))
+    assert comparison.assess(comparison.seen.surveys[0]).result is result
 
 
 def guesses(old, new, **settings):
@@ -223,3 +230,25 @@ def test_only_settled_differences_to_the_earlier_answers_are_changes():
     assert assess(*held(1, answers(get="bbb"))).changes == []
     doubt = assess(*held(SETTLE_S, {GET: ([], [], None)}), before=at(0, {GET: []}))
     assert (doubt.result, doubt.changes) == (Result.DIFFERENT, [])
+
+
+@pytest.mark.parametrize(
+    ("query", "committed_before", "applied", "committed", "is_applying"),
+    [
+        (OWN, 9, 9, (9, 9), False),
+        (OWN, 9, 9, (10, 10), True),
+        (GET, 9, 9, (10, 10), False),
+        (OWN, 9, 9, (9, 10), False),
+        (OWN, 10, 9, (10, 10), False),
+        (OWN, 10, 8, (8, 8), True),
+        (OWN, 10, (10, 10, 9), (10, 10), True),
+        (OWN, 9, NO_INDEX, (10, 10), False),
+    ],
+)
+def test_a_node_is_applying_until_it_has_the_entries_of_a_moment_ago(
+    query, committed_before, applied, committed, is_applying
+):
+    before = at(0, {query: "a"}, status={"commit_index": committed_before})
+    rounds = (at(2 * n, {query: "a"}, applied, status={"commit_index": index}) for n, index in enumerate(committed))
+    comparison = comparison_of(step("load", before), step("restart", *rounds))
+    assert comparison.is_applying(comparison.seen.surveys[1], 1.0) is is_applying

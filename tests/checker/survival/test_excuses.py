@@ -26,6 +26,7 @@ def once(name, answers, **more):
 
 
 TICKS = {0: 0, 3: 3, 6: 6}
+CATCHES_UP = {0: (7, 7, 0), 3: (7, 7, 3), 5: 7, 6: 7}
 
 
 @pytest.mark.parametrize(
@@ -47,6 +48,44 @@ TICKS = {0: 0, 3: 3, 6: 6}
 )
 def test_a_field_changes_by_itself_if_it_ticked_when_idle_and_still_does(earlier, later, excuse):
     assert why(once("load", {0: 0}), earlier, series("restart", later)) == {"": excuse}
+
+
+@pytest.mark.parametrize(
+    ("values", "applied", "excuse"),
+    [
+        (CATCHES_UP, dict.fromkeys(CATCHES_UP), None),
+        (CATCHES_UP, dict.fromkeys(CATCHES_UP, (9, 9, 8)), None),
+        (CATCHES_UP, {}, Why.BY_ITSELF),
+        (CATCHES_UP, {6: 10}, None),
+        ({0: 0, 3: 3, 6: 7}, {}, None),
+        ({0: 0, 30: (7, 7, 3), 35: 7, 36: 7}, dict.fromkeys((0, 30, 35, 36)), Why.BY_ITSELF),
+        ({0: 0, 3: 3, 5: 7, 6: 7}, dict.fromkeys(CATCHES_UP), Why.BY_ITSELF),
+    ],
+)
+def test_a_node_that_may_be_catching_up_shows_no_clock(values, applied, excuse):
+    load = series("load", values, applied)
+    assert why(load, series("restart", {0: 8, 1: 9}), rules={"get": QueryRule(local=True)}) == {"": excuse}
+
+
+def test_a_local_clock_of_the_unused_object_may_tick_on_one_node():
+    load = step("load", *(at(seconds, {0: 7, UNUSED: (0, 0, seconds)}, None) for seconds in (0, 1)))
+    assert why(load, series("restart", {0: 8, 1: 9}), rules={"get": QueryRule(local=True)}) == {"": Why.BY_ITSELF}
+
+
+@pytest.mark.parametrize(
+    ("counts", "applied", "excuse"),
+    [
+        ({0: 7, 1: 0, 6: 0}, {}, None),
+        ({0: 1, 0.5: 2, 0.8: 3, 1: 4}, {}, None),
+        ({0: 7, 3: 7, 4: 0, 6: 0}, {}, None),
+        ({0: 1, 3: 2, 4: 3, 6: 4}, {3: 7, 4: 8}, None),
+        ({0: 1, 3: 2, 4: 3, 6: 4}, {}, Why.BY_ITSELF),
+    ],
+)
+def test_a_place_with_the_name_of_a_clock_must_go_on_changing(counts, applied, excuse):
+    load = series("load", {seconds: {"jobs": {"count": 7}, "count": seconds} for seconds in TICKS})
+    answers = {seconds: {"jobs": {"count": count}, "count": 6} for seconds, count in counts.items()}
+    assert why(load, series("restart", answers, applied)) == {"jobs.count": excuse}
 
 
 def test_a_clock_excuses_no_other_place_of_its_name():

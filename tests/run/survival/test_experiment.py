@@ -5,6 +5,7 @@ import random
 import pytest
 from replicas import NODES, run
 
+from capsize.analysis.ignoring import Ignored
 from capsize.checker.survival.verdict import check_survival
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history.cluster.roster import Roster
@@ -279,16 +280,45 @@ def owners_by_id(self):
     return {job["id"]: job["owner"] for job in self.jobs}
 
 
+def locally(inspect, **members):
+    """Return a server that loses its total, which only the local query shows."""
+    return variant(ResetsTotal, show=lambda _: "up", inspect=inspect, **members)
+
+
 BUGS = {
     "a counter is reset": (Open, ResetsTotal, CHANGED, "restart", ["show.total"], NODES),
     "the same with one state": (one_state(Open), ResetsTotal, CHANGED, "restart", ["show.total"], NODES),
     "the same beside a clock": (Open, with_fields(clock, ResetsTotal), CHANGED, "restart", ["show.total"], NODES),
     "the same while all nodes lag": (
         OpenLocal,
-        variant(ResetsTotal, show=lambda _: "up", inspect=Counter.show, lag_s=ALL_LAG),
+        locally(Counter.show, lag_s=ALL_LAG),
         CHANGED,
         "restart",
         ["inspect.total"],
+        NODES,
+    ),
+    "the same while the status shows that all nodes lag": (
+        OpenLocal,
+        locally(Counter.show, lag_s=dict.fromkeys(NODES, 4), never_applied=0),
+        CHANGED,
+        "restart",
+        ["inspect.total"],
+        NODES,
+    ),
+    "the same while one node lags without an index": (
+        OpenLocal,
+        locally(Counter.show, lag_s={"n3": 8}, has_index=False),
+        CHANGED,
+        "restart",
+        ["inspect.total"],
+        NODES,
+    ),
+    "the same late, and beside a clock of the same name": (
+        OpenLocal,
+        locally(metrics, lag_s=ALL_LAG),
+        CHANGED,
+        "restart",
+        ["inspect.*.value"],
         NODES,
     ),
     "the same beside a countdown in one list": (
@@ -697,6 +727,10 @@ def new_release(self):
     return {"version": "2", "sha256": self.total} if self.on.node in self.cluster.upgraded else {"version": "1"}
 
 
+def countdown_on_first_node(self):
+    return {"ttl": 4000 - int(self.now) if self.jobs and self.on.node == "n1" else 0}
+
+
 BY_ITSELF, PER_NODE, SERVER = "changes by itself", "each node has its own", "describes the server"
 RELEASE, NO_ORDER = "differs between the releases", "has no fixed order"
 SOUND = {
@@ -705,6 +739,12 @@ SOUND = {
     "followers refuse without saying why": (Open, variant(OnlyLeaderAnswers, refusal=DefiniteError), {}),
     "a node lags": (OpenLocal, variant(Counter, lag_s={"n3": 8}), {}),
     "a node lags without an index": (OpenLocal, variant(Counter, lag_s={"n3": 12}, has_index=False), {}),
+    "an entry is never applied": (OpenLocal, variant(Counter, never_applied=1), {}),
+    "a local countdown on one node without an index": (
+        OpenLocal,
+        variant(Counter, has_index=False, inspect=countdown_on_first_node),
+        {"inspect.ttl": BY_ITSELF},
+    ),
     "all nodes lag": (OpenLocal, variant(Counter, lag_s=ALL_LAG), {}),
     "the state loads slowly": (Open, LoadsSlowly, {}),
     "local state loads more slowly": (
@@ -850,6 +890,16 @@ GUESSES = {
         ),
         "still loading",
     ),
+    "a node refuses everything that the others answer": (
+        Open,
+        variant(SilentAfterRestart, silent=["n3"], error=DefiniteError),
+        "still loading",
+    ),
+    "two nodes begin to refuse everything": (
+        Open,
+        variant(SilentAfterRestart, silent=["n2", "n3"], error=DefiniteError),
+        "still loading",
+    ),
     "no node answers": (Open, SilentAfterRestart, "no node answered"),
     "a node stays behind": (OpenLocal, variant(Counter, lag_s={"n3": 1e6}), "applied_index"),
     "the same with a model": (Ledger, variant(Ledger, lag_s={"n3": 1e6}), "applied_index"),
@@ -935,6 +985,19 @@ def test_a_wrong_answer_during_the_load_ends_the_check_at_once(tmp_path):
     finished = run(Ledger, variant(Ledger, stats=lambda s: s.count + 1), tmp_path)
     assert (finished.verdict().valid, finished.steps(), finished.is_fit) == (False, ["start", "load"], False)
     assert finished.cluster.now < 2
+
+
+@pytest.mark.parametrize(("base", "changes"), [(Ledger, []), (setting(Ledger, "restarted", total=0), [CHANGED])])
+def test_an_ignored_wrong_answer_does_not_end_the_check(base, changes, tmp_path):
+    def stats(self):
+        is_loading = all(f != "loaded" for _, f, _, _ in self.on.cluster.log)
+        return self.count + (is_loading and self.own_key == 0)
+
+    finished = run(Ledger, variant(base, stats=stats), tmp_path, requests=60, despite_anomalies=True)
+    verdict = finished.verdict()
+    assert [anomaly.name for anomaly in verdict.anomalies] == [*changes, "not-linearizable"]
+    assert Ignored.of(verdict, ["not-linearizable"]).exit_code == len(changes)
+    assert "restart" in finished.steps()
 
 
 def test_commands_after_the_restarts_show_state_that_no_query_shows(tmp_path):
