@@ -21,3 +21,17 @@ def test_a_run_without_the_line_has_the_defaults_and_the_start_timeout_of_its_ad
 def test_a_declared_election_time_replaces_the_generous_limits():
     declared, plain = (Limits(is_declared=each, unknown_election_s=30.0) for each in (True, False))
     assert [(each.suspect_s, each.node_s, each.cluster_s) for each in (declared, plain)] == [(3, 9, 9), (3, 30, 90)]
+
+
+def test_the_optional_limits_are_stored_only_if_the_adapter_sets_them():
+    limits = Limits(rejoin_s=7.0, without_clients=frozenset({"n3"}))
+    assert Limits.of(Timeline(line("liveness", 0, **limits.to_json()))) == limits
+    assert limits.with_clients(["n1", "n3"]) == ["n1"]
+    assert not {"rejoin_s", "without_clients"} & Limits().to_json().keys()
+
+
+def test_a_node_has_less_time_than_a_cluster_unless_its_requests_go_to_several_groups():
+    limits = Limits(unknown_election_s=30.0, rejoin_s=7.0)
+    assert (limits.after_heal_s(of_cluster=False), limits.after_heal_s(of_cluster=True)) == (30, 90)
+    assert limits.silence_s == 37
+    assert Limits(unknown_election_s=30.0, spans_groups=True).node_s == 90
