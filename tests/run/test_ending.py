@@ -18,7 +18,7 @@ from capsize.history.operation import freeze, thaw
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 from capsize.spec import Spec, command, query, unique
-from capsize.workloads.framework.spec_workload import SPARE_KEYS
+from capsize.workloads.framework.spec_requests import SPARE_KEYS
 
 pytestmark = [pytest.mark.realtime, pytest.mark.slow]
 SERVED_FIRST = 200

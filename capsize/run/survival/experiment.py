@@ -21,7 +21,8 @@ from capsize.run.plan.planner import RunPlan
 from capsize.run.survival.commands import Commands
 from capsize.run.survival.steps import Steps
 from capsize.run.survival.surveyor import Surveyor
-from capsize.workloads.framework.spec_workload import SPARE_KEYS, SpecWorkload
+from capsize.workloads.framework.spec_requests import SPARE_KEYS
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 SETTLE_S = 5.0
 UNUSED_KEYS = (SPARE_KEYS - 1, SPARE_KEYS - 2)
