@@ -38,7 +38,7 @@ class RunClock:
         limits = Limits.of(timeline)
         self.silence_s = limits.silence_s
         self.skips, self.wall_shifts = skips(history), wall_shifts(history)
-        self.drifts = [_span_of(fault) for fault in timeline.intended() if fault.name == "time-rate"]
+        self.drifts = [_span_of(fault) for fault in timeline.intended() if fault.facts.drifts]
         """The spans in which even a monotonic clock may run too fast."""
         self.disturbances = [*_faults(timeline), *_elections(history, ns(limits.election_s) + POLL_DELAY_NS)]
         # A skip can cause an election, which only the nodes' statuses would show.

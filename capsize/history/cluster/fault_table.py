@@ -44,6 +44,8 @@ class FaultFacts:
     """Writes or syncs return errors."""
     damage: str | None = None
     """How it changes the files with which the node goes on, in words."""
+    drifts: bool = False
+    """Even a monotonic clock may run too fast meanwhile."""
     fewer_members: bool = False
     """Another number of nodes may be a majority meanwhile."""
     rolls_back_to: Literal["backup", "survivor"] | None = None
@@ -174,7 +176,9 @@ FAULT_TABLE: Mapping[str, FaultFacts] = {
     "clock-jump": _CLOCK,
     "clock-strobe": _CLOCK,
     "clock-rate": _CLOCK,
-    "time-rate": replace(_CLOCK, caveat="lets timers drift more than leases allow, and can make timed waits hang"),
+    "time-rate": replace(
+        _CLOCK, drifts=True, caveat="lets timers drift more than leases allow, and can make timed waits hang"
+    ),
     "skip-time": FaultFacts("time", _NO_HARM),
     "cpu-limit": FaultFacts("resources", _NO_HARM),
     "memory-limit": FaultFacts("resources", _ENDS),
