@@ -107,6 +107,7 @@ class Etcd(System):
         self._gateway = Gateway()
         self._first_revisions = FirstRevisions()
         self._is_monitored = True
+        self._load_checks_leases = False
         self._monitors: dict[str, tuple[Monitor, ...]] = {}
         self._turns: dict[int, Iterator[int]] = {}
         """Process -> the count of its requests. It outlives a client, because each failure ends one."""
@@ -237,6 +238,7 @@ class Etcd(System):
 
     def own_client(self, workload: str, node: Node, process: int) -> Client | None:
         if workload == "etcd-expiry":
+            self._load_checks_leases = True
             return ExpiryClient(node, self._gateway, self._end_monitoring, self._first_revisions)
         if workload in SPEC_CLIENTS:
             return SPEC_CLIENTS[workload](node, self._gateway, opened=self._end_monitoring)
@@ -295,6 +297,8 @@ class Etcd(System):
                 monitor.stop()
 
     def unchecked(self) -> Mapping[str, str]:
+        if self._load_checks_leases:
+            return {}
         if not self._is_monitored:
             return dict.fromkeys((LeaseMonitor.check, WatchMonitor.check), "this workload needs the cluster for itself")
         reasons = list_unchecked(monitor for of_node in self._monitors.values() for monitor in of_node)
