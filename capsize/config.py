@@ -389,7 +389,7 @@ class RunConfig:
         30.0,
         "Seconds of load.",
         short="-t",
-        left_out=f"30; up to {MAX_DEFAULT_LOAD_S:g} until the default faults are done",
+        left_out=f"30, or until the default faults are done, but at most {MAX_DEFAULT_LOAD_S:g}",
         metavar="SECONDS",
         between=(1, 86_400),
     )

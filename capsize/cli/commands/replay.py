@@ -34,7 +34,9 @@ from capsize.history import store as files
 @click.option("--opt", multiple=True, metavar="KEY=VALUE", help="Change an option of the system; repeatable.")
 @click.option("--backend", show_default=False, help="Run on this backend instead.")
 @click.option("--changed", is_flag=True, help="Declare that the program has changed, if capsize cannot see that.")
-@click.option("--for", "seconds", type=options.DURATION, default="10m", help="The longest time for each finding.")
+@click.option(
+    "--for", "seconds", type=options.DURATION, default="10m", help="How long to replay each finding, at most."
+)
 @click.option("--resolved", is_flag=True, help="RUN: hit the same nodes as the stored run, whichever node leads now.")
 @click.option("--shrink", is_flag=True, help="RUN: the same as `capsize shrink RUN`.")
 @click.option("--accept", show_default=False, help="k/n: with --shrink, the result must fail in k of n tries.")
