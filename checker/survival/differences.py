@@ -114,8 +114,17 @@ def differences(left: Any, right: Any) -> list[Difference]:
     return list(_compare(left, right, "", (), ()))
 
 
+def _are_equal(left: Any, right: Any) -> bool:
+    """Unlike Python, JSON tells `true` from 1."""
+    if left != right:
+        return False
+    if is_scalar(left):
+        return isinstance(left, bool) == isinstance(right, bool)
+    return left is right or canonical(left) == canonical(right)
+
+
 def _compare(left: Any, right: Any, text: str, left_path: Path, right_path: Path) -> Iterator[Difference]:
-    if left == right:
+    if _are_equal(left, right):
         return
     if isinstance(left, dict) and isinstance(right, dict):
         for name in sorted(left.keys() | right.keys()):
