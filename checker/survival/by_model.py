@@ -14,6 +14,7 @@ from capsize.checker.linearizability.confirmation import decide_confirmed
 from capsize.checker.linearizability.outcome import Exhausted, Legal, Outcome
 from capsize.checker.models.model import SpecError, TooManyStates
 from capsize.checker.spec.answers import ANY, Including
+from capsize.checker.spec.call import Request
 from capsize.checker.spec.machine import State
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.survival.differences import Path
@@ -75,6 +76,16 @@ class ModelOfRun:
             return False if added and outcome.suspect is not None else "unknown"
         return isinstance(outcome, Legal)
 
+    def has_state_in(self, key: Value, queries: Iterable[Invocation]) -> bool:
+        """Return whether the object now certainly differs from an unused one in the answer to one of these queries."""
+        machine = self._model.machine
+        try:
+            empty = {query: [*machine.branches(machine.start(), self._request(query, 0))] for query in queries}
+            answers = [(query, freeze(each[0].answer)) for query, each in empty.items() if len(each) == 1]
+        except (SpecError, TooManyStates, TypeError):  # the class has no plain answer for an unused object
+            return False
+        return self.explains(key, answers) is False and self.explains(key) is True
+
     def role(self, query: Invocation, path: Path, time_ns: int) -> Role:
         """Return the role of a place, in a state that the object may have had at this time."""
         if (query, path, time_ns) not in self._roles:
@@ -86,7 +97,7 @@ class ModelOfRun:
 
     def _find_role(self, query: Invocation, path: Path, time_ns: int) -> Role:
         states, is_exact = self._states_at(query.key, time_ns)
-        request = self._model.request(Operation(0, query.f, query.key, query.value, time_ns, time_ns, "ok"))
+        request = self._request(query, time_ns)
         choices = [[branch.answer for branch in self._model.machine.branches(state, request)] for state in states]
         role = _role([answer for answers in choices for answer in answers], path)
         if role is not Role.FIXED:
@@ -94,6 +105,9 @@ class ModelOfRun:
         if any(len(answers) > 1 for answers in choices):
             return Role.FREE
         return Role.FIXED if is_exact else Role.UNKNOWN
+
+    def _request(self, query: Invocation, time_ns: int) -> Request:
+        return self._model.request(Operation(0, query.f, query.key, query.value, time_ns, time_ns, "ok"))
 
     def _of_object(self, key: Value) -> History:
         return self.history if self._model.definition.one_state else self.history.only(key)

@@ -19,7 +19,7 @@ from capsize.checker.survival.excuses import Excuses, Why
 from capsize.checker.survival.observations import Mismatch, Observations
 from capsize.checker.survival.surveys import Refusal, Round, Step, Survey
 from capsize.history.columns import History
-from capsize.history.operation import Invocation, thaw
+from capsize.history.operation import Invocation, Value, thaw
 
 LOCAL_FACTOR = 2
 """A local answer may come from a cache or another Raft group than the status, so it gets more time to settle."""
@@ -288,6 +288,24 @@ class Comparison:
         return [
             query for query, by_node in heard.answers.items() if self.excuses.shows_state(query, heard, min(by_node))
         ]
+
+    def refused_with_state(self, heard: Round) -> list[Invocation]:
+        """Return a query about each object that all nodes refuse, although the model says that it has state to show.
+
+        The model judges no refusal. Kinds of queries that no node ever answers are left out.
+        """
+        refused = [
+            query
+            for query, by_node in heard.answers.items()
+            if all(isinstance(answer, Refusal) for answer in by_node.values())
+        ]
+        answered = {query.f for query in heard.answers if query not in refused}
+        by_key: dict[Value, list[Invocation]] = {}
+        for query in refused:
+            if query.f in answered and self._settings.rule(query).has_body:
+                by_key.setdefault(query.key, []).append(query)
+        model = self._model
+        return [each[0] for key, each in by_key.items() if model is not None and model.has_state_in(key, each)]
 
     def is_applying(self, survey: Survey, after_s: float) -> bool:
         """Return whether a node with local answers still lacks an entry that the statuses showed `after_s` ago.

@@ -117,12 +117,25 @@ class _Judgement:
             if (anomaly := self._anomaly(survey, assessment)) is not None:
                 return safety_verdict(NAME, [anomaly], self._figures())
             self._weigh(survey, assessment)
+        if not self._doubts:
+            self._doubts = self._doubts_about_refusals()
         if self._doubts:
             doubts = Finding("unknown", tuple(dict.fromkeys(self._doubts)))
             return Verdict(NAME, {Axis.SAFETY: doubts}, figures=self._figures())
         if gap := self._gap():  # no answer differed, so this is no sign of a bug
             return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", (gap,))}, figures=self._figures())
         return safety_verdict(NAME, [], self._figures())
+
+    def _doubts_about_refusals(self) -> list[str]:
+        """Return the objects that may have been lost before the first survey, so that no comparison shows it."""
+        last = next((survey.last for survey in reversed(self._assessments)), None)
+        if last is None:
+            return []
+        return [
+            f"all nodes refused {query.f} for key {query.key}, although the class has state to show there; "
+            f"the error was: {last.answer(query, '').error}; if that is an answer, let the client return it with `ok`"
+            for query in self._comparison.refused_with_state(last)[:MAX_NAMED]
+        ]
 
     def _gap(self) -> str | None:
         if self._was_cut_short:
