@@ -1,8 +1,10 @@
 """Why all nodes changed alike at a step. A timer, a late command, or a field about the server may have done it.
 
 capsize sends the commands of a changed object to a new one, its twin, and leaves that alone until it is as old as the
-original was. If the twin stays as it is, the step caused the change. If the twin goes the same way, time did. If it
-moves in another way, capsize takes the step again. A server with one state has no twins: it gets the commands again.
+original was. If the twin goes the same way, time did it. Otherwise capsize takes the step again, and sees whether that
+changes the twin. A twin that never moves is watched for another minute, in case a periodic task met the step.
+
+A server with one state has no twins: it gets the commands again.
 """
 
 from __future__ import annotations
@@ -23,6 +25,8 @@ from capsize.history.operation import Value, freeze, thaw
 
 MAX_WATCH_S = 120.0
 """An older object needs the repeated step as well."""
+PERIODIC_S = 65.0
+"""In this time, a task that runs every minute shows."""
 TICK_S = 1.2
 """In this time, a clock that counts seconds shows."""
 
@@ -39,6 +43,8 @@ class Cause(Enum):
     WATCHING = auto()
     """The twin is still too young."""
     NEEDS_REPEAT = auto()
+    NEEDS_SECOND_CONTROL = auto()
+    """Neither time nor the repeated step has changed the twin."""
     LATE_COMMAND = auto()
     """A command with an unknown outcome may have taken effect late, and the repeated step changed nothing."""
     UNCLEAR = auto()
@@ -84,13 +90,16 @@ class Causes:
         if twin is None:
             return Cause.UNTRIED
         cause = self._by_twin(change, twin, needs_repeat=may_be_late)
-        if cause in (Cause.STEP, Cause.NEEDS_REPEAT) and self._comparison.guess(change) is not None:
+        if (
+            cause in (Cause.STEP, Cause.NEEDS_REPEAT, Cause.NEEDS_SECOND_CONTROL)
+            and self._comparison.guess(change) is not None
+        ):
             return Cause.UNCLEAR
         return Cause.LATE_COMMAND if may_be_late and cause is Cause.UNCLEAR else cause
 
     def twin_of(self, change: Mismatch) -> Twin | None:
-        """Return the twin of the changed object. In version 4 of a history, the `keys` are their own twins."""
-        for control in self._controls(change):
+        """Return the changed object's twin in its last control. In version 4, the `keys` are their own twins."""
+        for control in reversed(self._controls(change)):
             twins = control.facts.children("twins")
             for each in twins or [
                 JsonObject({"of": key, "key": key, **control.facts}) for key in control.facts.array("keys")
@@ -156,10 +165,18 @@ class Causes:
             return Cause.UNCLEAR
         has_timers = watch.has_moved() or change.field in self._moved_fields(control)
         if not (has_timers or needs_repeat or twin.watch_s > MAX_WATCH_S):
-            return Cause.STEP
+            return self._by_still_twin(change, watch, twin)
         if watch.has_moved(within_s=control.watched_s / 2) or change.survey.step is Step.UPGRADE:
             return Cause.UNCLEAR
         return self._by_repeat(change, watch, control)
+
+    def _by_still_twin(self, change: Mismatch, watch: _Watch, twin: Twin) -> Cause:
+        """A bug need not show again in the twin: it may depend on a snapshot, or on a fault during the load."""
+        cannot_repeat = twin.key == change.query.key or change.survey.step is Step.UPGRADE
+        if cannot_repeat or twin.watch_s >= PERIODIC_S or self._comparison.excuses.is_declared_state(change):
+            return Cause.STEP
+        cause = self._by_repeat(change, watch, twin.control)
+        return Cause.NEEDS_SECOND_CONTROL if cause is Cause.UNCLEAR else cause
 
     def _is_beside_clock(self, change: Mismatch) -> bool:
         """Return whether only its index may tell the place from a clock, as in `[total, ttl]`."""

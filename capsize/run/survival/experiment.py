@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from capsize.checker.survival.comparison import Result
-from capsize.checker.survival.control import MAX_WATCH_S, TICK_S, Cause, Causes, repeat_s
+from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Cause, Causes, repeat_s
 from capsize.checker.survival.observations import Mismatch
 from capsize.checker.survival.surveys import RESTARTS, Settings, Step, Survey
 from capsize.cluster.cluster import Cluster
@@ -175,6 +175,8 @@ class SurvivalExperiment:
             for step in dict.fromkeys(change.survey.step for change in self._pending(Cause.NEEDS_REPEAT)):
                 if not self._is_decided():
                     self._repeat(step)
+            if (still := self._pending(Cause.NEEDS_SECOND_CONTROL)) and not self._is_decided():
+                self._control_again(still)
         return self._is_decided()
 
     def _causes(self) -> dict[Mismatch, object]:
@@ -191,6 +193,14 @@ class SurvivalExperiment:
         self._show("an answer has changed; sending the commands of its object again")
         twins = self._commands.build_twins(changes, most)
         self._surveyor.ask_about([twin["key"] for twin in twins])
+        self._watch(twins)
+
+    def _control_again(self, changes: Sequence[Mismatch]) -> None:
+        causes = Causes(self._surveyor.comparison(), self._changes)
+        keys = {change.query.key: twin.key for change in changes if (twin := causes.twin_of(change)) is not None}
+        self._watch([{"of": thaw(key), "key": thaw(twin), "watch_s": PERIODIC_S} for key, twin in keys.items()])
+
+    def _watch(self, twins: Sequence[Mapping[str, Any]]) -> None:
         control = self._surveyor.begin(Step.CONTROL, twins=twins)
         longest_s = max((min(twin["watch_s"], MAX_WATCH_S) for twin in twins), default=TICK_S)
         self._surveyor.watch_until(control, self._has_watched_enough, longest_s)

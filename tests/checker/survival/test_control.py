@@ -3,12 +3,12 @@
 import pytest
 from surveyed import SETTLE_S, SILENT, UNUSED, ask, at, comparison_of, lasting, step
 
-from capsize.checker.survival.control import MAX_WATCH_S, Cause, Causes
+from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, Cause, Causes
 from capsize.checker.survival.excuses import Why
 from capsize.checker.survival.rules import QueryRule
 from capsize.checker.survival.surveys import Refusal
 
-TWIN, WATCH_S, GONE = 7, 20, Refusal("404")
+TWIN, WATCH_S, GONE = 7, PERIODIC_S, Refusal("404")
 
 
 def control(values, watch_s=WATCH_S, key=TWIN, others=None, of=0):
@@ -69,7 +69,7 @@ def cause(old, new, *later, after="restart", **settings):
         ([1, 2], [], [control({0: [4, 5], 2: [4], WATCH_S: [4]}), again([9])], Cause.UNCLEAR),
         ([1, 2], [], [control({0: [4, 5], 2: [4], WATCH_S: [4]}), again([], seconds=4)], Cause.NEEDS_REPEAT),
         ([1, 2], [], [control({0: [4, 5], 2: [4], WATCH_S: [4]}), again([], "snapshot")], Cause.NEEDS_REPEAT),
-        ([1, 2], [], [control({0: [4, 5], 10: [4, 5], WATCH_S: [4]})], Cause.UNCLEAR),
+        ([1, 2], [], [control({0: [4, 5], 40: [4, 5], WATCH_S: [4]})], Cause.UNCLEAR),
         ({"a": 1}, {}, [control({0: {"b": 1, "c": 1}, 2: {"b": 1}, WATCH_S: {"b": 1}})], Cause.NEEDS_REPEAT),
         (5, 0, [stays(5, others={0: {1: 5}, WATCH_S: {1: 0}})], Cause.NEEDS_REPEAT),
         (5, 0, [stays(5, MAX_WATCH_S, watch_s=MAX_WATCH_S)], Cause.STEP),
@@ -87,6 +87,30 @@ def cause(old, new, *later, after="restart", **settings):
 )
 def test_the_twin_tells_a_timer_from_the_step(old, new, later, expected):
     assert cause(old, new, *later) is expected
+
+
+YOUNG = stays(5, 20, watch_s=20)
+
+
+@pytest.mark.parametrize(
+    ("later", "expected"),
+    [
+        ([], Cause.NEEDS_REPEAT),
+        ([again(0)], Cause.STEP),
+        ([again(5)], Cause.NEEDS_SECOND_CONTROL),
+        ([again(5), stays(5, PERIODIC_S - 1)], Cause.WATCHING),
+        ([again(5), stays(5)], Cause.STEP),
+        ([again(5), control({0: 5, 30: 0})], Why.BY_ITSELF),
+    ],
+)
+def test_a_twin_that_stays_for_less_than_a_minute_does_not_rule_out_a_periodic_task(later, expected):
+    assert cause(5, 0, YOUNG, *later) is expected
+
+
+def test_a_short_watch_is_enough_if_the_step_cannot_be_repeated_or_the_field_is_declared():
+    assert cause(5, 0, YOUNG, after="upgrade") is Cause.STEP
+    assert cause(5, 0, stays(3, 20, watch_s=20, key=0)) is Cause.STEP
+    assert cause([1, 2], [2, 1], stays([3, 4], 20, watch_s=20), rules={"get": QueryRule(ordered=True)}) is Cause.STEP
 
 
 def test_a_repeated_step_without_an_answer_about_the_twin_proves_nothing():

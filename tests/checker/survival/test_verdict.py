@@ -38,8 +38,8 @@ def load(answers, **more):
 
 
 def twin(*values):
-    rounds = (at(10 * number, {7: value}) for number, value in enumerate(values))
-    return step("control", *rounds, twins=[{"of": 0, "key": 7, "watch_s": 10}])
+    rounds = (at(70 * number, {7: value}) for number, value in enumerate(values))
+    return step("control", *rounds, twins=[{"of": 0, "key": 7, "watch_s": 70}])
 
 
 def reasons(verdict):
@@ -286,7 +286,7 @@ def test_the_anomaly_names_the_nodes_that_were_upgraded_earlier(name, is_named):
 def test_changes_without_a_twin_count_with_a_proved_one_of_their_field():
     old, new = ({0: {"x": x}, 1: {"x": x + 10}, 2: {"y": x}} for x in (5, 6))
     (anomaly,) = verdict_of(load(old), lasting("restart", 5, new), twin({"x": 5}, {"x": 5})).anomalies
-    assert ("In 2 of 3 answers: get.x." in anomaly.because, "watched for 10 s" in anomaly.because[1]) == (True, True)
+    assert ("In 2 of 3 answers: get.x." in anomaly.because, "watched for 70 s" in anomaly.because[1]) == (True, True)
 
 
 # -- with a model -----------------------------------------------------------------------------------------------------

@@ -948,6 +948,65 @@ def test_the_advised_declaration_settles_a_stored_run(server, options, valid, tm
     assert run(Open, server, tmp_path).verdict(declaring(Open, "show", **options)).valid is valid
 
 
+class CleansUp(Counter):
+    """Once a minute, it drops all jobs."""
+
+    first_s = 0.0
+
+    def show(self):
+        last_s = self.now - (self.now - self.first_s) % 60
+        return {"total": self.total, "jobs": [job for job in self.jobs if job["at"] > last_s]}
+
+
+@pytest.mark.parametrize("first_s", range(3, 12, 2))
+def test_a_periodic_task_that_meets_a_step_is_no_bug(first_s, tmp_path):
+    assert run(Open, variant(CleansUp, first_s=first_s), tmp_path).verdict().valid is not False
+
+
+def test_a_loss_that_the_twin_does_not_repeat_is_still_a_bug(tmp_path):
+    def restarted(self):
+        self.total *= any(job["at"] > 2 for job in self.jobs)
+
+    finished = run(Open, variant(Counter, restarted=restarted), tmp_path)
+    assert finished.steps()[-3:] == ["control", "restart", "control"]
+    assert [each.name for each in finished.verdict().anomalies] == [CHANGED]
+
+
+class Notes(Spec):
+    """Only the local query shows the text."""
+
+    def __init__(self):
+        self.text = None
+
+    @command(text=unique("note {}"))
+    def write(self, text):
+        self.text = text
+
+    @command(weight=0.2)
+    def erase(self):
+        self.text = None
+
+    @query
+    def is_written(self):
+        return self.text is not None
+
+    @query(local=True)
+    def inspect(self):
+        return self.text
+
+
+@pytest.mark.parametrize(("lost_keys", "valid"), [((), True), ((0, 1), "unknown")])
+def test_an_object_that_all_nodes_refuse_must_be_empty(lost_keys, valid, tmp_path):
+    def inspect(self):
+        if self.text is None or self.own_key in lost_keys:
+            raise KeyError
+        return self.text
+
+    verdict = run(Notes, variant(Notes, inspect=inspect), tmp_path).verdict()
+    assert verdict.valid == valid
+    assert valid is True or "all nodes refused inspect" in str(verdict.axes)
+
+
 def test_a_stored_run_gets_the_rules_of_the_given_class(tmp_path):
     finished = run(Partly, partly(stamped), tmp_path)
     verdict = finished.verdict(declaring(Partly, "show", ignore=["at"]))
