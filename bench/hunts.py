@@ -49,6 +49,8 @@ PARTS = ("start", "load", "recover", "final", "survival", "check")
 SOUND = {
     **{server: (f"--system={PLANTED / server / 'system.toml'}", f"--opt=bug={NO_BUG}") for server in SERVERS},
     "etcd": ("--system=etcd",),
+    "etcd-expiry": ("--system=etcd", "--workload=etcd-expiry"),
+    "nats-expiry": ("--system=nats", "--workload=nats-expiry"),
     "raft-boltdb": (
         f"--system={PLANTED.parents[1] / 'examples/servers/hashicorp-raft/hashicorp-raft.toml'}",
         "--opt=reads=barrier",
@@ -59,8 +61,11 @@ SHIPPED = {
     "etcd-11651": ("etcd", "etcd-auth", "3.4.7", "3.4.9"),
     "etcd-14239": ("etcd", "etcd-leases", "3.4.16", "3.4"),  # Debian's 3.4.23
     "nats-8413": ("nats", "nats-streams", "2.14.3", "2.14.4"),
+    **dict.fromkeys(("nats-6776", "nats-6758", "nats-7052"), ("nats", "nats-expiry", "2.11.1", "2.11.15")),
 }
 """A published bug -> the system, the workload, a release with the bug, and one with its fix."""
+SKIPPED = {"nats-6758": "put,subscribe", "nats-7052": "put,publish"}
+"""The operations that would show another bug of the same release first."""
 
 
 def read_rows(path: Path) -> list[dict[str, Any]]:
@@ -145,7 +150,7 @@ def planted(asked: argparse.Namespace, store: Path) -> int:
 
 def sound(asked: argparse.Namespace, store: Path) -> int:
     """Make the missing hunts of sound servers, and print all."""
-    for seed in (asked.seed, asked.seed + 1):
+    for seed in range(asked.seed, asked.seed + asked.seeds):
         for server, options in SOUND.items():
             if asked.only is None or server in asked.only.split(","):
                 record_hunt(asked, store, {"server": server, "bug": NO_BUG, "seed": seed}, *options)
@@ -160,7 +165,10 @@ def shipped(asked: argparse.Namespace, store: Path) -> int:
         for bug, release in ((name, broken), (NO_BUG, fixed)):
             version = old_etcd(release, store) if system == "etcd" and release.startswith("3.4.") else release
             options = f"--system={system}", f"--workload={workload}", f"--opt=version={version}"
-            record_hunt(asked, store, {"server": f"{system}-{release}", "bug": bug, "seed": asked.seed}, *options)
+            skipped = [f"--skip-operations={SKIPPED[bug]}"] if bug in SKIPPED else []
+            record_hunt(
+                asked, store, {"server": f"{system}-{release}", "bug": bug, "seed": asked.seed}, *options, *skipped
+            )
     return print_hunts(read_rows(asked.figures))
 
 
@@ -365,6 +373,7 @@ def main() -> int:
     parser.add_argument("--hunt", default=SPEED_HUNT, metavar="OPTIONS", help=f"speed: by default '{SPEED_HUNT}'")
     parser.add_argument("--minutes", type=float)
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--seeds", type=int, default=2, help="sound: how many hunts for each server")
     parser.add_argument("--backend")
     parser.add_argument("--only", metavar="NAMES", help="with commas; planted: bugs, `none` or `all`; sound: servers")
     parser.add_argument("--system", default="raft", help="levels: a name or a full path")
