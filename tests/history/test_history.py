@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 from itertools import combinations, pairwise
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,7 @@ from capsize.errors import HistoryError
 from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.formats import read_history
+from capsize.history.formats.jsonl import GrowingHistory
 from capsize.history.operation import Operation
 from capsize.history.value_table import ValueTable
 
@@ -269,3 +271,20 @@ def test_a_clock_that_is_set_back_between_clients_never_reverses_their_operation
         for first, later in combinations(sorted(History.from_events(events), key=lambda op: op.process), 2):
             assert later.ret is not None
             assert first.call < later.ret
+
+
+def test_a_growing_history_equals_the_file_so_far_and_keeps_what_it_has_returned(tmp_path):
+    whole = written(tmp_path, SMALL).read_bytes()
+    path = tmp_path / "growing.jsonl"
+    growing, read = GrowingHistory(path), []
+    for size in (*range(whole.index(b"\n") + 1, len(whole), 37), len(whole)):
+        path.write_bytes(whole[:size])
+        history = growing.read()
+        path.write_bytes(whole[: whole.rindex(b"\n", 0, size) + 1])
+        read.append((history, load_history(path)))
+    for history, expected in read:
+        assert (history.faults, history.gave_up) == (expected.faults, expected.gave_up)
+        assert [replace(op, error=None, meta={}) for op in history] == [
+            replace(op, error=None, meta={}) for op in expected
+        ]
+    assert list(read[-1][0]) == list(read[-1][1])

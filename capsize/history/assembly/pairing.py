@@ -9,6 +9,7 @@ from __future__ import annotations
 from array import array
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
+from copy import copy
 from dataclasses import dataclass
 from itertools import compress, count
 from typing import Any
@@ -88,6 +89,14 @@ class Pairing:
         self._process, self._f, self._node = array("i"), array("i"), array("i")
         # One item for each event.
         self._kind, self._row, self._time, self._line = bytearray(), array("i"), array("q"), array("q")
+
+    def copy(self) -> Pairing:
+        """Return a pairing to finish while this one goes on. They share the values, which are only added to."""
+        other = copy(self)
+        vars(other).update(
+            {name: copy(each) for name, each in vars(self).items() if isinstance(each, array | bytearray)}
+        )
+        return other
 
     def error(self, problem: str, line: int) -> HistoryError:
         """Return the error for an event."""

@@ -53,6 +53,26 @@ read_jsonl = load_history
 """The name that this module had for it first; programs import it."""
 
 
+class GrowingHistory:
+    """The history of a run that is still going on. Each line is read only once."""
+
+    def __init__(self, path: Path) -> None:
+        self._path, self._pairing = path, Pairing(str(path))
+        self._offset, self._next_line = 0, 2
+
+    def read(self) -> History:
+        """Return what the complete lines have. Raises HistoryError."""
+        with self._path.open("rb") as file:
+            file.seek(self._offset)
+            if not self._offset:
+                _check_header(self._path, file.readline())
+            offset, text = file.tell(), file.read()
+        block = text[: text.rfind(b"\n") + 1]
+        add_events(self._pairing, *_parse_block(self._pairing, self._next_line, block))
+        self._offset, self._next_line = offset + len(block), self._next_line + block.count(b"\n")
+        return self._pairing.copy().finish(History)
+
+
 def _is_cut(rest: bytes) -> bool:
     """Return whether the text after the last newline is an incomplete line."""
     try:

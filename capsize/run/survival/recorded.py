@@ -9,8 +9,8 @@ from typing import Any
 from capsize.checker.spec.arguments import Arguments
 from capsize.checker.survival.by_model import FIRST_PROCESS, SETTLED
 from capsize.errors import DefiniteError, NotLeader
-from capsize.history import load_history
 from capsize.history.columns import History
+from capsize.history.formats.jsonl import GrowingHistory
 from capsize.history.operation import Invocation, Outcome, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.clients.worker import error_text
@@ -23,12 +23,13 @@ class RecordedRequests:
 
     def __init__(self, asker: Asker, recorder: Recorder, workload: Workload) -> None:
         self._asker, self._recorder, self._workload = asker, recorder, workload
+        self._history = GrowingHistory(recorder.path)
         self._numbers = itertools.count(FIRST_PROCESS)
         self._processes: dict[tuple[str, int], int] = {}
 
     def history(self) -> History:
         """Return all that the run has recorded so far."""
-        return load_history(self._recorder.path, strict=False)
+        return self._history.read()
 
     def command(self, op: Invocation) -> tuple[Outcome, Any]:
         """Send a command to the first node that does not refuse it; return the outcome and the JSON answer."""
