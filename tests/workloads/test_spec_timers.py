@@ -43,7 +43,7 @@ class Lock(Spec):
 def lock():
     """A workload whose clock is `now_s`."""
     workload = workload_of(Lock)(1, 2)
-    workload.now_s = 100.0
+    workload.now_s, workload.idle_s = 100.0, 0.0
     workload.timers = TimerLoad(["is_held"], lambda: workload.now_s)
     return workload
 

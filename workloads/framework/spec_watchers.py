@@ -9,7 +9,7 @@ from typing import Any
 from capsize.checker.spec.timers import WATCH
 from capsize.history.operation import Invocation, Outcome, Value
 
-MAX_FAILURES = 3
+MAX_FAILURES = 2
 """A watcher gives up on an object after this many failed watches since its last event."""
 
 

@@ -24,6 +24,9 @@ WATCH_SHARE = 0.5
 class SpecWorkload(SpecRequests):
     """`workload_of` makes the subclass for one class."""
 
+    idle_s = 0.3
+    """After the load, a client pauses this long before an ordinary query, which only shows that the cluster works."""
+
     def __init__(self, seed: int, threads: int) -> None:
         super().__init__(seed, threads)
         self._time = self._rehearsal.time
@@ -70,6 +73,7 @@ class SpecWorkload(SpecRequests):
         """Query these objects next."""
         with self._lock:
             self.timers.look_now(targets)
+            self._lock.notify_all()
 
     @property
     def has_open_looks(self) -> bool:
@@ -117,6 +121,8 @@ class SpecWorkload(SpecRequests):
     def _next_request(self, thread: int, rng: Random) -> Invocation | None:
         if self.is_timed and (op := self._look(thread, rng) or self._watch(thread, rng)):
             return op
+        if self.is_winding_down and self._lock.wait_for(lambda: self.timers.has_due_looks, self.idle_s):
+            return self._look(thread, rng) or super()._next_request(thread, rng)
         return super()._next_request(thread, rng)
 
     def _look(self, thread: int, rng: Random) -> Invocation | None:

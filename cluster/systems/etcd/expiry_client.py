@@ -22,6 +22,8 @@ class FirstRevisions:
 
     def __init__(self) -> None:
         self.newest = 0
+        self.compacted = 0
+        """The earliest revision that a watch can still begin with, as far as any client knows."""
         self._by_key: dict[Value, int] = {}
 
     def of(self, key: Value) -> int:
@@ -68,8 +70,11 @@ class ExpiryClient(LeasesClient):
         if len(self._watches) > MAX_STREAMS:
             self._watches.pop(next(iter(self._watches)))[0].close()
         asked = watch.next if start == following else start
+        if asked < self._revisions.compacted and not watch.continues_at(asked):
+            raise DefiniteError(f"etcd has compacted revision {asked}")
         reply = watch.changes(asked, self.timeout_s)
-        if reply.meta["from"] != asked:
+        if isinstance(first := reply.meta["from"], int) and first != asked:
+            self._revisions.compacted = max(self._revisions.compacted, first)
             raise DefiniteError(f"etcd has compacted revision {asked}")
         shown: Any = reply.result
         self._watches[key] = watch, max([start, *(revision + 1 for revision, _ in shown)])

@@ -51,7 +51,7 @@ class EtcdWatch:
         """
         meta: dict[str, Value] = {}
         wait_s = self._wait_s
-        if self._stream is None or start != self.next:
+        if not self.continues_at(start):
             self._begin(start, timeout_s)
             wait_s = WAIT_S  # etcd serves a watch that begins in the past only every 100 ms
         changes: list[Value] = []
@@ -80,6 +80,10 @@ class EtcdWatch:
                 self.next = max(self.next, revision + 1)
             wait_s = more_s
         return Reply(tuple(changes), {"from": start, "next": self.next, **meta})
+
+    def continues_at(self, start: int) -> bool:
+        """Return whether the open stream delivers the changes from `start` on."""
+        return self._stream is not None and start == self.next
 
     def close(self) -> None:
         """Disconnect."""
