@@ -25,7 +25,10 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation
 
 IN_TURN_PENALTY, TIMER_PENALTY, EARLY_PENALTY = 0.1, 1.0, 4.0
-"""In commands, like those of a `Strategy`. A timer is in turn if it was due first, or if a watcher got its event."""
+"""In commands, like those of a `Strategy`. A timer is in turn if it was due first, or if a watcher got its event.
+
+A timer that explains the next answer costs nothing.
+"""
 _TIMERS = -3
 """In the queue, instead of the number of an open operation: try the timers."""
 
@@ -239,13 +242,20 @@ class TimedSearch(Search):
             super()._try(configuration, move, strategy)
             return
         first, done, state, used, prompt, penalty, order = configuration
+        is_stuck = not self._explains(first, state)
         for position, price in reversed([*self._due(configuration)]):
             for _, timed in self._successors(first, self._states[state], ~position):
                 after = self._number(timed)
                 was_received = self._states[state].emitted < timed.emitted <= len(self.log.events)
                 total = penalty + (IN_TURN_PENALTY if was_received and price == TIMER_PENALTY else price)
+                if is_stuck and price != EARLY_PENALTY and self._explains(first, after):
+                    total = penalty
                 longer = ~position, after, order
                 self._visit(Configuration(first, done, after, used, prompt, total, longer), strategy)
+
+    def _explains(self, first: int, state: int) -> bool:
+        """Return whether the next answer is possible in a state."""
+        return bool(self._follow(first, state, first))
 
     def _due(self, configuration: Configuration) -> Iterator[tuple[int, float]]:
         """Yield the position of each timer that may run now, with its penalty."""

@@ -4,6 +4,7 @@ import pytest
 from timed_histories import Story
 
 from capsize.checker.budget import Budget
+from capsize.checker.linearizability import check_linearizable
 from capsize.checker.linearizability.best_first import BYTES_PER_CONFIGURATION
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.spec.model import model_of
@@ -264,13 +265,42 @@ def test_a_configuration_is_dropped_only_for_one_that_allows_all_that_it_does(us
     [
         ([], Lamps, TIMER_PENALTY),
         ([], Loud, TIMER_PENALTY),
-        ([[1, "b"]], Loud, IN_TURN_PENALTY),
+        ([[1, "b"], [2, "c"]], Loud, IN_TURN_PENALTY),
     ],
 )
 def test_a_timer_out_of_turn_sets_an_order_back_unless_a_watcher_got_its_event(events, cls, penalty):
-    story = light(lit("a"), 0.1, "b").call(10.5, "look", result="a").watch(10.6, 1, events)
+    story = light(light(lit("a"), 0.1, "b"), 0.2, "c").call(10.5, "look", result="a").watch(10.6, 1, events)
     assert searched(story, cls)[0].furthest.penalty == penalty
 
 
-def test_a_timer_in_turn_sets_an_order_back_only_a_little():
-    assert searched(lit("a").call(10.5, "look", result=""))[0].furthest.penalty == IN_TURN_PENALTY
+def test_a_timer_in_turn_sets_an_order_back_a_little_and_one_that_explains_an_answer_not_at_all():
+    assert searched(light(lit("a"), 0.1, "b").call(10.5, "look", result=""))[0].furthest.penalty == IN_TURN_PENALTY
+    assert searched(lit("a").call(10.5, "look", result=""))[0].furthest.penalty == 0
+
+
+class Sessions(Spec):
+    """Each session may end at any time."""
+
+    def __init__(self):
+        self.names = set()
+
+    @command(name=range(20))
+    def begin(self, name):
+        self.names.add(name)
+        self.after(0, self.end, name)
+
+    def end(self, name):
+        self.names.remove(name)
+
+    @query(name=range(20))
+    def exists(self, name):
+        return name in self.names
+
+
+def test_the_timer_that_explains_an_answer_is_tried_before_all_subsets_of_the_others():
+    story = Story()
+    for name in range(20):
+        story.call(1 + name, "begin", {"name": name})
+    for name in reversed(range(20)):
+        story.call(50 - name, "exists", {"name": name}, name % 2 == 0)
+    assert check_linearizable(story.history(), model_of(Sessions)(), budget=Budget(steps=50_000)).valid is True
