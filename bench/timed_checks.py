@@ -45,7 +45,8 @@ def measure(bug: str, seed: int) -> dict[str, Any]:
         source.write_text(source.read_text().replace(*BUGS[bug]))
         system = ("--system", "capsize-tests/system.toml", "--workload", CLASS)
         capsize(folder, "run", *system, "--backend", "local", "--seed", str(seed), "--quiet")
-        verdict, cpu_s = capsize(folder, "check", "store/latest", "--model", CLASS)
+        checked, cpu_s = capsize(folder, "check", "store/latest", "--model", CLASS)
+    verdict = checked["files"][0]["verdict"]
     anomalies = sorted({anomaly["name"] for anomaly in verdict["anomalies"]})
     return {"bug": bug, "seed": seed, "valid": verdict["valid"], "anomalies": anomalies, "cpu_s": round(cpu_s, 1)}
 
