@@ -265,7 +265,9 @@ class Walk:
 
     def use(self, search: Search) -> None:
         """Continue with another kind of search. A narrower beam drops configurations only at its next selection."""
-        widest = max(self.run.budget.bytes_or_all // (ROWS_OF_A_BEAM * self.run.row_bytes), 16)
+        affordable = self.run.budget.bytes_or_all // (ROWS_OF_A_BEAM * self.run.row_bytes)
+        # For a key of a few operations, the empty rows of a wide beam would cost far more than the search.
+        widest = max(min(affordable, len(self.run.events) ** 2), 16)
         self.search = search = replace(search, beam=widest) if search.beam > widest else search
         count = int(self.head[kernel.COUNT])
         if search.beam:

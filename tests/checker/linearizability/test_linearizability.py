@@ -39,8 +39,8 @@ def test_unique_values_are_judged_by_the_linear_engine_and_repeated_ones_by_the_
     assert check_linearizable(repeated, CasRegister()).figures["engines"] == {"frontier": 1}
 
 
-@pytest.mark.slow
 def test_a_short_history_that_no_order_explains_does_not_wait_for_a_compiler(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("capsize.checker.linearizability.jit.compiled.LOAD_AFTER_S", float("inf"))
     advance = frontier.ADVANCE
     monkeypatch.setattr(frontier, "ADVANCE", Kernel(advance.function, advance.helpers))
     asked = [("write", 1, None), ("cas", (1, 2), False), ("read", None, 1)]
