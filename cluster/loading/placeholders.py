@@ -11,8 +11,6 @@ log = logging.getLogger(__name__)
 
 PREFIXES = ("peer", "peers", "members", "founder", "listen", "reach", "port", "host", "option", "count")
 """The words that stand before a dot."""
-WORDS = frozenset({*PREFIXES, "name", "number", "role", "data", "logs", "install", "python", "pid", "node", "id"})
-"""A name that has one of these words was meant for capsize."""
 PLACEHOLDER = re.compile(
     rf"\{{([a-z]+(?:\.[A-Za-z0-9_-]+)?|(?<![$%]\{{)(?:{'|'.join(PREFIXES)})(?:\.[A-Za-z0-9_-]+){{2,}})\}}"
 )
@@ -58,9 +56,10 @@ def placeholder_problems(where: str, texts: Iterable[object], known: Collection[
         for match in NAME_IN_BRACES.finditer(text):
             if match["before"] or PLACEHOLDER.fullmatch(match[0]):
                 continue
-            if _is_misspelled(match["name"], text.replace(match[0], "")):
+            prefix, dot, _ = match["name"].lower().partition(".")
+            if dot and prefix in PREFIXES:
                 unknown.add(match[0][1:-1])
-            elif " " not in match[0]:
+            elif " " not in match[0] or match["name"] in known:
                 _warn_once(where, match[0])
     problems: list[str] = []
     for name in sorted(unknown):
@@ -72,15 +71,3 @@ def placeholder_problems(where: str, texts: Iterable[object], known: Collection[
 @cache
 def _warn_once(where: str, braces: str) -> None:
     log.warning("%s: unknown placeholder %s; the program gets it as it is", where, braces)
-
-
-def _is_misspelled(name: str, around: str) -> bool:
-    """Return whether a name such as `data_dir` or `Peer.raft` was meant for capsize.
-
-    Scripts, configuration files and formats of log lines have names of their own, so there only a prefix proves it.
-    """
-    prefix, dot, _ = name.lower().partition(".")
-    if dot and prefix in PREFIXES:
-        return True
-    words = {word.lower() for word in re.findall(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])", name)}
-    return not WORDS.isdisjoint(words) and not re.search(r"[\s(]", around)

@@ -33,10 +33,9 @@ def test_a_client_can_get_host_and_port_apart(tmp_path):
 
 
 @pytest.mark.parametrize("key", ["command", "each_peer", "joining_once", "init"])
-@pytest.mark.parametrize("name", [
-    "peer.80.port", "peer.port.90", "listen.host.80", "peer.a.b.c", "Peer.80", "peer.", "peer_port", "data_dir",
-    "node-id", "NAME", "dataDir", " name ", "listen:raft", "node.id.x",
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "name", ["peer.80.port", "peer.port.90", "listen.host.80", "peer.a.b.c", "Peer.80", "peer.", "datadir", "node.id"]
+)
 def test_an_unknown_placeholder_is_refused(key, name, tmp_path):
     keys = {"command": ["kv"], key: [f"--flag={{{name}}}"]}
     with pytest.raises(AdapterError) as error:
@@ -58,7 +57,10 @@ def test_other_braces_stay(text, tmp_path, caplog):
     assert not caplog.text
 
 
-@pytest.mark.parametrize("text", ["--format={log_level}", "print(f'{data_dir}')", "{node_id}: {Message} ok"])
+@pytest.mark.parametrize("text", [
+    "--format={log_level}", "print(f'{data_dir}')", "{node_id}: {Message} ok", "--log={node_id}.log", "{data_dir}",
+    "{peer_port}", "{node-id}", "{NAME}", "{dataDir}", "{ name }", "{listen:raft}", "{node.id.x}",
+])  # fmt: skip
 def test_a_name_that_may_be_the_servers_own_stays_with_a_warning(text, tmp_path, caplog):
     assert argv_of(tmp_path, f"command = [{json.dumps(text)}]") == (text,)
     assert "unknown placeholder" in caplog.text
