@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from capsize.cluster.loading import placeholders
 from capsize.cluster.loading.toml_file import load
 from capsize.cluster.node import Node, names_of
 from capsize.errors import AdapterError
@@ -62,6 +63,7 @@ def test_other_braces_stay(text, tmp_path, caplog):
     "{peer_port}", "{node-id}", "{NAME}", "{dataDir}", "{ name }", "{listen:raft}", "{node.id.x}",
 ])  # fmt: skip
 def test_a_name_that_may_be_the_servers_own_stays_with_a_warning(text, tmp_path, caplog):
+    placeholders._warn_once.cache_clear()
     assert argv_of(tmp_path, f"command = [{json.dumps(text)}]") == (text,)
     assert "unknown placeholder" in caplog.text
 
