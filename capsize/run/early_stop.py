@@ -24,7 +24,7 @@ from capsize.checker.models.model import plain
 from capsize.checker.online import PrefixChecker
 from capsize.errors import in_words
 from capsize.history.columns import History
-from capsize.history.formats import read_history
+from capsize.history.formats.jsonl import GrowingHistory
 from capsize.history.operation import NEMESIS, freeze
 from capsize.history.verdict import Axis, Verdict
 
@@ -80,6 +80,7 @@ class EarlyStop:
             for checker in checkers
             if isinstance(checker, Linearizability)
         ]
+        self._history = GrowingHistory(path)
         self._began_s = 0.0
         self._broke = ""
         self._led_terms: dict[tuple[str | None, str], int] = {}
@@ -150,7 +151,7 @@ class EarlyStop:
 
     def _ask(self, check: Callable[[History], Verdict], event: Mapping[str, Any]) -> None:
         """Let a checker judge the whole history so far, because of a suspicious event."""
-        history = read_history(self.path)
+        history = self._history.read()
         for found in check(history).anomalies[:1]:
             at_s = int(event["time_ns"]) / 1e9
             self.anomaly = FirstAnomaly(at_s, at_s, int(event["index"]), len(history), found.name, found.because[0])

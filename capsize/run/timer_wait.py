@@ -11,8 +11,7 @@ from collections.abc import Callable
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models.model import SpecError
-from capsize.history import store
-from capsize.history.formats import read_history
+from capsize.history.formats.jsonl import GrowingHistory
 from capsize.history.operation import Value
 from capsize.run.session import ClusterSession
 from capsize.workloads.framework.spec_timers import MARGIN_S, MAX_SHORT_S, wait_s
@@ -33,6 +32,7 @@ class TimerWait:
     def __init__(self, session: ClusterSession, workload: SpecWorkload) -> None:
         self._session, self._workload, self._timers = session, workload, workload.timers
         self._limits = session.probes.limits
+        self._history = GrowingHistory(session.recorder.path)
 
     def run(self) -> None:
         """Return when nothing is left to wait for, or the cluster does not answer."""
@@ -84,10 +84,9 @@ class TimerWait:
 
     def _undelivered(self) -> list[Value]:
         """Return the objects with an event that no watcher has; none if the history is already wrong."""
-        history = read_history(self._session.record.folder / store.HISTORY, problems=[])
         assert self._workload.model is not None
         try:
-            verdict = check_linearizable(history, self._workload.model(), budget=CHECK_BUDGET)
+            verdict = check_linearizable(self._history.read(), self._workload.model(), budget=CHECK_BUDGET)
         except SpecError:  # the verdict reports it
             return []
         keys: list[Value] = verdict.figures.get("events", {}).get("undelivered_keys", [])
