@@ -124,7 +124,8 @@ class Ending:
 
     def _await_timers(self) -> None:
         session, workload = self._session, self._session.plan.workload
-        can_go_on = session.clients.loads and not self._was_stopped and not session.liveness.has_stalled
+        has_stalled = session.liveness.has_stalled or self._last.has_failed or self._last.is_hopeless()
+        can_go_on = session.clients.loads and not self._was_stopped and not has_stalled
         if can_go_on and isinstance(workload, SpecWorkload) and workload.is_timed:
             TimerWait(session, workload).run()
 

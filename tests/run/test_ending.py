@@ -45,6 +45,16 @@ class OneQueue(Jobs, one_state=True):
     pass
 
 
+class ExpiringJobs(Jobs):
+    @command(job=unique("job {}"))
+    def submit(self, job):
+        self.jobs.append(job)
+        self.after(3600, self.expire)
+
+    def expire(self):
+        self.jobs.clear()
+
+
 class JobClient(FakeClient):
     def _apply(self, op):
         jobs = self.world.values.setdefault(op.key, Jobs())
@@ -125,6 +135,15 @@ def test_a_kind_that_hangs_until_a_restart_is_reported_before_the_restart(execut
     verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:Jobs", hangs)
     expect_verdict(verdict.valid, False, verdict.axes)
     assert {anomaly.name for anomaly in verdict.anomalies} <= {"operation-stalled", "key-stalled", "node-stalled"}
+
+
+@pytest.mark.parametrize("stalls", [False, True])
+def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkeypatch, stalls):
+    waits, recoveries = [], []
+    monkeypatch.setattr("capsize.run.ending.TimerWait.run", lambda wait: waits.append(wait))
+    monkeypatch.setattr("capsize.run.ending.recover", lambda cluster, *_, **__: recoveries.append(cluster))
+    execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", lambda *_: stalls and recoveries)
+    assert bool(waits) is not stalls
 
 
 @pytest.mark.parametrize("despite_anomalies", [False, True])
