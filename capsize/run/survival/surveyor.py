@@ -146,7 +146,7 @@ class Surveyor:
         settings = self._seen.settings
         longest_s = 2 * max(LOCAL_FACTOR * settings.settle_s, settings.catch_up_s)
         assessment = Assessment(Result.UNANSWERED)
-        for _ in self._rounds(survey, self._start_s + longest_s):
+        for _ in self._rounds(survey, self._start_s + 2 * longest_s):
             comparison = self.comparison()
             assessment = comparison.assess(survey)
             if assessment.result is Result.UNEXPLAINED:
@@ -156,7 +156,8 @@ class Surveyor:
                     break
             elif assessment.result in (Result.DIVERGED, Result.BEHIND):
                 break
-            if survey.watched_s >= longest_s:
+            # An answer may turn wrong just before the end, and then still needs its time to settle.
+            if survey.watched_s >= (2 * longest_s if survey.last.unexplained else longest_s):
                 break
         self._has_failed = assessment.result is Result.DIVERGED
         if not self.is_over:

@@ -1132,3 +1132,42 @@ def test_a_run_that_never_compared_its_nodes_is_not_valid():
 def test_an_interrupted_check_without_a_difference_is_no_sign_of_a_bug(server, tmp_path):
     verdict = check_survival(run(Open, server, tmp_path).history)
     assert {str(axis): finding.valid for axis, finding in verdict.axes.items()} == {"coverage": "unknown"}
+
+
+class Total(Spec):
+    def __init__(self):
+        self.total = 0
+
+    @command(amount=range(1, 100))
+    def add(self, amount):
+        self.total += amount
+
+    @query
+    def show(self):
+        return self.total
+
+    @query(local=True)
+    def inspect(self):
+        return self.total
+
+
+class DropsItsCopyLater(Total):
+    """After a restart, only the local query answers. Its state is deleted after `drops_after_s`."""
+
+    drops_after_s, dropped_at = 0.0, float("inf")
+
+    def restarted(self):
+        self.dropped_at = self.on.logged_at + self.drops_after_s
+
+    def show(self):
+        if self.on.cluster.restarts:
+            raise ConnectionError("no answer")
+        return self.total
+
+    def inspect(self):
+        return self.total if self.on.cluster.now < self.dropped_at else 0
+
+
+@pytest.mark.parametrize("after_s", [2, 26])
+def test_a_local_answer_that_turns_wrong_late_in_a_survey_has_time_to_settle(after_s, tmp_path):
+    assert run(Total, variant(DropsItsCopyLater, drops_after_s=after_s), tmp_path).verdict().valid is False
