@@ -164,6 +164,8 @@ def check(folder: Path, *, everything: bool) -> int:
             continue
         path = folder / f"{case.name}.txt"
         subprocess.run([sys.executable, HERE / "histories.py", folder, case.name], check=True)
+        if not everything:
+            cost_of([*CAPSIZE, "check", path, "--quiet"], rounds=1)  # the first check may compile the search
         ours = cost_of([*CAPSIZE, "check", path, "--quiet"], rounds=1 if everything else 3)
         verdict = {int(case.bad): "right", 2: "unknown", None: "unknown"}.get(ours.exit_code, "WRONG")
         counts[verdict] += 1
