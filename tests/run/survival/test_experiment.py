@@ -1134,24 +1134,7 @@ def test_an_interrupted_check_without_a_difference_is_no_sign_of_a_bug(server, t
     assert {str(axis): finding.valid for axis, finding in verdict.axes.items()} == {"coverage": "unknown"}
 
 
-class Total(Spec):
-    def __init__(self):
-        self.total = 0
-
-    @command(amount=range(1, 100))
-    def add(self, amount):
-        self.total += amount
-
-    @query
-    def show(self):
-        return self.total
-
-    @query(local=True)
-    def inspect(self):
-        return self.total
-
-
-class DropsItsCopyLater(Total):
+class DropsItsCopyLater(Ledger):
     """After a restart, only the local query answers. Its state is deleted after `drops_after_s`."""
 
     drops_after_s, dropped_at = 0.0, float("inf")
@@ -1159,15 +1142,15 @@ class DropsItsCopyLater(Total):
     def restarted(self):
         self.dropped_at = self.on.logged_at + self.drops_after_s
 
-    def show(self):
+    def stats(self):
         if self.on.cluster.restarts:
             raise ConnectionError("no answer")
-        return self.total
+        return super().stats()
 
     def inspect(self):
-        return self.total if self.on.cluster.now < self.dropped_at else 0
+        return super().inspect() if self.on.cluster.now < self.dropped_at else {"total": 0}
 
 
 @pytest.mark.parametrize("after_s", [2, 26])
 def test_a_local_answer_that_turns_wrong_late_in_a_survey_has_time_to_settle(after_s, tmp_path):
-    assert run(Total, variant(DropsItsCopyLater, drops_after_s=after_s), tmp_path).verdict().valid is False
+    assert run(Ledger, variant(DropsItsCopyLater, drops_after_s=after_s), tmp_path).verdict().valid is False
