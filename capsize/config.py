@@ -95,6 +95,7 @@ def words_of(config: Any, *, without: Collection[str] = ()) -> list[str]:
             continue
         if is_dataclass(value):
             words += words_of(value)
+        if "option" not in item.metadata:
             continue
         flag = flag_of(item.name, item.metadata["option"])
         words.append(flag)
@@ -430,6 +431,8 @@ class RunConfig:
     pattern: SchedulePattern = SchedulePattern()
     stop_at_anomaly: bool = option(False, "Stop the run at the first anomaly.")
     ssh: Ssh = Ssh()
+    ignores_anomalies: bool = False
+    """Whether --ignore was given: the run then compares the state even after an anomaly. It is not stored."""
     given: tuple[str, ...] = ()
     """The fields whose options the user gave; see `is_given`."""
 
@@ -462,7 +465,9 @@ class RunConfig:
 
     def to_json(self) -> dict[str, Any]:
         """Return the config as JSON values."""
-        return asdict(self) | {
+        values = asdict(self)
+        del values["ignores_anomalies"]
+        return values | {
             "faults": list(self.faults),
             "options": dict(self.options),
             "then": dict(self.then),

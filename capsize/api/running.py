@@ -6,6 +6,7 @@ import shlex
 import sys
 import time
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Unpack
 
@@ -75,13 +76,12 @@ def run_once(
 
     argv = sys.argv if listener.is_command else shlex.split(config.command())
     finished = execute(
-        config,
+        replace(config, ignores_anomalies=bool(ignore)),
         store,
         argv=argv,
         listener=listener,
         on_finished=deliver,
         library_module=LIBRARY_MODULE,
-        despite_anomalies=bool(ignore),
     )
     return Run(
         exit_code=Ignored.of(finished.verdict, ignore).exit_code,

@@ -171,7 +171,6 @@ def execute(
     listener: ProgressListener,
     open_backend: ClusterFactory = create_cluster,
     workers: Workers | None = None,
-    despite_anomalies: bool = False,
 ) -> Iterator[RunOutcome]:
     """Execute all runs, and yield their outcomes in order. Ends after an interrupted run.
 
@@ -181,7 +180,7 @@ def execute(
     if not configs:
         return
     file = CampaignFile(root, configs[0].seed, argv, len(configs))
-    task = OneRun(root, tuple(argv), file.name, listener, open_backend, despite_anomalies)
+    task = OneRun(root, tuple(argv), file.name, listener, open_backend)
     tried = {config.system: Tried() for config in configs}
     has_noted = False
     with interruptible() as interruption:
@@ -250,11 +249,10 @@ class OneRun:
     campaign: str
     listener: ProgressListener
     open_backend: ClusterFactory
-    despite_anomalies: bool = False
 
     def __reduce__(self) -> tuple[Any, ...]:
         """In another process the run shows only warnings: the progress of several runs would be mixed up."""
-        return OneRun, (self.root, self.argv, self.campaign, _OnlyWarnings(), self.open_backend, self.despite_anomalies)
+        return OneRun, (self.root, self.argv, self.campaign, _OnlyWarnings(), self.open_backend)
 
     def execute(self, config: RunConfig) -> Finished:
         """Execute the run; raises CapsizeError if it cannot start."""
@@ -266,7 +264,6 @@ class OneRun:
             open_backend=self.open_backend,
             campaign=self.campaign,
             library_module=LIBRARY_MODULE,
-            despite_anomalies=self.despite_anomalies,
         )
 
 

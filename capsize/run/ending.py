@@ -41,13 +41,13 @@ class Step:
 class Ending:
     """Ends one session. Afterwards the run can be checked.
 
-    An anomaly settles the verdict, so the state is then compared only with `despite_anomalies`.
+    An anomaly settles the verdict, so the state is then compared only with `--ignore`.
     """
 
     _last: LastRequests
 
-    def __init__(self, session: ClusterSession, *, despite_anomalies: bool = False) -> None:
-        self._session, self._despite_anomalies = session, despite_anomalies
+    def __init__(self, session: ClusterSession) -> None:
+        self._session = session
         self._cluster, self._recorder, self._interrupted = session.cluster, session.recorder, session.interruption
         self._serves = False
         """Whether the cluster has answered a final read."""
@@ -212,7 +212,7 @@ class Ending:
             return
         self._recorder.phase("survival", nodes=list(session.active.names))
         try:
-            self._is_fit = survival.run(despite_anomalies=self._despite_anomalies)
+            self._is_fit = survival.run()
         except (AdapterError, BackendError) as error:  # the verdict on the load stands
             session.nemesis.report(f"the check of the state broke off: {error}")
         session.poller.detect_crashes()
@@ -221,9 +221,10 @@ class Ending:
         session = self._session
         if self._interrupted.is_set() or self._was_stopped:
             return "the run ended early"
-        if self._last.has_failed or not self._serves or (session.liveness.has_stalled and not self._despite_anomalies):
+        ignores_anomalies = session.config.ignores_anomalies
+        if self._last.has_failed or not self._serves or (session.liveness.has_stalled and not ignores_anomalies):
             return "the cluster had stalled"
-        if crashed := sorted(self._last.dead() if self._despite_anomalies else session.probes.deadlines.crashed()):
+        if crashed := sorted(self._last.dead() if ignores_anomalies else session.probes.deadlines.crashed()):
             return f"the run was already invalid: {crashed[0]} had crashed"
         return None
 

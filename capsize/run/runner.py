@@ -70,13 +70,11 @@ def run(
     campaign: str = "",
     on_finished: OnFinished | None = None,
     library_module: str | None = None,
-    despite_anomalies: bool = False,
 ) -> Finished:
     """Run one test and return it with its verdict; `campaign` is the name of its campaign, if it has one.
 
     `on_finished` gets it earlier: before the cluster is gone, which may take long. `library_module` is the program
     that simulates the system's Raft library beside a run with default faults (`library_process.py`).
-    `despite_anomalies` is for `--ignore`: the run then compares the state even if its verdict is already invalid.
 
     Raises CapsizeError if there is nothing to check, for example for an unknown fault or an unavailable backend. After
     Ctrl-C or SIGTERM, the run heals, checks what it recorded, and cleans up.
@@ -100,7 +98,7 @@ def run(
                 _follow_schedule(session)
                 if plan.default_faults is not None:
                     _make_unstarted_faults_optional(session)
-            Ending(session, despite_anomalies=despite_anomalies).run()
+            Ending(session).run()
             with session.advise_on_errors():
                 verdict = session.check(remove=True)
             report = write_reports(record.folder, session.log)

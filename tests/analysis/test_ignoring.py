@@ -80,7 +80,7 @@ def test_a_run_that_passes_says_so_everywhere(
     capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     def run(config: RunConfig, store: Path, *, on_finished: OnFinished, **more: Any) -> Finished:
-        assert more["despite_anomalies"]
+        assert config.ignores_anomalies
         on_finished(finished(tmp_path, KNOWN, CRASH))
         return finished(tmp_path, KNOWN, CRASH)
 
@@ -110,7 +110,7 @@ def test_a_campaign_passes_a_known_bug_and_still_sees_a_new_one(
     code: int,
 ) -> None:
     def execute(configs: list[RunConfig], store: Path, **more: Any) -> Iterator[RunOutcome]:
-        assert more["despite_anomalies"]
+        assert all(config.ignores_anomalies for config in configs)
         for config, anomalies in zip(configs, [(KNOWN,), last], strict=True):
             yield RunOutcome(config, replace(finished(tmp_path, *anomalies), config=config))
 

@@ -188,7 +188,7 @@ def _at_once(name, call):
 @patch("capsize.run.survival.commands.FURTHER_COMMANDS", 12)
 @patch("capsize.run.survival.asking.in_background", _at_once)
 @patch("capsize.run.survival.asking.BoundedClient", lambda client, timeout_s: client)
-def run(spec, server, folder, *, requests=30, seed=1, lines=(), despite_anomalies=False, **config):
+def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
     """Send a load to `server`, and check that its state survives. The event `loaded` comes in between."""
     workload = workload_of(spec)(seed, 1)
     replicas, world = Replicas(server, workload), World(3)
@@ -207,7 +207,7 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), despite_anomalie
     for line in lines:
         recorder.nemesis(*line)
     recorder.phase("survival", nodes=NODES)
-    is_fit = experiment.run(despite_anomalies=despite_anomalies)
+    is_fit = experiment.run()
     recorder.phase("interrupted" if replicas.is_set() else "done")
     recorder.close()
     cluster.destroy()

@@ -84,14 +84,13 @@ def execute(tmp_path, monkeypatch):
         monkeypatch.setattr(FakeClient, "invoke", logging)
         config = RunConfig(
             seed=7, system=system, workload=workload, nodes=3, faults=(), time_limit_s=1, recovery_timeout_s=1.5,
-            rate=500.0,
+            rate=500.0, **options,
         )  # fmt: skip
         with load_lasts_until(lambda session: len(asked) >= SERVED_FIRST):
             finished = run(
                 config,
                 tmp_path,
                 open_backend=lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "fake"),
-                **options,
             )
         lines = map(json.loads, (finished.folder / "history.jsonl").read_text().splitlines()[1:])
         return finished.verdict, list(lines), asked
@@ -146,16 +145,16 @@ def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkey
     assert bool(waits) is not stalls
 
 
-@pytest.mark.parametrize("despite_anomalies", [False, True])
-def test_the_state_is_compared_after_a_crash_only_if_anomalies_may_be_ignored(execute, despite_anomalies):
+@pytest.mark.parametrize("ignores_anomalies", [False, True])
+def test_the_state_is_compared_after_a_crash_only_if_anomalies_may_be_ignored(execute, ignores_anomalies):
     def crashes(op, world, asked):
         if len(asked) >= SERVED_FIRST / 2 and world.code is None:
             world.code, world.alive["n3"] = 70, False
 
-    verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:Jobs", crashes, despite_anomalies=despite_anomalies)
+    verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:Jobs", crashes, ignores_anomalies=ignores_anomalies)
     assert [anomaly.name for anomaly in verdict.anomalies] == ["crashed"]
-    expect_verdict(Ignored.of(verdict, ["crashed"]).exit_code, 0 if despite_anomalies else 2, verdict.axes)
-    assert ("restart" in verdict.figures.get("survival", {}).get("survived", ())) is despite_anomalies
+    expect_verdict(Ignored.of(verdict, ["crashed"]).exit_code, 0 if ignores_anomalies else 2, verdict.axes)
+    assert ("restart" in verdict.figures.get("survival", {}).get("survived", ())) is ignores_anomalies
 
 
 def test_repeated_changes_of_another_workload_are_lines_of_the_history(execute):

@@ -84,7 +84,7 @@ def campaign(
 
     --opt key=value goes to every system, --opt SYSTEM.key=value to one of them; the same holds for --then.
     """
-    base = run_config(**options.only_given(settings))
+    base = replace(run_config(**options.only_given(settings)), ignores_anomalies=bool(ignore))
     configs = matrix(
         base,
         systems=base.system.split(","),
@@ -103,9 +103,7 @@ def campaign(
         began = time.monotonic()
         with interruptible() as interruption:
             interruption.gentle = True
-            for ended in execute(
-                configs, store, argv=argv, listener=progress, workers=pool, despite_anomalies=bool(ignore)
-            ):
+            for ended in execute(configs, store, argv=argv, listener=progress, workers=pool):
                 outcome = replace(ended, ignore=ignore)
                 outcomes.append(outcome)
                 seconds = time.monotonic() - began

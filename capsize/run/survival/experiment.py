@@ -71,7 +71,7 @@ class SurvivalExperiment:
         """Record why the state is not compared."""
         self._surveyor.begin(Step.LOAD, skipped=reason)
 
-    def run(self, *, despite_anomalies: bool = False) -> bool:
+    def run(self) -> bool:
         """Compare the nodes, and take the steps until one fails. Return whether further requests make sense."""
         surveyor = self._surveyor
         excused = Roster(Timeline(self._recorder.nemesis_lines)).excused()
@@ -79,7 +79,7 @@ class SurvivalExperiment:
             self.skip(f"no node could be asked: {excused[min(excused)].reason}")
             return False
         self._keys = list(dict.fromkeys([0, *reversed(self._recorder.keys.values())]))
-        surveyor.start(self._describe(), without=excused, despite_anomalies=despite_anomalies)
+        surveyor.start(self._describe(), without=excused)
         surveyor.ask_about([*self._unused[:1], *self._keys])
         try:
             is_fit = self._compare(surveyor.begin(Step.LOAD, queries=surveyor.kinds_of_queries()))

@@ -12,6 +12,7 @@ from typing import Any
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.survival.by_model import ModelOfRun
 from capsize.checker.survival.surveys import Refusal, Round, Settings
+from capsize.config import RunConfig
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Value
 from capsize.history.verdict import Validity
@@ -24,13 +25,13 @@ Answer = tuple[Invocation, str, Any]
 class ModelledAnswers:
     """`is_refuted` turns true when the recorded history has an answer that the model refuses.
 
-    With `despite_anomalies`, only a settled answer does that. An object with an earlier anomaly counts as undecided.
+    With `--ignore`, only a settled answer does that. An object with an earlier anomaly counts as undecided.
     """
 
     def __init__(
-        self, model: SpecModel, settings: Settings, requests: RecordedRequests, clock: Clock, *, despite_anomalies: bool
+        self, model: SpecModel, settings: Settings, requests: RecordedRequests, clock: Clock, config: RunConfig
     ) -> None:
-        self._despite_anomalies = despite_anomalies
+        self._config = config
         self.model = ModelOfRun(model, requests.history())
         self.is_refuted = False
         self._settings, self._requests, self._clock = settings, requests, clock
@@ -92,7 +93,7 @@ class ModelledAnswers:
         """Return the linearizable answers if the model refuses them, or else the local ones of some nodes."""
         if key in self._undecided or (valid := self._explains(key, answers)) is True:
             return []
-        if self._check_recorded(key, may_refute=not self._despite_anomalies) is not True:
+        if self._check_recorded(key, may_refute=not self._config.ignores_anomalies) is not True:
             return []
         if valid is not False:  # as operations, they would leave the whole history undecided
             self._undecided.append(key)

@@ -90,16 +90,14 @@ class Surveyor:
             self._queries = []
             self.disconnect()
 
-    def start(self, settings: Settings, *, without: Collection[str], despite_anomalies: bool) -> None:
+    def start(self, settings: Settings, *, without: Collection[str]) -> None:
         """Record the settings. The nodes in `without` are not asked."""
         self._asker.nodes = [node for node in self._asker.nodes if node not in without]
         self._recorder.nemesis(SETTINGS, settings.to_json())
         self._seen = Observations(settings, self._empty)
         make_model = self._plan.workload.model
         if make_model is not None and isinstance(model := make_model(), SpecModel):
-            self._modelled = ModelledAnswers(
-                model, settings, self.requests, self._clock, despite_anomalies=despite_anomalies
-            )
+            self._modelled = ModelledAnswers(model, settings, self.requests, self._clock, self._plan.config)
 
     def ask_about(self, keys: Iterable[Value]) -> None:
         """Add at most `MAX_QUERIES` about these objects. Those without arguments show whole objects, and come first."""

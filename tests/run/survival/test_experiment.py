@@ -1052,7 +1052,7 @@ def test_an_ignored_wrong_answer_does_not_end_the_check(base, changes, tmp_path)
         is_loading = all(f != "loaded" for _, f, _, _ in self.on.cluster.log)
         return self.count + (is_loading and self.own_key == 0)
 
-    finished = run(Ledger, variant(base, stats=stats), tmp_path, requests=60, despite_anomalies=True)
+    finished = run(Ledger, variant(base, stats=stats), tmp_path, requests=60, ignores_anomalies=True)
     verdict = finished.verdict()
     assert [anomaly.name for anomaly in verdict.anomalies] == [*changes, "not-linearizable"]
     assert Ignored.of(verdict, ["not-linearizable"]).exit_code == len(changes)
