@@ -11,7 +11,7 @@ from typing import Any
 
 from capsize.campaign.matrix import matrix
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
-from capsize.run.provenance import commit
+from capsize.run.origin.provenance import commit
 
 SEEDS = (1, 2, 3)
 RUN_TIMEOUT_S = 1200

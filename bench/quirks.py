@@ -26,7 +26,7 @@ from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.checker.liveness.stall import STALLS
 from capsize.history.verdict import validity_name
 from capsize.raft import quirks
-from capsize.run.provenance import commit
+from capsize.run.origin.provenance import commit
 
 FIGURES = Path(__file__).resolve().parent / "figures" / "quirks.jsonl"
 SIMULATED, REAL = "simulated", "real"

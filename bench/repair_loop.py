@@ -23,7 +23,7 @@ from typing import Any
 from default_runs import SEEDS
 from own_server import NO_BUG, PLANTED, SERVERS
 
-from capsize.run.provenance import commit
+from capsize.run.origin.provenance import commit
 
 PLAIN_REPLAYS = 3
 

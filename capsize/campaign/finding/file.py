@@ -19,7 +19,7 @@ from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.history.versions import check_version
-from capsize.run.fingerprint import SEPARATOR
+from capsize.run.origin.fingerprint import SEPARATOR
 
 FILE = "finding.json"
 MARK = "finding"

@@ -23,7 +23,7 @@ from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict
 from capsize.report.stored_run import StoredRun
-from capsize.run.fingerprint import is_same_program
+from capsize.run.origin.fingerprint import is_same_program
 
 
 def are_related(name: str, other: str) -> bool:

@@ -28,7 +28,7 @@ from capsize.history import store
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.stored_run import FINDING, StoredRun
-from capsize.run.program_files import is_finding
+from capsize.run.origin.program_files import is_finding
 
 LIBRARY_PREFIX = f"{library_verdict.FOLDER}-"
 

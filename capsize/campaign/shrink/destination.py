@@ -8,7 +8,7 @@ from pathlib import Path
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.sources import read_finding
 from capsize.errors import CapsizeError, UsageError
-from capsize.run.program_files import is_finding
+from capsize.run.origin.program_files import is_finding
 
 MAX_FILES = 1000
 

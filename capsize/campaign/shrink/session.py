@@ -28,7 +28,7 @@ from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import Workers
 from capsize.history import store
 from capsize.run.interrupts import EndedEarly
-from capsize.run.provenance import commit
+from capsize.run.origin.provenance import commit
 from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
 from capsize.version import __version__

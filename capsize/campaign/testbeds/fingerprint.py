@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import digest
-from capsize.run.fingerprint import fingerprint_of_command, is_same_program
-from capsize.run.legacy_fingerprint import legacy_fingerprint_of_command
+from capsize.run.origin.fingerprint import fingerprint_of_command, is_same_program
+from capsize.run.origin.legacy_fingerprint import legacy_fingerprint_of_command
 
 Fingerprint = Mapping[str, str]
 GONE = "gone since the driver changed"

@@ -16,7 +16,7 @@ from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.history import store, versions
 from capsize.nemesis.schedule import Schedule
 from capsize.report.stored_run import FINDING
-from capsize.run.provenance import origin
+from capsize.run.origin.provenance import origin
 
 
 def keep(

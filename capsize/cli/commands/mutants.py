@@ -15,7 +15,7 @@ from capsize.cli import options
 from capsize.config import RunConfig
 from capsize.errors import UsageError, no_such
 from capsize.raft.mutants import catalogue, find
-from capsize.run.provenance import commit
+from capsize.run.origin.provenance import commit
 from capsize.selftest.simulated_score import CLEAN, SimulatedScore, all_names, directed_words, score
 from capsize.simulator.scripts.parser import all_scripts, named_script
 

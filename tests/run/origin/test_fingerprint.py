@@ -16,14 +16,14 @@ from capsize.campaign.finding.scenario import SimulatedScenario
 from capsize.cluster.loading.find import make
 from capsize.cluster.network import attach
 from capsize.cluster.node import Command
-from capsize.run.fingerprint import (
+from capsize.run.origin.fingerprint import (
     covers_no_file,
     digest_of,
     fingerprint_of_cluster,
     fingerprint_of_command,
     is_same_program,
 )
-from capsize.run.program_files import files_of_command
+from capsize.run.origin.program_files import files_of_command
 
 
 def test_a_copy_has_the_same_digest_until_its_content_changes(tmp_path):

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from capsize.cli.scaffold.requirement import FILL_IN, requirement
-from capsize.run.checkout import ask_git
+from capsize.run.origin.checkout import ask_git
 
 ORIGIN = "https://example.invalid/capsize"
 

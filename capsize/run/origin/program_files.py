@@ -14,7 +14,7 @@ from pathlib import Path
 
 from capsize.errors import StoreError
 from capsize.history import store
-from capsize.run.source_files import compiled_sources
+from capsize.run.origin.source_files import compiled_sources
 
 CLASS_PATH = ("-cp", "-classpath", "--class-path")
 ON_CLASS_PATH = frozenset({".class", ".jar", ".clj", ".properties", ".conf", ".yaml", ".yml"})

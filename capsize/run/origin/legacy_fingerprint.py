@@ -22,7 +22,7 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
-from capsize.run.fingerprint import CLUSTER_PACKAGE, combine_digests, digests_of_files
+from capsize.run.origin.fingerprint import CLUSTER_PACKAGE, combine_digests, digests_of_files
 
 LAUNCHERS = {
     CLUSTER_PACKAGE / "network" / "attach.py": "d19a6406c364fb765cc1a525f66c5a23ccb7ca081cec81e586f7d450529aef9a",

@@ -22,7 +22,7 @@ from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.systems.maelstrom import Maelstrom
-from capsize.run.program_files import files_below, files_of_command, with_modules
+from capsize.run.origin.program_files import files_below, files_of_command, with_modules
 
 CLUSTER_PACKAGE = Path(inspect.getfile(Cluster)).resolve().parent
 SEPARATOR = "/"

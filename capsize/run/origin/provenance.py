@@ -11,7 +11,7 @@ from typing import Any
 
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.system import System
-from capsize.run.checkout import ask_git
+from capsize.run.origin.checkout import ask_git
 from capsize.version import __version__
 
 LIBRARIES = ("docker", "networkx", "numba", "numpy")
@@ -59,8 +59,7 @@ def origin() -> dict[str, Any]:
 
 def commit() -> str | None:
     """Return the commit of this checkout, with "+" if files were changed; None if capsize is installed."""
-    here = Path(__file__).resolve().parent
-    root = here.parent.parent
+    root = Path(__file__).resolve().parents[3]
     if not (root / ".git").exists():
         return None
     return ask_git(root, "describe", "--always", "--abbrev=12", "--dirty=+", "--exclude=*")
