@@ -22,6 +22,7 @@ from capsize.nemesis.state.holds import Holds, StateRules
 from capsize.nemesis.state.links import Errors as Errors
 from capsize.nemesis.state.links import Links
 from capsize.nemesis.state.quorum import Quorum
+from capsize.waiter import Waiter
 
 N = TypeVar("N")
 
@@ -53,8 +54,14 @@ class ActiveFaults(Holds):
     """The nodes of one cluster and what faults do to them. `launch` starts a node's process."""
 
     def __init__(
-        self, nodes: Sequence[Node], launch: Callable[[Node], object], admin: ClusterAdmin | None = None
+        self,
+        nodes: Sequence[Node],
+        launch: Callable[[Node], object],
+        admin: ClusterAdmin | None = None,
+        waiter: Waiter | None = None,
     ) -> None:
+        self.waiter = waiter or Waiter()
+        """For the waits inside a fault. The end of the load does not cancel it: probes and heals must finish."""
         self._nodes = {node.name: node for node in nodes}
         self._states = dict(STATES)
         super().__init__(self.names, self._states)

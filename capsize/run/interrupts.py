@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from types import FrameType
 
 from capsize.errors import CapsizeError
+from capsize.waiter import Waiter
 
 ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -45,6 +46,12 @@ class Interruption(threading.Event):
         self._count = 0
         self._last_s = -1.0
         self.gentle = False
+        self.waiter = Waiter()
+        """Is cancelled when the interruption is set."""
+
+    def set(self) -> None:
+        super().set()
+        self.waiter.cancel()
 
     def on_signal(self, number: int, frame: FrameType | None) -> None:
         """Handle a signal. The second one has no effect, because the run is ending; the third ends capsize at once.

@@ -108,6 +108,8 @@ class ClusterSession:
         self.plan = plan
         self.record = record
         self.interruption = interruption or Interruption()
+        self.waiter = self.interruption.waiter
+        """Every wait of the run uses this waiter, or one derived from it. It is cancelled when the run ends early."""
         self.messages: list[str] = []
         """All messages so far."""
         self._listener = listener
@@ -213,7 +215,7 @@ class ClusterSession:
             self.log(warning(str(error)))
         self.interruption.gentle = True  # from now on, there is something to check
         admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s)
-        active = self.active = ActiveFaults(cluster.nodes, cluster.restart, admin)
+        active = self.active = ActiveFaults(cluster.nodes, cluster.restart, admin, self.waiter.detached())
         limits = choose_limits(self.plan.system, self.config.recovery_timeout_s, self._ready_s)
         limits = replace(limits, without_clients=frozenset(active.names) - {node.name for node in cluster.client_nodes})
         workload, timeout_s = self.plan.workload, self.config.timeout_s
@@ -414,6 +416,8 @@ class ClusterSession:
         self.interruption.gentle = True
         self.interruption.set()
         self._stack.close()
+        with contextlib.suppress(StoreError):  # the verdict does not need them
+            self.record.update(waits_s=self.waiter.times.to_json())
 
     def _remove_cluster(self) -> None:
         if self._removal is None:
