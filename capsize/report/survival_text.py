@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsize.checker.survival.surveys import STEP_NAMES, WITH_COMMANDS, Step
+from capsize.checker.survival.stages import STEP_NAMES, WITH_COMMANDS, Step
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
 from capsize.text.formatting import count, visible

@@ -1,4 +1,4 @@
-"""The anomaly of a survey: the field that differs, its two values, and the step that changed it."""
+"""The anomaly of a stage: the field that differs, its two values, and the step that changed it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from capsize.checker.spec.text import call_text
 from capsize.checker.survival.comparison import Comparison
 from capsize.checker.survival.differences import MISSING, Difference
 from capsize.checker.survival.observations import Mismatch
-from capsize.checker.survival.surveys import STEP_NAMES, Refusal, Step, query_to_json
+from capsize.checker.survival.stages import STEP_NAMES, Refusal, Step, query_to_json
 from capsize.history.operation import thaw
 from capsize.history.verdict import Anomaly, Facts
 from capsize.text.formatting import count, value_text
@@ -30,18 +30,18 @@ MAX_FIELDS, MAX_STORED_FIELDS = 4, 100
 def anomaly_of(
     comparison: Comparison, mismatches: Sequence[Mismatch], proof: str, alike: Sequence[Mismatch] = ()
 ) -> Anomaly:
-    """Return one anomaly for the mismatches of a survey. `proof` says why they are a bug.
+    """Return one anomaly for the mismatches of a stage. `proof` says why they are a bug.
 
     Its example is a lost object, or else the shortest difference. Those that are only `alike` are counted with them.
     """
     lost = {each.query.key for each in (*mismatches, *alike) if _has_vanished(comparison, each)}
     example = min(mismatches, key=lambda each: (each.query.key not in lost, _length(each.difference)))
-    survey, query, mismatches = example.survey, example.query, [*mismatches, *alike]
+    stage, query, mismatches = example.stage, example.query, [*mismatches, *alike]
     is_lost = query.key in lost
     fields = list(dict.fromkeys(each.name for each in (example, *mismatches)))[:MAX_STORED_FIELDS]
     expected, actual = (heard.answer(query, node) for heard, node, _ in example.sides)
     details = {
-        "step": survey.step.value,
+        "step": stage.step.value,
         "query": query_to_json(query),
         "path": example.difference.text,
         "fields": fields,
@@ -53,9 +53,9 @@ def anomaly_of(
     if is_lost:
         left, right = (f"{call_text(query)} → {_text(answer)}" for answer in (expected, actual))
     events = [_event(example.left_nodes, example.left_round.time_ns, left, "proof")]
-    if survey.step in STEP_EVENTS:
-        events.append(_event(survey.facts.texts("nodes"), survey.time_ns, STEP_EVENTS[survey.step], "context"))
-    events.append(_event(example.right_nodes, survey.last.time_ns, right, "violation"))
+    if stage.step in STEP_EVENTS:
+        events.append(_event(stage.facts.texts("nodes"), stage.time_ns, STEP_EVENTS[stage.step], "context"))
+    events.append(_event(example.right_nodes, stage.last.time_ns, right, "violation"))
     because = [_loss(example, len(lost)) if is_lost else _headline(example), proof]
     because += _extent(comparison, example, mismatches, fields)
     if not is_lost and not comparison.seen.settings.rule(query).has_body and (name := name_to_declare(example)):
@@ -66,7 +66,7 @@ def anomaly_of(
         events=tuple(sorted((each for group in events for each in group), key=lambda event: event["at_s"])),
         key=query.key,
         details=details,
-        facts=Facts(after=survey.step.value, nodes=example.right_nodes, time_ns=survey.last.time_ns),
+        facts=Facts(after=stage.step.value, nodes=example.right_nodes, time_ns=stage.last.time_ns),
     )
 
 
@@ -81,7 +81,7 @@ def _has_vanished(comparison: Comparison, mismatch: Mismatch) -> bool:
     If only some nodes have lost it, their other queries may still get the leader's answers.
     """
     (before, left, _), (now, right, _) = mismatch.sides
-    rule, shows_state = comparison.seen.settings.rule, comparison.excuses.shows_state
+    rule, shows_state = comparison.seen.settings.rule, comparison.exemptions.shows_state
     queries = comparison.seen.queries_about(mismatch.query.key, now)
     if mismatch.is_between_nodes:
         queries = [query for query in queries if rule(query).local == rule(mismatch.query).local]
@@ -123,7 +123,7 @@ def _answer(example: Mismatch, value: Any) -> str:
 
 
 def _loss(example: Mismatch, objects: int) -> str:
-    step = STEP_NAMES[example.survey.step]
+    step = STEP_NAMES[example.stage.step]
     lost = "a whole object" if objects == 1 else f"{objects:,} whole objects"
     shows = f"{call_text(example.query)} answers as if it had never got a command"
     if example.is_between_nodes:
@@ -132,7 +132,7 @@ def _loss(example: Mismatch, objects: int) -> str:
 
 
 def _headline(example: Mismatch) -> str:
-    difference, step, element = example.difference, STEP_NAMES[example.survey.step], _element(example.difference)
+    difference, step, element = example.difference, STEP_NAMES[example.stage.step], _element(example.difference)
     path, call = difference.text.removesuffix("[]") if element else difference.text, call_text(example.query)
     subject = f"{path} in {call}" if path else f"the answer to {call}"
     left, right = _text(difference.left), _text(difference.right)
@@ -151,10 +151,10 @@ def _headline(example: Mismatch) -> str:
 def _extent(
     comparison: Comparison, example: Mismatch, mismatches: Sequence[Mismatch], fields: Sequence[str]
 ) -> Iterator[str]:
-    survey, upgraded = example.survey, comparison.seen.settings.upgraded
+    stage, upgraded = example.stage, comparison.seen.settings.upgraded
     queries = len({each.query for each in mismatches})
     if queries > 1 or len(fields) > 1:
         shown = [*fields[:MAX_FIELDS], *(["more"] if len(fields) > MAX_FIELDS else [])]
-        yield f"In {queries:,} of {count(len(survey.last.answers), 'answer')}: {joined(shown)}."
-    if upgraded and survey.step is not Step.UPGRADE:
+        yield f"In {queries:,} of {count(len(stage.last.answers), 'answer')}: {joined(shown)}."
+    if upgraded and stage.step is not Step.UPGRADE:
         yield f"{joined(upgraded)} had been upgraded during the load."

@@ -1,4 +1,4 @@
-"""What one survey shows. The run asks this to choose its next step, and the checker for its verdict.
+"""What one stage shows. The run asks this to choose its next step, and the checker for its verdict.
 
 The model judges what the class describes. The rest is compared: between the nodes, and with the answers before the
 step. Either way an answer counts only if it lasts, because a node may be catching up.
@@ -15,9 +15,9 @@ from typing import Any
 from capsize.checker.spec.answers import without_ignored
 from capsize.checker.survival.by_model import ModelOfRun, Role
 from capsize.checker.survival.differences import MISSING, Difference, differences, is_scalar
-from capsize.checker.survival.excuses import Excuses, Why
+from capsize.checker.survival.exemptions import Exemptions, Why
 from capsize.checker.survival.observations import Mismatch, Observations
-from capsize.checker.survival.surveys import Refusal, Round, Step, Survey
+from capsize.checker.survival.stages import Refusal, Round, Stage, Step
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Value, thaw
 
@@ -27,7 +27,7 @@ BLANKS: tuple[Any, ...] = (MISSING, None, [], {})
 
 
 class Result(Enum):
-    """What one survey shows so far."""
+    """What one stage shows so far."""
 
     SAME = auto()
     UNANSWERED = auto()
@@ -55,7 +55,7 @@ class Guess(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """The result of a survey, with the mismatches or the queries behind it."""
+    """The result of a stage, with the mismatches or the queries behind it."""
 
     result: Result
     mismatches: Sequence[Mismatch] = ()
@@ -80,17 +80,17 @@ class Comparison:
     """
 
     def __init__(self, seen: Observations, model: ModelOfRun | None = None, *, has_trouble: bool = False) -> None:
-        self.seen, self.excuses = seen, Excuses(seen)
+        self.seen, self.exemptions = seen, Exemptions(seen)
         self.ignored: dict[str, Why] = {}
-        """The differences that were excused so far, by their names."""
+        """The differences that were exempt so far, by their names."""
         self._settings, self._model, self._has_trouble = seen.settings, model, has_trouble
 
-    def assess(self, survey: Survey) -> Assessment:
-        """Return what a survey shows."""
-        unexplained = {query: self.settles(survey, query) for query in survey.last.unexplained}
+    def assess(self, stage: Stage) -> Assessment:
+        """Return what a stage shows."""
+        unexplained = {query: self.settles(stage, query) for query in stage.last.unexplained}
         if wrong := [query for query, has_settled in unexplained.items() if has_settled]:
             return Assessment(Result.UNEXPLAINED, queries=wrong)
-        mismatches = {each: self._lasting(each) for each in self.mismatches(survey, self._is_open)}
+        mismatches = {each: self._lasting(each) for each in self.mismatches(stage, self._is_open)}
         settled = [each for each, lasting in mismatches.items() if lasting is _Lasting.SETTLED]
         if diverged := [each for each in settled if each.is_between_nodes and self.guess(each) is None]:
             return Assessment(Result.DIVERGED, diverged)
@@ -98,11 +98,11 @@ class Comparison:
         if None in unexplained.values() or _Lasting.MAY_LAG in mismatches.values():
             return Assessment(Result.BEHIND, waiting, list(unexplained))
         may_diverge = any(each.is_between_nodes for each in waiting)
-        is_early = survey.watched_s < (LOCAL_FACTOR + 1) * self._settings.settle_s
+        is_early = stage.watched_s < (LOCAL_FACTOR + 1) * self._settings.settle_s
         if unexplained or (may_diverge and is_early):  # that would need no control
             return Assessment(Result.UNSETTLED, waiting, list(unexplained))
-        missing = [query for query in self.seen.before(survey).answers if query not in survey.last.answers]
-        if missing or not survey.last.answers:
+        missing = [query for query in self.seen.before(stage).answers if query not in stage.last.answers]
+        if missing or not stage.last.answers:
             return Assessment(Result.UNANSWERED, queries=missing)
         if waiting and all(map(self._needs_no_time, settled)):
             return Assessment(Result.UNSETTLED, waiting)
@@ -114,7 +114,7 @@ class Comparison:
         """Return the guess that stands between a settled mismatch and a bug; None if there is none."""
         difference = mismatch.difference
         sides = difference.left, difference.right
-        if self.excuses.is_declared_state(mismatch):
+        if self.exemptions.is_declared_state(mismatch):
             return None
         if self.role(mismatch) is Role.UNKNOWN:
             return Guess.UNDECIDED
@@ -125,21 +125,21 @@ class Comparison:
         if all(side in BLANKS for side in sides):
             return Guess.BLANK
         if mismatch.is_between_nodes and self.seen.is_common(mismatch):
-            empty = self.seen.without_state(mismatch.query, mismatch.survey.last, mismatch.left_nodes[0])
+            empty = self.seen.without_state(mismatch.query, mismatch.stage.last, mismatch.left_nodes[0])
             if empty is MISSING or isinstance(empty, Refusal) or self.seen.is_in_unused(mismatch):
                 return Guess.COMMON
         return None
 
     # -- which differences count --------------------------------------------------------------------------------------
-    def mismatches(self, survey: Survey, counts: Callable[[Mismatch], bool]) -> Iterator[Mismatch]:
+    def mismatches(self, stage: Stage, counts: Callable[[Mismatch], bool]) -> Iterator[Mismatch]:
         """Yield the differences between the nodes, and those to the answers before the step, that count."""
-        before, now = self.seen.before(survey), survey.last
+        before, now = self.seen.before(stage), stage.last
 
         def compared(query: Invocation, old: Round, left: Sequence[str], right: Sequence[str]) -> list[Mismatch]:
             if query not in old.answers:
                 return []
             found = self.seen.differences(old.answer(query, left[0]), now.answer(query, right[0]))
-            mismatches = (Mismatch(survey, query, each, tuple(left), tuple(right), old) for each in found)
+            mismatches = (Mismatch(stage, query, each, tuple(left), tuple(right), old) for each in found)
             return list(filter(counts, mismatches))
 
         for query, by_node in now.answers.items():
@@ -167,31 +167,31 @@ class Comparison:
             return Role.FURTHER
         if self._model is None:
             return Role.FREE
-        return self._model.role(mismatch.query, difference.right_path, mismatch.survey.time_ns)
+        return self._model.role(mismatch.query, difference.right_path, mismatch.stage.time_ns)
 
-    def is_recorded(self, survey: Survey, query: Invocation, history: History) -> bool:
+    def is_recorded(self, stage: Stage, query: Invocation, history: History) -> bool:
         """Return whether an unexplained answer is also an operation, apart from what the model leaves open."""
         recorded = [
             without_ignored(thaw(op.result), self._settings.rule(query).ignore)
             for op in history.only(query.key)
-            if op.call_ns >= survey.time_ns and op.outcome == "ok" and Invocation(op.f, op.key, op.value) == query
+            if op.call_ns >= stage.time_ns and op.outcome == "ok" and Invocation(op.f, op.key, op.value) == query
         ]
         return any(
             all(
-                self.role(Mismatch(survey, query, each, (node,), (node,), survey.last)) in (Role.FREE, Role.FURTHER)
-                for each in differences(survey.last.answer(query, node), answer)
+                self.role(Mismatch(stage, query, each, (node,), (node,), stage.last)) in (Role.FREE, Role.FURTHER)
+                for each in differences(stage.last.answer(query, node), answer)
             )
-            for node in survey.last.unexplained[query]
+            for node in stage.last.unexplained[query]
             for answer in recorded
         )
 
     def _is_open(self, mismatch: Mismatch) -> bool:
-        """Return whether a mismatch is left to the comparison, and has no excuse."""
+        """Return whether a mismatch is left to the comparison, and has no exemption."""
         role = self.role(mismatch)
-        is_undecided = role is not Role.FREE and mismatch.query.key in mismatch.survey.last.undecided
+        is_undecided = role is not Role.FREE and mismatch.query.key in mismatch.stage.last.undecided
         if role is not Role.FURTHER and not is_undecided:
             return False
-        why = self.excuses.why(mismatch)
+        why = self.exemptions.why(mismatch)
         if why is not None:
             self.ignored.setdefault(mismatch.name, why)
         return why is None
@@ -199,7 +199,7 @@ class Comparison:
     @cached_property
     def _usual_refusals(self) -> set[str]:
         """The errors with which all nodes refused a query before any step, while they answered other queries."""
-        first = self.seen.surveys[0].last
+        first = self.seen.stages[0].last
         answers = [list(by_node.values()) for by_node in first.answers.values()]
         refused = [each for each in answers if all(isinstance(answer, Refusal) for answer in each)]
         return set() if len(refused) == len(answers) else {answer.error for each in refused for answer in each}
@@ -209,17 +209,17 @@ class Comparison:
         return any(isinstance(side, Refusal) and side.error not in self._usual_refusals for side in sides)
 
     # -- how long they must last --------------------------------------------------------------------------------------
-    def settles(self, survey: Survey, query: Invocation) -> bool | None:
+    def settles(self, stage: Stage, query: Invocation) -> bool | None:
         """Return whether the unexplained answers to a query have settled; None if their nodes may be behind."""
-        nodes = survey.last.unexplained[query]
+        nodes = stage.last.unexplained[query]
         if not self._settings.rule(query).local:
             return True
-        lasting = self._lasts(survey, query, nodes, lambda heard: set(nodes) <= set(heard.unexplained.get(query, ())))
+        lasting = self._lasts(stage, query, nodes, lambda heard: set(nodes) <= set(heard.unexplained.get(query, ())))
         return None if lasting is _Lasting.MAY_LAG else lasting is _Lasting.SETTLED
 
     def _needs_no_time(self, mismatch: Mismatch) -> bool:
         """Return whether the unused object has changed in the same way. It cannot be catching up."""
-        if mismatch.is_between_nodes or mismatch.field in self.excuses.ticking:
+        if mismatch.is_between_nodes or mismatch.field in self.exemptions.ticking:
             return False
         is_refused = isinstance(mismatch.difference.right, Refusal)
         return not is_refused and self.seen.is_common(mismatch) and self.seen.is_in_unused(mismatch)
@@ -238,11 +238,11 @@ class Comparison:
 
         nodes = (right, left) if mismatch.is_between_nodes else (right,)
         least_s = self._settings.catch_up_s if self._has_unusual_refusal(mismatch) else 0.0
-        return self._lasts(mismatch.survey, query, nodes, shows_in, least_s)
+        return self._lasts(mismatch.stage, query, nodes, shows_in, least_s)
 
     def _lasts(
         self,
-        survey: Survey,
+        stage: Stage,
         query: Invocation,
         nodes: Collection[str],
         shows_in: Callable[[Round], bool],
@@ -252,41 +252,41 @@ class Comparison:
         is_local = self._settings.rule(query).local
         can_lag = is_local or len(nodes) > 1
         settle_s = max(least_s, self._settings.settle_s * (LOCAL_FACTOR if is_local else 1))
-        for heard in reversed(survey.rounds):
+        for heard in reversed(stage.rounds):
             if not set(nodes) <= heard.answers.get(query, {}).keys():
                 continue
-            if survey.watched_s < settle_s or not shows_in(heard):
+            if stage.watched_s < settle_s or not shows_in(heard):
                 break
-            if survey.since_s(heard) < settle_s:
+            if stage.since_s(heard) < settle_s:
                 continue
-            if not can_lag or self._has_caught_up(survey, heard, nodes):
+            if not can_lag or self._has_caught_up(stage, heard, nodes):
                 return _Lasting.SETTLED
-            if survey.since_s(heard) >= self._settings.catch_up_s:  # only the time tells it from a lag
-                may_lag = self._has_trouble or (is_local and self._may_lag(survey, nodes))
+            if stage.since_s(heard) >= self._settings.catch_up_s:  # only the time tells it from a lag
+                may_lag = self._has_trouble or (is_local and self._may_lag(stage, nodes))
                 return _Lasting.MAY_LAG if may_lag else _Lasting.SETTLED
         return _Lasting.NOT_YET
 
-    def _has_caught_up(self, survey: Survey, now: Round, nodes: Collection[str]) -> bool | None:
-        """Return whether the nodes had applied what any node had when the survey began; None if that is unknown."""
-        began = (self.seen.before(survey), survey.rounds[0])
+    def _has_caught_up(self, stage: Stage, now: Round, nodes: Collection[str]) -> bool | None:
+        """Return whether the nodes had applied what any node had when the stage began; None if that is unknown."""
+        began = (self.seen.before(stage), stage.rounds[0])
         farthest = max((each.applied(node) or 0 for each in began for node in each.statuses), default=0)
         applied = [now.applied(node) for node in nodes]
         if any(index is not None and index < farthest for index in applied):
             return False
         return None if None in applied else True
 
-    def _may_lag(self, survey: Survey, nodes: Collection[str]) -> bool:
-        has_caught_up = self._has_caught_up(survey, survey.last, nodes)
+    def _may_lag(self, stage: Stage, nodes: Collection[str]) -> bool:
+        has_caught_up = self._has_caught_up(stage, stage.last, nodes)
         if has_caught_up is not None:
             return not has_caught_up
         # Some libraries replay their log only when the next entry commits. A linearizable answer rules that out.
-        return survey.step is Step.RESTART and all(self._settings.rule(query).local for query in survey.last.answers)
+        return stage.step is Step.RESTART and all(self._settings.rule(query).local for query in stage.last.answers)
 
-    # -- what the survey is worth -------------------------------------------------------------------------------------
+    # -- what the stage is worth -------------------------------------------------------------------------------------
     def queries_with_state(self, heard: Round) -> list[Invocation]:
         """Return the queries whose answers differ from those about an object without commands."""
         return [
-            query for query, by_node in heard.answers.items() if self.excuses.shows_state(query, heard, min(by_node))
+            query for query, by_node in heard.answers.items() if self.exemptions.shows_state(query, heard, min(by_node))
         ]
 
     def refused_with_state(self, heard: Round) -> list[Invocation]:
@@ -307,26 +307,26 @@ class Comparison:
         model = self._model
         return [each[0] for key, each in by_key.items() if model is not None and model.has_state_in(key, each)]
 
-    def is_applying(self, survey: Survey, after_s: float) -> bool:
+    def is_applying(self, stage: Stage, after_s: float) -> bool:
         """Return whether a node with local answers still lacks an entry that the statuses showed `after_s` ago.
 
         In some systems, `applied_index` never reaches `commit_index`. The latter counts only if it did before the step.
         """
-        now, surveys = survey.last, self.seen.surveys
+        now, stages = stage.last, self.seen.stages
         nodes = {node for query, by_node in now.answers.items() if self._settings.rule(query).local for node in by_node}
-        earlier = next((heard for heard in reversed(survey.rounds) if survey.since_s(heard) >= after_s), now)
-        before = [self.seen.start, *(each.last for each in surveys)][surveys.index(survey)]
+        earlier = next((heard for heard in reversed(stage.rounds) if stage.since_s(heard) >= after_s), now)
+        before = [self.seen.start, *(each.last for each in stages)][stages.index(stage)]
         goal = max((each.applied(node) or 0 for each in (before, earlier) for node in nodes), default=0)
         if all(before.applied(node) == before.committed(node) for node in nodes):
             goal = max([goal, *(earlier.committed(node) or 0 for node in nodes)])
         return any(index is not None and index < goal for index in map(now.applied, nodes))
 
-    def is_quiet(self, survey: Survey, for_s: float) -> bool:
+    def is_quiet(self, stage: Stage, for_s: float) -> bool:
         """Return whether the latest commands have stopped changing the answers. Clocks may go on."""
-        earlier = next((heard for heard in reversed(survey.rounds) if survey.since_s(heard) >= for_s), None)
+        earlier = next((heard for heard in reversed(stage.rounds) if stage.since_s(heard) >= for_s), None)
         return earlier is not None and all(
-            difference.is_order or (query.f, difference.field) in self.excuses.ticking
-            for query, _, difference in self.seen.changes(earlier, survey.last)
+            difference.is_order or (query.f, difference.field) in self.exemptions.ticking
+            for query, _, difference in self.seen.changes(earlier, stage.last)
         )
 
 

@@ -1,10 +1,10 @@
 """Why all nodes changed alike at a step. A timer, a late command, or a field about the server may have done it.
 
-capsize sends the commands of a changed object to a new one, its twin, and leaves that alone until it is as old as the
-original was. If the twin goes the same way, time did it. Otherwise capsize takes the step again, and sees whether that
-changes the twin. A twin that never moves is watched for another minute, in case a periodic task met the step.
+capsize sends the commands of a changed object to a new one, its clone, and leaves that alone until it is as old as the
+original was. If the clone goes the same way, time did it. Otherwise capsize takes the step again, and sees whether that
+changes the clone. A clone that never moves is watched for another minute, in case a periodic task met the step.
 
-A server with one state has no twins: it gets the commands again.
+A server with one state has no clones: it gets the commands again.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from typing import Any
 
 from capsize.checker.survival.comparison import LOCAL_FACTOR, Comparison
 from capsize.checker.survival.differences import MISSING, parts_of
-from capsize.checker.survival.excuses import Why, has_other_keys
+from capsize.checker.survival.exemptions import Why, has_other_keys
 from capsize.checker.survival.observations import Field, Mismatch, Observations
-from capsize.checker.survival.surveys import Refusal, Round, Step, Survey
+from capsize.checker.survival.stages import Refusal, Round, Stage, Step
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value, freeze, thaw
 
@@ -39,22 +39,22 @@ class Cause(Enum):
 
     STEP = auto()
     UNTRIED = auto()
-    """The object has no twin."""
+    """The object has no clone."""
     WATCHING = auto()
-    """The twin is still too young."""
+    """The clone is still too young."""
     NEEDS_REPEAT = auto()
     NEEDS_SECOND_CONTROL = auto()
-    """Neither time nor the repeated step has changed the twin."""
+    """Neither time nor the repeated step has changed the clone."""
     LATE_COMMAND = auto()
     """A command with an unknown outcome may have taken effect late, and the repeated step changed nothing."""
     UNCLEAR = auto()
 
 
 @dataclass(frozen=True, slots=True)
-class Twin:
+class Clone:
     """The object `key` got the commands of another one, and must be watched for `watch_s` during the `control`."""
 
-    control: Survey
+    control: Stage
     key: Value
     watch_s: float
 
@@ -63,9 +63,9 @@ class Causes:
     """Answers for the rounds so far, like its comparison."""
 
     def __init__(self, comparison: Comparison, changes: Sequence[Mismatch]) -> None:
-        """`changes` are the settled mismatches of all surveys in which the nodes agree."""
+        """`changes` are the settled mismatches of all stages in which the nodes agree."""
         self._comparison, self._seen, self._settings = comparison, comparison.seen, comparison.seen.settings
-        self._moved: dict[Survey, set[Field]] = {}
+        self._moved: dict[Stage, set[Field]] = {}
         self._causes: dict[Mismatch, Cause | Why] = {}
         self._added = {change.field for change in changes if self._is_added_by_release(change)}
 
@@ -79,17 +79,17 @@ class Causes:
         if change.field in self._added and has_other_keys(change.difference) and self._meets_new_release(change):
             return Why.RELEASE
         may_be_late = thaw(change.query.key) in self._settings.uncertain and not self._seen.follows_restart(
-            change.survey
+            change.stage
         )
         if self._settings.rule(change.query).compares(change.difference.right_path):
             if not may_be_late:  # no request outlives all processes
                 return Cause.STEP
         elif (cause := self._of_common_field(change)) is not None:
             return cause
-        twin = self.twin_of(change)
-        if twin is None:
+        clone = self.clone_of(change)
+        if clone is None:
             return Cause.UNTRIED
-        cause = self._by_twin(change, twin, needs_repeat=may_be_late)
+        cause = self._by_clone(change, clone, needs_repeat=may_be_late)
         if (
             cause in (Cause.STEP, Cause.NEEDS_REPEAT, Cause.NEEDS_SECOND_CONTROL)
             and self._comparison.guess(change) is not None
@@ -97,19 +97,19 @@ class Causes:
             return Cause.UNCLEAR
         return Cause.LATE_COMMAND if may_be_late and cause is Cause.UNCLEAR else cause
 
-    def twin_of(self, change: Mismatch) -> Twin | None:
-        """Return the changed object's twin in its last control. In version 4, the `keys` are their own twins."""
+    def clone_of(self, change: Mismatch) -> Clone | None:
+        """Return the changed object's clone in its last control. In version 4, the `keys` are their own clones."""
         for control in reversed(self._controls(change)):
-            twins = control.facts.children("twins")
-            for each in twins or [
+            clones = control.facts.children("twins")
+            for each in clones or [
                 JsonObject({"of": key, "key": key, **control.facts}) for key in control.facts.array("keys")
             ]:
                 if freeze(each["of"]) == change.query.key:
-                    return Twin(control, freeze(each["key"]), each["watch_s"])
+                    return Clone(control, freeze(each["key"]), each["watch_s"])
         return None
 
-    def _controls(self, change: Mismatch) -> list[Survey]:
-        later = self._seen.surveys[self._seen.surveys.index(change.survey) :]
+    def _controls(self, change: Mismatch) -> list[Stage]:
+        later = self._seen.stages[self._seen.stages.index(change.stage) :]
         return [each for each in later if each.step is Step.CONTROL]
 
     # -- fields that belong to no object ------------------------------------------------------------------------------
@@ -132,67 +132,67 @@ class Causes:
         old_values, new_values = ({repr(value) for values in each.values() for value in values} for each in (old, new))
         if len(new_values) > 1 or not (self._settings.unused in new or new.keys() - old.keys()):
             return None
-        if change.field in self._comparison.excuses.ticking:
+        if change.field in self._comparison.exemptions.ticking:
             return Why.BY_ITSELF
         return Why.SERVER if new_values == old_values else Cause.UNCLEAR
 
     def _is_added_by_release(self, change: Mismatch) -> bool:
         """Return whether the upgrade added a key that the new release also gives to a new object."""
-        twin, difference = self.twin_of(change), change.difference
-        if twin is None or twin.key == change.query.key or change.survey.step is not Step.UPGRADE:
+        clone, difference = self.clone_of(change), change.difference
+        if clone is None or clone.key == change.query.key or change.stage.step is not Step.UPGRADE:
             return False
         if difference.left is not MISSING or not has_other_keys(difference):
             return False
-        return bool(self._seen.values_by_key(change, twin.control.last, change.right_nodes[0]).get(twin.key))
+        return bool(self._seen.values_by_key(change, clone.control.last, change.right_nodes[0]).get(clone.key))
 
     def _meets_new_release(self, change: Mismatch) -> bool:
         """In a mixed cluster, any step may hand the queries to a leader of the other release."""
-        if change.survey.step is Step.UPGRADE:
+        if change.stage.step is Step.UPGRADE:
             return change.difference.left is MISSING
         return bool(self._settings.upgraded)
 
-    # -- twins --------------------------------------------------------------------------------------------------------
-    def _by_twin(self, change: Mismatch, twin: Twin, *, needs_repeat: bool) -> Cause | Why:
-        control = twin.control
+    # -- clones --------------------------------------------------------------------------------------------------------
+    def _by_clone(self, change: Mismatch, clone: Clone, *, needs_repeat: bool) -> Cause | Why:
+        control = clone.control
         if control.watched_s < self._settings.settle_s:  # its node may still be applying the commands
             return Cause.WATCHING
-        watch = _Watch(change, twin, self._seen, by_index=self._is_beside_clock(change))
+        watch = _Watch(change, clone, self._seen, by_index=self._is_beside_clock(change))
         if watch.goes_the_same_way():
             return Why.BY_ITSELF
-        if watch.age_s() < min(twin.watch_s, MAX_WATCH_S):
+        if watch.age_s() < min(clone.watch_s, MAX_WATCH_S):
             return Cause.WATCHING
         if not watch.had_something_to_lose():
             return Cause.UNCLEAR
         has_timers = watch.has_moved() or change.field in self._moved_fields(control)
-        if not (has_timers or needs_repeat or twin.watch_s > MAX_WATCH_S):
-            return self._by_still_twin(change, watch, twin)
-        if watch.has_moved(within_s=control.watched_s / 2) or change.survey.step is Step.UPGRADE:
+        if not (has_timers or needs_repeat or clone.watch_s > MAX_WATCH_S):
+            return self._by_still_clone(change, watch, clone)
+        if watch.has_moved(within_s=control.watched_s / 2) or change.stage.step is Step.UPGRADE:
             return Cause.UNCLEAR
         return self._by_repeat(change, watch, control)
 
-    def _by_still_twin(self, change: Mismatch, watch: _Watch, twin: Twin) -> Cause:
-        """A bug need not show again in the twin: it may depend on a snapshot, or on a fault during the load."""
-        cannot_repeat = twin.key == change.query.key or change.survey.step is Step.UPGRADE
-        if cannot_repeat or twin.watch_s >= PERIODIC_S or self._comparison.excuses.is_declared_state(change):
+    def _by_still_clone(self, change: Mismatch, watch: _Watch, clone: Clone) -> Cause:
+        """A bug need not show again in the clone: it may depend on a snapshot, or on a fault during the load."""
+        cannot_repeat = clone.key == change.query.key or change.stage.step is Step.UPGRADE
+        if cannot_repeat or clone.watch_s >= PERIODIC_S or self._comparison.exemptions.is_declared_state(change):
             return Cause.STEP
-        cause = self._by_repeat(change, watch, twin.control)
+        cause = self._by_repeat(change, watch, clone.control)
         return Cause.NEEDS_SECOND_CONTROL if cause is Cause.UNCLEAR else cause
 
     def _is_beside_clock(self, change: Mismatch) -> bool:
         """Return whether only its index may tell the place from a clock, as in `[total, ttl]`."""
-        ticking = self._comparison.excuses.ticking
+        ticking = self._comparison.exemptions.ticking
         names = {(f, *(step for step in field if isinstance(step, str))) for f, field in ticking}
         return (change.query.f, *(step for step in change.difference.field if isinstance(step, str))) in names
 
-    def _by_repeat(self, change: Mismatch, watch: _Watch, control: Survey) -> Cause:
-        later = self._seen.surveys[self._seen.surveys.index(control) :]
-        again = next((each for each in later if each.step is change.survey.step), None)
+    def _by_repeat(self, change: Mismatch, watch: _Watch, control: Stage) -> Cause:
+        later = self._seen.stages[self._seen.stages.index(control) :]
+        again = next((each for each in later if each.step is change.stage.step), None)
         if again is None or again.watched_s < repeat_s(self._comparison, change):
             return Cause.NEEDS_REPEAT
         old, new = (watch.values(heard) for heard in (self._seen.before(again), again.last))
         return Cause.STEP if None not in (old, new) and old != new else Cause.UNCLEAR
 
-    def _moved_fields(self, control: Survey) -> set[Field]:
+    def _moved_fields(self, control: Stage) -> set[Field]:
         """Return the fields that changed in any object during a control."""
         if control not in self._moved:
             changes = (each for rounds in pairwise(control.rounds) for each in self._seen.changes(*rounds))
@@ -207,31 +207,31 @@ def repeat_s(comparison: Comparison, change: Mismatch) -> float:
 
 
 class _Watch:
-    """The place of one change in the twin, round by round.
+    """The place of one change in the clone, round by round.
 
-    The twin has other ids, so places are counted. The `progress` of an answer is the number of places that have the new
+    The clone has other ids, so places are counted. The `progress` of an answer is the number of places with the new
     value, or the number of elements, which is negative if the step lost one. The step has raised it to the `goal`.
     """
 
-    def __init__(self, change: Mismatch, twin: Twin, seen: Observations, *, by_index: bool) -> None:
-        self._change, self._twin, self._seen = change, twin, seen
+    def __init__(self, change: Mismatch, clone: Clone, seen: Observations, *, by_index: bool) -> None:
+        self._change, self._clone, self._seen = change, clone, seen
         self._values: dict[Round, list[str] | None] = {}
-        self._is_own_twin = twin.key == change.query.key
-        self._most_results = max(len(seen.queries_about(twin.key, heard)) for heard in twin.control.rounds)
-        documents = {heard: self._of_twin(heard) for heard in twin.control.rounds}
+        self._is_own_clone = clone.key == change.query.key
+        self._most_results = max(len(seen.queries_about(clone.key, heard)) for heard in clone.control.rounds)
+        documents = {heard: self._of_clone(heard) for heard in clone.control.rounds}
         self._documents = {heard: document for heard, document in documents.items() if document is not None}
         old, new = (self._document(change.query.key, heard) for heard, _, _ in change.sides)
         path = (repr(change.query.value), *change.difference.right_path)
         self._pattern = _pattern(path, [old, new], list(self._documents.values()), by_index=by_index)
         self._start, self._goal = (self._progress(each) for each in (old, new))
         self._series = {heard: self._progress(document) for heard, document in self._documents.items()}
-        self._furthest = min(self._series, key=self._series.__getitem__, default=twin.control.last)
-        """The first round in which the twin was as far from the goal as it ever was."""
+        self._furthest = min(self._series, key=self._series.__getitem__, default=clone.control.last)
+        """The first round in which the clone was as far from the goal as it ever was."""
 
     def values(self, heard: Round) -> list[str] | None:
-        """Return the twin's values at the place; None if some of its queries had no result in this round."""
+        """Return the clone's values at the place; None if some of its queries had no result in this round."""
         if heard not in self._values:
-            document = self._of_twin(heard)
+            document = self._of_clone(heard)
             self._values[heard] = None if document is None else self._values_in(document)
         return self._values[heard]
 
@@ -240,19 +240,19 @@ class _Watch:
         return [""] * len(found) if self._is_about_presence else sorted(map(repr, found))
 
     def age_s(self) -> float:
-        """Return how long the twin has been left alone."""
-        return self._twin.control.since_s(self._furthest)
+        """Return how long the clone has been left alone."""
+        return self._clone.control.since_s(self._furthest)
 
     def goes_the_same_way(self) -> bool:
-        """Return whether the twin has got at least as far by itself as the original did."""
-        least, latest = self._series.get(self._furthest, 0), self._series.get(self._twin.control.last, 0)
+        """Return whether the clone has got at least as far by itself as the original did."""
+        least, latest = self._series.get(self._furthest, 0), self._series.get(self._clone.control.last, 0)
         return self._start < self._goal and least < self._goal <= latest
 
     def had_something_to_lose(self) -> bool:
-        """Return whether the commands gave the twin a state in which the change could have shown."""
+        """Return whether the commands gave the clone a state in which the change could have shown."""
         values = [self.values(heard) for heard in self._documents]
-        if self._is_own_twin:
-            old = self._values_in(self._document(self._twin.key, self._seen.before(self._twin.control)))
+        if self._is_own_clone:
+            old = self._values_in(self._document(self._clone.key, self._seen.before(self._clone.control)))
             is_moved_by_commands = any(each != old for each in values)
             if not is_moved_by_commands or self._is_addition:
                 return is_moved_by_commands
@@ -260,9 +260,9 @@ class _Watch:
         return is_short_of_goal and (self._is_addition or any(values))
 
     def has_moved(self, within_s: float = float("inf")) -> bool:
-        """Return whether the place has changed while the twin was left alone."""
+        """Return whether the place has changed while the clone was left alone."""
         since_s = min(within_s, self.age_s())
-        rounds = [heard for heard in self._documents if self._twin.control.since_s(heard) <= since_s]
+        rounds = [heard for heard in self._documents if self._clone.control.since_s(heard) <= since_s]
         return any(self.values(earlier) != self.values(later) for earlier, later in pairwise(rounds))
 
     @property
@@ -279,10 +279,10 @@ class _Watch:
             return len(found) if self._is_addition else -len(found)
         return found.count(self._change.difference.right)
 
-    def _of_twin(self, heard: Round) -> dict[str, Any] | None:
-        """Return the twin's document; None unless the round has as many results about it as the control's best one."""
-        is_whole = len(self._seen.queries_about(self._twin.key, heard)) >= self._most_results
-        return self._document(self._twin.key, heard) if is_whole else None
+    def _of_clone(self, heard: Round) -> dict[str, Any] | None:
+        """Return the clone's document; None unless the round has as many results about it as the control's best one."""
+        is_whole = len(self._seen.queries_about(self._clone.key, heard)) >= self._most_results
+        return self._document(self._clone.key, heard) if is_whole else None
 
     def _document(self, key: Value, heard: Round) -> dict[str, Any]:
         """Return the answers to the changed kind of query about one object, by their arguments."""
@@ -295,13 +295,13 @@ def _is_absent(value: Any) -> bool:
     return value is MISSING or isinstance(value, Refusal)
 
 
-def _pattern(path: Sequence[str | int], originals: Sequence[Any], twins: Sequence[Any], *, by_index: bool) -> Pattern:
-    """Return the path for both objects. A key stands for any key if the twin has other ones instead: they are ids."""
+def _pattern(path: Sequence[str | int], originals: Sequence[Any], clones: Sequence[Any], *, by_index: bool) -> Pattern:
+    """Return the path for both objects. A key stands for any key if the clone has other ones instead: they are ids."""
     pattern: list[str | int | None] = []
     for step in path:
         own, other = (
             {key for each in _find(side, pattern) if isinstance(each, dict) for key in each}
-            for side in (originals, twins)
+            for side in (originals, clones)
         )
         is_kept = by_index if isinstance(step, int) else step in other or other <= own
         pattern.append(step if is_kept else None)

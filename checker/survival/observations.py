@@ -1,4 +1,4 @@
-"""The surveys of a run as the comparison sees them: without the ignored fields, and with each difference found once."""
+"""The stages of a run as the comparison sees them: without the ignored fields, and with each difference found once."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 from capsize.checker.spec.answers import without_ignored
 from capsize.checker.survival.differences import MISSING, ORDER, Difference, Path, differences, field_of, places
-from capsize.checker.survival.surveys import RESTARTS, WITH_COMMANDS, Refusal, Round, Settings, Step, Survey
+from capsize.checker.survival.stages import RESTARTS, WITH_COMMANDS, Refusal, Round, Settings, Stage, Step
 from capsize.history.operation import Invocation, Value
 
 Field = tuple[str, Path]
@@ -19,24 +19,24 @@ Field = tuple[str, Path]
 class Mismatch:
     """A difference between the answers of `left_nodes` and of `right_nodes`. The right side is the suspect one."""
 
-    survey: Survey
+    stage: Stage
     query: Invocation
     difference: Difference
     left_nodes: tuple[str, ...]
     right_nodes: tuple[str, ...]
     left_round: Round
-    """The survey's last round, or the last one before its step."""
+    """The stage's last round, or the last one before its step."""
 
     @property
     def is_between_nodes(self) -> bool:
         """Whether both answers are from the same round."""
-        return self.left_round is self.survey.last
+        return self.left_round is self.stage.last
 
     @property
     def sides(self) -> tuple[tuple[Round, str, Any], tuple[Round, str, Any]]:
         """The round, a node and the value, for the left and for the right side."""
         left = self.left_round, self.left_nodes[0], self.difference.left
-        return left, (self.survey.last, self.right_nodes[0], self.difference.right)
+        return left, (self.stage.last, self.right_nodes[0], self.difference.right)
 
     @property
     def field(self) -> Field:
@@ -52,11 +52,11 @@ class Mismatch:
 
 
 class Observations:
-    """`add` takes the surveys in their order, and `add_round` a further round of the latest one."""
+    """`add` takes the stages in their order, and `add_round` a further round of the latest one."""
 
-    def __init__(self, settings: Settings, surveys: Sequence[Survey] = ()) -> None:
+    def __init__(self, settings: Settings, stages: Sequence[Stage] = ()) -> None:
         self.settings = settings
-        self.surveys: list[Survey] = []
+        self.stages: list[Stage] = []
         self.start = Round(0, {})
         """The answers before the first command."""
         self._answers: dict[tuple[str, str], Any] = {}
@@ -65,23 +65,23 @@ class Observations:
         self._fields: dict[int, dict[Path, list[Any]]] = {}
         self._values: dict[tuple[Round, str, str, Path], dict[Value, list[Any]]] = {}
         self._queries: dict[Round, dict[Value, list[Invocation]]] = {}
-        for survey in surveys:
-            self.add(survey)
+        for stage in stages:
+            self.add(stage)
 
-    def add(self, survey: Survey) -> Survey:
-        """Return the survey as it is compared. A skipped step is left out."""
-        own = replace(survey, rounds=[])
-        if survey.step is Step.START:
-            self.start = self._as_compared(survey.last)
-        elif "skipped" not in survey.facts:
-            self.surveys.append(own)
-            for heard in survey.rounds:
+    def add(self, stage: Stage) -> Stage:
+        """Return the stage as it is compared. A skipped step is left out."""
+        own = replace(stage, rounds=[])
+        if stage.step is Step.START:
+            self.start = self._as_compared(stage.last)
+        elif "skipped" not in stage.facts:
+            self.stages.append(own)
+            for heard in stage.rounds:
                 self.add_round(heard)
         return own
 
     def add_round(self, heard: Round) -> None:
-        """Add a round to the latest survey."""
-        self.surveys[-1].rounds.append(self._as_compared(heard))
+        """Add a round to the latest stage."""
+        self.stages[-1].rounds.append(self._as_compared(heard))
 
     def _as_compared(self, heard: Round) -> Round:
         """Equal answers become one object.
@@ -89,7 +89,7 @@ class Observations:
         A node that refuses whatever a leader answers is taken for a follower, unless it has served beside another node.
         """
         serving = self._serving(heard)
-        earlier = map(self._serving, [self.start, *(survey.last for survey in self.surveys[:-1])])
+        earlier = map(self._serving, [self.start, *(stage.last for stage in self.stages[:-1])])
         expected = serving.union(*(nodes for nodes in earlier if len(nodes) > 1))
         answers: dict[Invocation, dict[str, Any]] = {}
         for query, by_node in heard.answers.items():
@@ -128,15 +128,15 @@ class Observations:
             ]
         return self._changes[earlier, later]
 
-    def before(self, survey: Survey) -> Round:
+    def before(self, stage: Stage) -> Round:
         """Return the answers that the step must not change; none if it sent commands."""
-        if survey.step in WITH_COMMANDS:
-            return Round(survey.time_ns, {})
-        return self.surveys[self.surveys.index(survey) - 1].last
+        if stage.step in WITH_COMMANDS:
+            return Round(stage.time_ns, {})
+        return self.stages[self.stages.index(stage) - 1].last
 
-    def follows_restart(self, survey: Survey) -> bool:
+    def follows_restart(self, stage: Stage) -> bool:
         """Return whether this step or an earlier one has restarted the nodes."""
-        return any(each.step in RESTARTS for each in self.surveys[: self.surveys.index(survey) + 1])
+        return any(each.step in RESTARTS for each in self.stages[: self.stages.index(stage) + 1])
 
     def without_state(self, query: Invocation, heard: Round, node: str) -> Any:
         """Return the answer to the same query about an object without commands; MISSING if there is none."""
@@ -182,4 +182,4 @@ class Observations:
 
     def is_in_unused(self, mismatch: Mismatch) -> bool:
         """Return whether the unused object has the field of a mismatch."""
-        return self.settings.unused in self.values_by_key(mismatch, mismatch.survey.last, mismatch.right_nodes[0])
+        return self.settings.unused in self.values_by_key(mismatch, mismatch.stage.last, mismatch.right_nodes[0])

@@ -18,18 +18,18 @@ from capsize.checker.survival.anomaly import anomaly_of, name_to_declare
 from capsize.checker.survival.by_model import ModelOfRun, Role
 from capsize.checker.survival.comparison import Assessment, Comparison, Guess, Result
 from capsize.checker.survival.control import Cause, Causes
-from capsize.checker.survival.excuses import Why
+from capsize.checker.survival.exemptions import Why
 from capsize.checker.survival.observations import Mismatch, Observations
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import (
+from capsize.checker.survival.stages import (
     SETTINGS,
     STEP_NAMES,
     WITH_COMMANDS,
     Refusal,
     Settings,
+    Stage,
     Step,
-    Survey,
-    read_surveys,
+    read_stages,
 )
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -48,19 +48,19 @@ BEHIND = "the nodes are not known to have applied all entries (`applied_index` i
 def check_survival(
     history: History, rules: Mapping[str, QueryRule] | None = None, model: SpecModel | None = None
 ) -> Verdict | None:
-    """Return the verdict on the surveys of a run; None if it has none. It names only the first step that failed.
+    """Return the verdict on the stages of a run; None if it has none. It names only the first step that failed.
 
     `rules` replace the recorded ones. The answers that the `model` judges are operations: see `blame_steps`.
     """
     timeline = Timeline.of(history)
-    surveys = read_surveys(timeline)
-    if not surveys:
+    stages = read_stages(timeline)
+    if not stages:
         return None
     if not timeline.lines(SETTINGS):
-        reason = surveys[-1].facts.text("skipped") or "the run ended before"
+        reason = stages[-1].facts.text("skipped") or "the run ended before"
         return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", (f"the nodes' state was not compared: {reason}",))})
-    skipped = {_subject(each): each.facts.text("skipped") for each in surveys if "skipped" in each.facts}
-    if not any(each.step is Step.SNAPSHOT for each in surveys):  # it comes last, unless it makes further steps possible
+    skipped = {_subject(each): each.facts.text("skipped") for each in stages if "skipped" in each.facts}
+    if not any(each.step is Step.SNAPSHOT for each in stages):  # it comes last, unless it makes further steps possible
         skipped["the state after further steps"] = "the run stopped before them"
     return _Judgement(_comparison(history, rules, model), history, skipped).verdict()
 
@@ -73,11 +73,11 @@ def blame_steps(verdict: Verdict, history: History, rules: Mapping[str, QueryRul
         return verdict
     comparison = _comparison(history, rules, model)
     first = min((op for each in settled for op in each.operations), key=lambda op: op.call_ns)
-    survey = [each for each in comparison.seen.surveys if each.time_ns <= first.call_ns][-1]
+    stage = [each for each in comparison.seen.stages if each.time_ns <= first.call_ns][-1]
     keys = {op.key for each in settled for op in each.operations}
     mismatches = [
         each
-        for each in comparison.mismatches(survey, lambda each: comparison.role(each) is Role.FIXED)
+        for each in comparison.mismatches(stage, lambda each: comparison.role(each) is Role.FIXED)
         if each.query.key in keys
     ]
     if not mismatches:  # all nodes agree on a wrong answer, and no step has changed it
@@ -93,30 +93,30 @@ def _comparison(history: History, rules: Mapping[str, QueryRule] | None, model: 
     timeline = Timeline.of(history)
     settings = Settings.from_json(JsonObject.of(timeline.lines(SETTINGS)[-1].value)).with_rules(rules or {})
     return Comparison(
-        Observations(settings, read_surveys(timeline)),
+        Observations(settings, read_stages(timeline)),
         None if model is None else ModelOfRun(model, history),
         has_trouble=trouble_after_heal(timeline) is not None,
     )
 
 
 class _Judgement:
-    """Goes through the surveys once."""
+    """Goes through the stages once."""
 
     def __init__(self, comparison: Comparison, history: History, skipped: dict[str, str]) -> None:
         self._history, timeline = history, Timeline.of(history)
         self._comparison, self._seen, self._unchecked = comparison, comparison.seen, skipped
         self._was_cut_short = "interrupted" in timeline.phases or "done" not in timeline.phases
         self._trouble = trouble_after_heal(timeline)
-        self._assessments = {each: comparison.assess(each) for each in self._seen.surveys if not each.is_experiment}
+        self._assessments = {each: comparison.assess(each) for each in self._seen.stages if not each.is_experiment}
         self._causes = Causes(comparison, [each for one in self._assessments.values() for each in one.changes])
-        self._survived: list[Survey] = []
+        self._survived: list[Stage] = []
         self._doubts: list[str] = []
 
     def verdict(self) -> Verdict:
-        for survey, assessment in self._assessments.items():
-            if (anomaly := self._anomaly(survey, assessment)) is not None:
+        for stage, assessment in self._assessments.items():
+            if (anomaly := self._anomaly(stage, assessment)) is not None:
                 return safety_verdict(NAME, [anomaly], self._figures())
-            self._weigh(survey, assessment)
+            self._weigh(stage, assessment)
         if not self._doubts:
             self._doubts = self._doubts_about_refusals()
         if self._doubts:
@@ -127,8 +127,8 @@ class _Judgement:
         return safety_verdict(NAME, [], self._figures())
 
     def _doubts_about_refusals(self) -> list[str]:
-        """Return the objects that may have been lost before the first survey, so that no comparison shows it."""
-        last = next((survey.last for survey in reversed(self._assessments)), None)
+        """Return the objects that may have been lost before the first stage, so that no comparison shows it."""
+        last = next((stage.last for stage in reversed(self._assessments)), None)
         if last is None:
             return []
         return [
@@ -144,29 +144,29 @@ class _Judgement:
             return f"comparing the state proved nothing: {NO_STATE}; add a query that shows the state"
         return None
 
-    def _anomaly(self, survey: Survey, assessment: Assessment) -> Anomaly | None:
+    def _anomaly(self, stage: Stage, assessment: Assessment) -> Anomaly | None:
         if assessment.result is Result.DIVERGED:
-            proof = f"The cluster was healed and idle, and the nodes still differed after {survey.watched_s:.0f} s."
+            proof = f"The cluster was healed and idle, and the nodes still differed after {stage.watched_s:.0f} s."
             return anomaly_of(self._comparison, assessment.mismatches, proof)
         proved = [change for change in assessment.changes if self._causes.of(change) is Cause.STEP]
         if not proved:
             return None
-        twin = self._causes.twin_of(proved[0])
+        clone = self._causes.clone_of(proved[0])
         proof = "The cluster was idle, and the class declares this field in `compare`."
-        if twin is not None:
+        if clone is not None:
             proof = (
                 f"The cluster was idle. capsize sent the object's commands again, and watched for "
-                f"{twin.control.watched_s:.0f} s: no timer makes this change."
+                f"{clone.control.watched_s:.0f} s: no timer makes this change."
             )
         untried = (Cause.UNTRIED, Cause.WATCHING)
         fields = {change.field for change in proved}
         alike = [each for each in assessment.changes if each.field in fields and self._causes.of(each) in untried]
         return anomaly_of(self._comparison, proved, proof, alike)
 
-    def _weigh(self, survey: Survey, assessment: Assessment) -> None:
-        """Note the doubts about a survey without an anomaly, or else what it has shown."""
+    def _weigh(self, stage: Stage, assessment: Assessment) -> None:
+        """Note the doubts about a stage without an anomaly, or else what it has shown."""
         if assessment.result is Result.UNEXPLAINED and any(
-            self._comparison.is_recorded(survey, query, self._history) for query in assessment.queries
+            self._comparison.is_recorded(stage, query, self._history) for query in assessment.queries
         ):
             return  # the check of the operations has the verdict
         if assessment.result is Result.UNANSWERED and self._was_cut_short:
@@ -174,37 +174,37 @@ class _Judgement:
         if assessment.result in (Result.SAME, Result.DIFFERENT):
             doubts = list(filter(None, map(self._doubt_about, assessment.mismatches)))
         else:
-            doubts = [self._why_unsettled(survey, assessment)]
-        self._doubts += [f"after {STEP_NAMES[survey.step]}, {each}" for each in list(dict.fromkeys(doubts))[:MAX_NAMED]]
-        compared = survey.last if survey.step in WITH_COMMANDS else self._seen.before(survey)
-        if doubts or _subject(survey) in self._unchecked:
+            doubts = [self._why_unsettled(stage, assessment)]
+        self._doubts += [f"after {STEP_NAMES[stage.step]}, {each}" for each in list(dict.fromkeys(doubts))[:MAX_NAMED]]
+        compared = stage.last if stage.step in WITH_COMMANDS else self._seen.before(stage)
+        if doubts or _subject(stage) in self._unchecked:
             return
         if self._comparison.queries_with_state(compared):
-            self._survived.append(survey)
-        elif survey.step not in WITH_COMMANDS:
-            self._unchecked[_subject(survey)] = f"before it, {NO_STATE}"
-        self._unchecked |= self._unanswered_parts(survey)
+            self._survived.append(stage)
+        elif stage.step not in WITH_COMMANDS:
+            self._unchecked[_subject(stage)] = f"before it, {NO_STATE}"
+        self._unchecked |= self._unanswered_parts(stage)
 
     def _doubt_about(self, mismatch: Mismatch) -> str | None:
-        """Return why a settled mismatch is neither excused nor proved."""
+        """Return why a settled mismatch is neither exempt nor proved."""
         cause = None if mismatch.is_between_nodes else self._causes.of(mismatch)
         if isinstance(cause, Why):
             self._comparison.ignored.setdefault(mismatch.name, cause)
             return None
         if cause is Cause.LATE_COMMAND:
             reason = f"{mismatch.name} changed once, which a late command with an unknown outcome can explain"
-            self._unchecked[_subject(mismatch.survey)] = reason
+            self._unchecked[_subject(mismatch.stage)] = reason
             return None
         guess = self._comparison.guess(mismatch)
         reason = guess.value if guess is not None else UNCLEAR if cause is Cause.UNCLEAR else UNTRIED
         verb = "differed between the nodes" if mismatch.is_between_nodes else "changed"
         return f"{mismatch.name} {verb}, but {reason}; {_advice(mismatch, guess)}"
 
-    def _why_unsettled(self, survey: Survey, assessment: Assessment) -> str:
+    def _why_unsettled(self, stage: Stage, assessment: Assessment) -> str:
         if assessment.result is Result.UNANSWERED:
             query = next((f"{call_text(each)} of key {each.key}" for each in assessment.queries), "a query")
-            errors = "; ".join(f"{node}: {error}" for node, error in survey.last.errors.items())
-            return f"no node answered {query} within {(survey.last.time_ns - survey.time_ns) / 1e9:.0f} s ({errors})"
+            errors = "; ".join(f"{node}: {error}" for node, error in stage.last.errors.items())
+            return f"no node answered {query} within {(stage.last.time_ns - stage.time_ns) / 1e9:.0f} s ({errors})"
         names = [*(each.name for each in assessment.mismatches), *(each.f for each in assessment.queries)]
         fields = joined(sorted(set(names))[:MAX_NAMED])
         if assessment.result is Result.UNEXPLAINED:
@@ -214,16 +214,16 @@ class _Judgement:
         advice = "" if assessment.queries else "; if that is expected, name the field in the query's `ignore`"
         return f"{fields} did not settle{advice}"
 
-    def _unanswered_parts(self, survey: Survey) -> dict[str, str]:
-        """Return what a survey without a difference could not compare, each with the reason."""
-        last, rule = survey.last, self._seen.settings.rule
+    def _unanswered_parts(self, stage: Stage) -> dict[str, str]:
+        """Return what a stage without a difference could not compare, each with the reason."""
+        last, rule = stage.last, self._seen.settings.rule
         answers = {
             query: nodes
             for query, by_node in last.answers.items()
             if (nodes := [node for node, answer in by_node.items() if not isinstance(answer, Refusal)])
         }
         answered = {query.f for query in answers}
-        parts = {f"the query {f}": "no node answered it" for f in survey.facts.texts("queries") if f not in answered}
+        parts = {f"the query {f}": "no node answered it" for f in stage.facts.texts("queries") if f not in answered}
         if last.undecided:
             parts["the local answers of some objects"] = "the model could not decide their history in time"
         if all(len(nodes) == 1 for nodes in answers.values()):
@@ -237,7 +237,7 @@ class _Judgement:
         settings = self._seen.settings
         ignored = {f"{f}.{name}": Why.DECLARED.value for f, rule in settings.rules.items() for name in rule.ignore}
         ignored |= {name: why.value for name, why in sorted(self._comparison.ignored.items())}
-        first = next((survey.last.answers for survey in self._assessments), {})
+        first = next((stage.last.answers for stage in self._assessments), {})
         return {
             "queries": sum(query.key != settings.unused for query in first),
             "nodes": max(map(len, first.values()), default=0),
@@ -247,8 +247,8 @@ class _Judgement:
         }
 
 
-def _subject(survey: Survey) -> str:
-    return f"the state after {STEP_NAMES[survey.step]}"
+def _subject(stage: Stage) -> str:
+    return f"the state after {STEP_NAMES[stage.step]}"
 
 
 def _advice(mismatch: Mismatch, guess: Guess | None) -> str:

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import Refusal, Round, frozen
+from capsize.checker.survival.stages import Refusal, Round, frozen
 from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.errors import DefiniteError, NotLeader

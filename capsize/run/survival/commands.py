@@ -1,4 +1,4 @@
-"""The commands that the idle cluster gets: new ones for used objects, and the old ones again for a twin."""
+"""The commands that the idle cluster gets: new ones for used objects, and the old ones again for a clone."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ MAX_OBJECTS, FURTHER_COMMANDS, FURTHER_S = 4, 48, 2.0
 """Further commands go to this many objects, and end after this number or this time."""
 MAX_REPEATED = 100
 """A server with one state gets only its latest commands again."""
-MAX_TWINS_S = 30.0
-"""No further twin is begun after this time."""
+MAX_CLONES_S = 30.0
+"""No further clone is begun after this time."""
 SLACK_S = 2.0
-"""A twin is watched this much longer than its original had lived."""
+"""A clone is watched this much longer than its original had lived."""
 
 
 class Commands:
@@ -42,23 +42,25 @@ class Commands:
                 break
         return chosen
 
-    def build_twins(self, changes: Sequence[Mismatch], most: int | None) -> list[dict[str, Any]]:
-        """Build twins of the changed objects, the youngest first; return those that got all their commands."""
-        history, until_ns = self._requests.history(), self._clock.now_ns() + MAX_TWINS_S * 1e9
+    def build_clones(self, changes: Sequence[Mismatch], most: int | None) -> list[dict[str, Any]]:
+        """Build clones of the changed objects, the youngest first; return those that got all their commands."""
+        history, until_ns = self._requests.history(), self._clock.now_ns() + MAX_CLONES_S * 1e9
         changed_ns = {change.query.key: _first_seen_ns(change) for change in changes}
         commands = {
             key: [op for op in history.only(key) if op.f not in self._workload.reads and op.call_ns < time_ns]
             for key, time_ns in changed_ns.items()
         }
         ages_s = {key: (changed_ns[key] - own[0].call_ns) / 1e9 for key, own in commands.items() if own}
-        twins: list[dict[str, Any]] = []
+        clones: list[dict[str, Any]] = []
         for key in sorted(ages_s, key=ages_s.__getitem__)[:most]:
             done = sorted((op for op in commands[key] if op.outcome == "ok"), key=lambda op: op.return_ns or 0)
-            twin = key if self._workload.definition.one_state else self._workload.new_object()
-            if self._clock.now_ns() > until_ns or not self._repeat(done[-MAX_REPEATED:] if twin == key else done, twin):
+            clone = key if self._workload.definition.one_state else self._workload.new_object()
+            if self._clock.now_ns() > until_ns or not self._repeat(
+                done[-MAX_REPEATED:] if clone == key else done, clone
+            ):
                 break
-            twins.append({"of": thaw(key), "key": thaw(twin), "watch_s": round(ages_s[key] + SLACK_S, 1)})
-        return twins
+            clones.append({"of": thaw(key), "key": thaw(clone), "watch_s": round(ages_s[key] + SLACK_S, 1)})
+        return clones
 
     def _repeat(self, commands: Sequence[Operation], key: Value) -> bool:
         """Send commands to an object, with the ids that the server chooses this time; return whether all arrived."""
@@ -77,6 +79,6 @@ class Commands:
 
 def _first_seen_ns(change: Mismatch) -> int:
     """Return the time of the first round in which the query had its changed answer."""
-    node, survey = change.right_nodes[0], change.survey
-    final = survey.last.answer(change.query, node)
-    return next(heard.time_ns for heard in survey.rounds if heard.answer(change.query, node) == final)
+    node, stage = change.right_nodes[0], change.stage
+    final = stage.last.answer(change.query, node)
+    return next(heard.time_ns for heard in stage.rounds if heard.answer(change.query, node) == final)

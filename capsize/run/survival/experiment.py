@@ -9,7 +9,7 @@ from typing import Any
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Cause, Causes, repeat_s
 from capsize.checker.survival.observations import Mismatch
-from capsize.checker.survival.surveys import RESTARTS, Settings, Step, Survey
+from capsize.checker.survival.stages import RESTARTS, Settings, Stage, Step
 from capsize.cluster.cluster import Cluster
 from capsize.errors import Declined
 from capsize.history.clock import Clock
@@ -19,8 +19,8 @@ from capsize.history.operation import Value, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.plan.planner import RunPlan
 from capsize.run.survival.commands import Commands
+from capsize.run.survival.observer import Observer
 from capsize.run.survival.steps import Steps
-from capsize.run.survival.surveyor import Surveyor
 from capsize.workloads.framework.spec_requests import SPARE_KEYS
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
@@ -29,8 +29,8 @@ UNUSED_KEYS = (SPARE_KEYS - 1, SPARE_KEYS - 2)
 """These objects never get a command. The second one shows which fields only repeat the key."""
 FILLS = 3
 """How often empty objects get further commands."""
-FIRST_TWINS = 3
-"""One twin is enough to prove a bug, so the other changed objects get theirs only if these few prove none."""
+FIRST_CLONES = 3
+"""One clone is enough to prove a bug, so the other changed objects get theirs only if these few prove none."""
 SETTLED = (Result.SAME, Result.DIFFERENT)
 
 
@@ -54,9 +54,9 @@ class SurvivalExperiment:
         assert isinstance(plan.workload, SpecWorkload)
         self._plan, self._workload, self._cluster, self._recorder = plan, plan.workload, cluster, recorder
         self._show = show
-        self._surveyor = Surveyor(plan, cluster, recorder, clock, interrupted, show, has_crash)
-        self._commands = Commands(self._workload, self._surveyor.requests, clock, interrupted)
-        self._steps = Steps(plan, cluster, interrupted, self._surveyor.wait_for_service)
+        self._observer = Observer(plan, cluster, recorder, clock, interrupted, show, has_crash)
+        self._commands = Commands(self._workload, self._observer.requests, clock, interrupted)
+        self._steps = Steps(plan, cluster, interrupted, self._observer.wait_for_service)
         self._unused = () if self._workload.definition.one_state else UNUSED_KEYS
         self._keys: list[Value] = []
         self._taken: list[Step] = []
@@ -65,38 +65,38 @@ class SurvivalExperiment:
 
     def ask_empty_cluster(self) -> None:
         """Record the answers about objects without commands. What differs there belongs to the nodes."""
-        self._surveyor.ask_empty_cluster(self._unused or [0])
+        self._observer.ask_empty_cluster(self._unused or [0])
 
     def skip(self, reason: str) -> None:
         """Record why the state is not compared."""
-        self._surveyor.begin(Step.LOAD, skipped=reason)
+        self._observer.begin(Step.LOAD, skipped=reason)
 
     def run(self) -> bool:
         """Compare the nodes, and take the steps until one fails. Return whether further requests make sense."""
-        surveyor = self._surveyor
-        excused = Roster(Timeline(self._recorder.nemesis_lines)).excused()
-        if all(node.name in excused for node in self._cluster.client_nodes):
-            self.skip(f"no node could be asked: {excused[min(excused)].reason}")
+        observer = self._observer
+        exempt = Roster(Timeline(self._recorder.nemesis_lines)).excused()
+        if all(node.name in exempt for node in self._cluster.client_nodes):
+            self.skip(f"no node could be asked: {exempt[min(exempt)].reason}")
             return False
         self._keys = list(dict.fromkeys([0, *reversed(self._recorder.keys.values())]))
-        surveyor.start(self._describe(), without=excused)
-        surveyor.ask_about([*self._unused[:1], *self._keys])
+        observer.start(self._describe(), without=exempt)
+        observer.ask_about([*self._unused[:1], *self._keys])
         try:
-            is_fit = self._compare(surveyor.begin(Step.LOAD, queries=surveyor.kinds_of_queries()))
+            is_fit = self._compare(observer.begin(Step.LOAD, queries=observer.kinds_of_queries()))
             for step in self._order():
                 if not is_fit:
                     break
-                if excused:  # the other nodes alone may have no quorum
-                    surveyor.begin(step, skipped=f"of {min(excused)}: {excused[min(excused)].reason}")
+                if exempt:  # the other nodes alone may have no quorum
+                    observer.begin(step, skipped=f"of {min(exempt)}: {exempt[min(exempt)].reason}")
                 else:
                     is_fit = self._fill() and self._compare(self._take(step))
-            if surveyor.is_over or self._proves_a_change():
+            if observer.is_over or self._proves_a_change():
                 return False
             if is_fit and set(self._taken) & set(RESTARTS):  # some state shows in no query
                 is_fit = self._compare(self._send_further(), is_last=True)
             return is_fit
         finally:
-            surveyor.disconnect()
+            observer.disconnect()
 
     def _order(self) -> Iterable[Step]:
         """The first restart replays the log. After a snapshot it would not, and could show no bug of the replay."""
@@ -111,12 +111,12 @@ class SurvivalExperiment:
                 yield Step.LEADER_CHANGE  # so that the answers before the upgrade come from the old release
             yield Step.UPGRADE
         elif not all(rule.is_checked_under_load for rule in self._workload.query_rules.values()):
-            self._surveyor.begin(Step.UPGRADE, skipped="all nodes were upgraded during the load")
+            self._observer.begin(Step.UPGRADE, skipped="all nodes were upgraded during the load")
 
     def _describe(self) -> Settings:
         cluster, workload = self._cluster, self._workload
         extra_s = cluster.system.rejoin_s + workload.settles_s
-        history = self._surveyor.requests.history()
+        history = self._observer.requests.history()
         return Settings(
             settle_s=SETTLE_S + extra_s,
             catch_up_s=self._plan.config.recovery_timeout_s + extra_s,
@@ -126,53 +126,53 @@ class SurvivalExperiment:
             upgraded=None if cluster.then is None else sorted(cluster.upgraded),
         )
 
-    def _take(self, step: Step, **facts: Any) -> Survey | None:
-        """Take a step, and begin its survey; None if it is impossible."""
+    def _take(self, step: Step, **facts: Any) -> Stage | None:
+        """Take a step, and begin its stage; None if it is impossible."""
         self._show("the next step that the state must survive")
         try:
             facts |= self._steps.take(step)
         except Declined as reason:
-            self._surveyor.begin(step, skipped=str(reason), **facts)
+            self._observer.begin(step, skipped=str(reason), **facts)
             return None
         finally:
-            self._surveyor.disconnect()
+            self._observer.disconnect()
         self._taken.append(step)
-        return self._surveyor.begin(step, **facts)
+        return self._observer.begin(step, **facts)
 
-    def _compare(self, survey: Survey | None, *, is_last: bool = False) -> bool:
+    def _compare(self, stage: Stage | None, *, is_last: bool = False) -> bool:
         """Wait until the answers have settled; return whether further steps make sense."""
-        if survey is None:
+        if stage is None:
             return True
-        assessment = self._surveyor.watch(survey, is_last=is_last)
+        assessment = self._observer.watch(stage, is_last=is_last)
         self._changes += assessment.changes
-        return assessment.result in SETTLED and not self._surveyor.is_over
+        return assessment.result in SETTLED and not self._observer.is_over
 
     def _fill(self) -> bool:
         """Send commands while there is no state to lose, and once if some kind of query shows none."""
-        surveyor = self._surveyor
+        observer = self._observer
         while self._fills < FILLS:
-            shown = {query.f for query in surveyor.queries_with_state()}
-            if shown and (self._fills or shown >= set(surveyor.kinds_of_queries())):
+            shown = {query.f for query in observer.queries_with_state()}
+            if shown and (self._fills or shown >= set(observer.kinds_of_queries())):
                 break
             self._fills += 1
             if not self._compare(self._send_further()):
                 return False
         return True
 
-    def _send_further(self) -> Survey:
+    def _send_further(self) -> Stage:
         self._show("sending further commands")
-        with_state = {query.key for query in self._surveyor.queries_with_state()}
+        with_state = {query.key for query in self._observer.queries_with_state()}
         keys = self._commands.send_further(sorted(self._keys, key=lambda key: key not in with_state))
-        self._surveyor.ask_about(keys)
-        return self._surveyor.begin(Step.COMMANDS, keys=thaw(keys))
+        self._observer.ask_about(keys)
+        return self._observer.begin(Step.COMMANDS, keys=thaw(keys))
 
     # -- why all nodes changed alike ----------------------------------------------------------------------------------
     def _proves_a_change(self) -> bool:
         """Run the experiments that the changes call for, until one of them is a bug for certain."""
-        for most in (FIRST_TWINS, None):
+        for most in (FIRST_CLONES, None):
             if (untried := self._pending(Cause.UNTRIED)) and not self._is_decided():
                 self._control(untried, most)
-            for step in dict.fromkeys(change.survey.step for change in self._pending(Cause.NEEDS_REPEAT)):
+            for step in dict.fromkeys(change.stage.step for change in self._pending(Cause.NEEDS_REPEAT)):
                 if not self._is_decided():
                     self._repeat(step)
             if (still := self._pending(Cause.NEEDS_SECOND_CONTROL)) and not self._is_decided():
@@ -180,39 +180,39 @@ class SurvivalExperiment:
         return self._is_decided()
 
     def _causes(self) -> dict[Mismatch, object]:
-        causes = Causes(self._surveyor.comparison(), self._changes)
+        causes = Causes(self._observer.comparison(), self._changes)
         return {change: causes.of(change) for change in self._changes}
 
     def _pending(self, cause: Cause) -> list[Mismatch]:
         return [change for change, its_cause in self._causes().items() if its_cause is cause]
 
     def _is_decided(self) -> bool:
-        return self._surveyor.is_over or bool(self._pending(Cause.STEP))
+        return self._observer.is_over or bool(self._pending(Cause.STEP))
 
     def _control(self, changes: Sequence[Mismatch], most: int | None) -> None:
         self._show("an answer has changed; sending the commands of its object again")
-        twins = self._commands.build_twins(changes, most)
-        self._surveyor.ask_about([twin["key"] for twin in twins])
-        self._watch(twins)
+        clones = self._commands.build_clones(changes, most)
+        self._observer.ask_about([clone["key"] for clone in clones])
+        self._watch(clones)
 
     def _control_again(self, changes: Sequence[Mismatch]) -> None:
-        causes = Causes(self._surveyor.comparison(), self._changes)
-        keys = {change.query.key: twin.key for change in changes if (twin := causes.twin_of(change)) is not None}
-        self._watch([{"of": thaw(key), "key": thaw(twin), "watch_s": PERIODIC_S} for key, twin in keys.items()])
+        causes = Causes(self._observer.comparison(), self._changes)
+        keys = {change.query.key: clone.key for change in changes if (clone := causes.clone_of(change)) is not None}
+        self._watch([{"of": thaw(key), "key": thaw(clone), "watch_s": PERIODIC_S} for key, clone in keys.items()])
 
-    def _watch(self, twins: Sequence[Mapping[str, Any]]) -> None:
-        control = self._surveyor.begin(Step.CONTROL, twins=twins)
-        longest_s = max((min(twin["watch_s"], MAX_WATCH_S) for twin in twins), default=TICK_S)
-        self._surveyor.watch_until(control, self._has_watched_enough, longest_s)
+    def _watch(self, clones: Sequence[Mapping[str, Any]]) -> None:
+        control = self._observer.begin(Step.CONTROL, twins=clones)
+        longest_s = max((min(clone["watch_s"], MAX_WATCH_S) for clone in clones), default=TICK_S)
+        self._observer.watch_until(control, self._has_watched_enough, longest_s)
 
     def _has_watched_enough(self) -> bool:
         causes = self._causes().values()
         return Cause.STEP in causes or Cause.WATCHING not in causes
 
     def _repeat(self, step: Step) -> None:
-        comparison = self._surveyor.comparison()
+        comparison = self._observer.comparison()
         needs_s = max((repeat_s(comparison, change) for change in self._pending(Cause.NEEDS_REPEAT)), default=0.0)
         if step is Step.SNAPSHOT_RESTART and (snapshot := self._take(Step.SNAPSHOT, repeat=True)) is not None:
-            self._surveyor.watch_until(snapshot, lambda: bool(snapshot.last.answers), 0.0)
+            self._observer.watch_until(snapshot, lambda: bool(snapshot.last.answers), 0.0)
         if (again := self._take(step, repeat=True)) is not None:
-            self._surveyor.watch_until(again, lambda: again.watched_s >= needs_s, needs_s)
+            self._observer.watch_until(again, lambda: again.watched_s >= needs_s, needs_s)

@@ -11,7 +11,7 @@ from typing import Any
 
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.survival.by_model import ModelOfRun
-from capsize.checker.survival.surveys import Refusal, Round, Settings
+from capsize.checker.survival.stages import Refusal, Round, Settings
 from capsize.config import RunConfig
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Value

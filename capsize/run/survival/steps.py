@@ -9,7 +9,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from capsize.checker.survival.surveys import Step
+from capsize.checker.survival.stages import Step
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node

@@ -1,11 +1,11 @@
 """When a difference between answers has settled, and which ones rest on a guess."""
 
 import pytest
-from surveyed import CATCH_UP_S, GET, OWN, SETTLE_S, SILENT, UNUSED, ask, at, comparison_of, lasting, step
+from recorded_stages import CATCH_UP_S, GET, OWN, SETTLE_S, SILENT, UNUSED, ask, at, comparison_of, lasting, step
 
 from capsize.checker.survival.comparison import Guess, Result
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import Refusal
+from capsize.checker.survival.stages import Refusal
 
 THIRD_LAGS, NO_INDEX = (9, 9, 8), None
 GONE, BUSY = Refusal("404"), Refusal("503")
@@ -20,7 +20,7 @@ def assess(*rounds, after="restart", before=None, **settings):
     """Assess the rounds after a step. Before it, all nodes answered "a"."""
     before = before or at(0, dict.fromkeys(rounds[-1].answers, "a"))
     comparison = comparison_of(step("load", before), step(after, *rounds), **settings)
-    return comparison.assess(comparison.seen.surveys[1])
+    return comparison.assess(comparison.seen.stages[1])
 
 
 def held(seconds, heard, applied=9, **more):
@@ -56,7 +56,7 @@ def test_only_a_restart_can_leave_all_local_copies_behind_without_an_index():
 
 
 @pytest.mark.parametrize(("applied", "result"), [(9, Result.DIVERGED), (NO_INDEX, Result.BEHIND)])
-def test_trouble_of_the_machine_excuses_only_a_node_that_may_be_behind(applied, result):
+def test_trouble_of_the_machine_exempts_only_a_node_that_may_be_behind(applied, result):
     assert assess(*held(CATCH_UP_S, answers(get="aab"), applied), has_trouble=True).result is result
 
 
@@ -144,7 +144,7 @@ def test_a_change_that_the_unused_object_shares_needs_no_time(old, new, result):
 def test_a_known_clock_gets_the_time_to_tick_again():
     load = step("load", *(at(seconds, {0: seconds, UNUSED: seconds}) for seconds in (0, 1)))
     comparison = comparison_of(load, step("restart", at(0, {0: 5, UNUSED: 5})), unused=UNUSED)
-    assert comparison.assess(comparison.seen.surveys[1]).result is Result.UNSETTLED
+    assert comparison.assess(comparison.seen.stages[1]).result is Result.UNSETTLED
 
 
 @pytest.mark.parametrize(
@@ -172,12 +172,12 @@ def test_a_local_answer_does_not_make_a_follower_serve_and_a_local_refusal_alway
 @pytest.mark.parametrize(("at_start", "result"), [("a", Result.UNSETTLED), (("a", "a", BUSY), Result.SAME)])
 def test_a_node_may_refuse_everything_if_it_never_served_beside_another(at_start, result):
     comparison = comparison_of(step("start", at(0, {UNUSED: at_start})), step("load", at(0, {0: ("a", "a", BUSY)})))
-    assert comparison.assess(comparison.seen.surveys[0]).result is result
+    assert comparison.assess(comparison.seen.stages[0]).result is result
 
 
 def guesses(old, new, **settings):
     comparison = comparison_of(step("load", at(0, old)), lasting("restart", CATCH_UP_S, new), unused=UNUSED, **settings)
-    return {comparison.guess(each) for each in comparison.assess(comparison.seen.surveys[1]).mismatches}
+    return {comparison.guess(each) for each in comparison.assess(comparison.seen.stages[1]).mismatches}
 
 
 def on_third(usual, other):
@@ -223,7 +223,7 @@ def test_some_differences_are_bugs_only_by_a_guess_or_by_a_declaration(old, new,
 )
 def test_answers_are_quiet_when_only_clocks_and_orders_change(name, values, is_quiet):
     comparison = comparison_of(step(name, *(at(seconds, {0: value}) for seconds, value in values.items())))
-    assert comparison.is_quiet(comparison.seen.surveys[0], 2) is is_quiet
+    assert comparison.is_quiet(comparison.seen.stages[0], 2) is is_quiet
 
 
 def test_only_settled_differences_to_the_earlier_answers_are_changes():
@@ -251,4 +251,4 @@ def test_a_node_is_applying_until_it_has_the_entries_of_a_moment_ago(
     before = at(0, {query: "a"}, status={"commit_index": committed_before})
     rounds = (at(2 * n, {query: "a"}, applied, status={"commit_index": index}) for n, index in enumerate(committed))
     comparison = comparison_of(step("load", before), step("restart", *rounds))
-    assert comparison.is_applying(comparison.seen.surveys[1], 1.0) is is_applying
+    assert comparison.is_applying(comparison.seen.stages[1], 1.0) is is_applying

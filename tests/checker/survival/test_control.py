@@ -1,18 +1,18 @@
-"""All nodes changed alike: what the twin and the repeated step say about the cause."""
+"""All nodes changed alike: what the clone and the repeated step say about the cause."""
 
 import pytest
-from surveyed import SETTLE_S, SILENT, UNUSED, ask, at, comparison_of, lasting, step
+from recorded_stages import SETTLE_S, SILENT, UNUSED, ask, at, comparison_of, lasting, step
 
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, Cause, Causes
-from capsize.checker.survival.excuses import Why
+from capsize.checker.survival.exemptions import Why
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import Refusal
+from capsize.checker.survival.stages import Refusal
 
-TWIN, WATCH_S, GONE = 7, PERIODIC_S, Refusal("404")
+CLONE, WATCH_S, GONE = 7, PERIODIC_S, Refusal("404")
 
 
-def control(values, watch_s=WATCH_S, key=TWIN, others=None, of=0):
-    """`values` has the twin's answer at each second."""
+def control(values, watch_s=WATCH_S, key=CLONE, others=None, of=0):
+    """`values` has the clone's answer at each second."""
     rounds = (at(seconds, {key: value, **(others or {}).get(seconds, {})}) for seconds, value in values.items())
     return step("control", *rounds, twins=[{"of": of, "key": key, "watch_s": watch_s}])
 
@@ -22,13 +22,13 @@ def stays(value, seconds=WATCH_S, **more):
 
 
 def again(value, name="restart", seconds=SETTLE_S):
-    return lasting(name, seconds, {TWIN: value}, repeat=True)
+    return lasting(name, seconds, {CLONE: value}, repeat=True)
 
 
 def causes(*steps, **settings):
     comparison = comparison_of(*steps, **settings)
-    surveys = [each for each in comparison.seen.surveys if not each.is_experiment]
-    changes = [change for survey in surveys for change in comparison.assess(survey).changes]
+    stages = [each for each in comparison.seen.stages if not each.is_experiment]
+    changes = [change for stage in stages for change in comparison.assess(stage).changes]
     found = Causes(comparison, changes)
     return [found.of(change) for change in changes if change.query.key == 0]
 
@@ -50,7 +50,7 @@ def cause(old, new, *later, after="restart", **settings):
         (5, 0, [stays(0)], Cause.UNCLEAR),
         (5, 0, [stays(SILENT)], Cause.WATCHING),
         ({"x": 5}, {"x": 0}, [stays({})], Cause.UNCLEAR),
-        # the twin goes the same way
+        # the clone goes the same way
         (5, 0, [control({0: 5, SETTLE_S: 0})], Why.BY_ITSELF),
         (5, 0, [control({0: 5, SETTLE_S - 1: 0})], Cause.WATCHING),
         ([1, 2, 3], [1], [control({0: [4, 5, 6], 6: [4]})], Why.BY_ITSELF),
@@ -85,7 +85,7 @@ def cause(old, new, *later, after="restart", **settings):
         ([], None, [control({0: [], 6: None})], Why.BY_ITSELF),
     ],
 )
-def test_the_twin_tells_a_timer_from_the_step(old, new, later, expected):
+def test_the_clone_tells_a_timer_from_the_step(old, new, later, expected):
     assert cause(old, new, *later) is expected
 
 
@@ -103,7 +103,7 @@ YOUNG = stays(5, 20, watch_s=20)
         ([again(5), control({0: 5, 30: 0})], Why.BY_ITSELF),
     ],
 )
-def test_a_twin_that_stays_for_less_than_a_minute_does_not_rule_out_a_periodic_task(later, expected):
+def test_a_clone_that_stays_for_less_than_a_minute_does_not_rule_out_a_periodic_task(later, expected):
     assert cause(5, 0, YOUNG, *later) is expected
 
 
@@ -113,7 +113,7 @@ def test_a_short_watch_is_enough_if_the_step_cannot_be_repeated_or_the_field_is_
     assert cause([1, 2], [2, 1], stays([3, 4], 20, watch_s=20), rules={"get": QueryRule(ordered=True)}) is Cause.STEP
 
 
-def test_a_repeated_step_without_an_answer_about_the_twin_proves_nothing():
+def test_a_repeated_step_without_an_answer_about_the_clone_proves_nothing():
     silent = lasting("restart", SETTLE_S, {0: []}, repeat=True)
     assert cause([1, 2], [], control({0: [4, 5], 2: [4], WATCH_S: [4]}), silent) is Cause.UNCLEAR
 
@@ -138,23 +138,23 @@ def test_only_its_index_tells_a_value_from_the_clock_beside_it():
     def ticking(name, total, start):
         return step(name, *(at(seconds, {0: [total, start + seconds]}) for seconds in (0, 3, 6)))
 
-    twin = control({seconds: [5, 300 + seconds] for seconds in (0, 10, WATCH_S)})
-    assert causes(ticking("load", 5, 100), ticking("restart", 0, 200), twin) == [Cause.STEP]
+    clone = control({seconds: [5, 300 + seconds] for seconds in (0, 10, WATCH_S)})
+    assert causes(ticking("load", 5, 100), ticking("restart", 0, 200), clone) == [Cause.STEP]
 
 
 @pytest.mark.parametrize(
-    ("twin", "expected"),
+    ("clone", "expected"),
     [
         ({0: "data", WATCH_S: "data"}, Cause.STEP),
         ({0: "data", 6: GONE}, Why.BY_ITSELF),
         ({0: GONE, WATCH_S: GONE}, Cause.UNCLEAR),
     ],
 )
-def test_an_answer_that_becomes_a_refusal_is_a_lost_element(twin, expected):
-    others = {ask("more", TWIN): "x", 1: GONE}
-    rounds = (at(seconds, {ask(key=TWIN, file=9): value, **others}) for seconds, value in twin.items())
+def test_an_answer_that_becomes_a_refusal_is_a_lost_element(clone, expected):
+    others = {ask("more", CLONE): "x", 1: GONE}
+    rounds = (at(seconds, {ask(key=CLONE, file=9): value, **others}) for seconds, value in clone.items())
     steps = step("load", at(0, {ask(file=1): "data", **others})), lasting("restart", 5, {ask(file=1): GONE, **others})
-    assert causes(*steps, step("control", *rounds, twins=[{"of": 0, "key": TWIN, "watch_s": WATCH_S}])) == [expected]
+    assert causes(*steps, step("control", *rounds, twins=[{"of": 0, "key": CLONE, "watch_s": WATCH_S}])) == [expected]
 
 
 @pytest.mark.parametrize(
@@ -168,7 +168,7 @@ def test_an_answer_that_becomes_a_refusal_is_a_lost_element(twin, expected):
         ([1, 2], [1], {0: [], WATCH_S: []}, Cause.UNCLEAR),
     ],
 )
-def test_an_object_is_its_own_twin_only_if_its_commands_move_the_field(old, new, values, expected):
+def test_an_object_is_its_own_clone_only_if_its_commands_move_the_field(old, new, values, expected):
     assert cause(old, new, control(values, key=0)) is expected
     of_version_4 = step("control", *control(values, key=0)[1], keys=[0], watch_s=WATCH_S)
     assert cause(old, new, of_version_4) is expected
@@ -193,7 +193,7 @@ def test_a_late_command_must_be_ruled_out_until_the_first_restart(after, uncerta
     assert cause(5, 0, *later, after=after, uncertain=uncertain) is expected
 
 
-def test_a_field_in_compare_needs_no_twin_unless_a_command_may_be_late():
+def test_a_field_in_compare_needs_no_clone_unless_a_command_may_be_late():
     rules = {"get": QueryRule(compare=("x",))}
     assert cause({"x": 5}, {"x": 0}, rules=rules) is Cause.STEP
     assert cause({"x": 5}, {"x": 0}, rules=rules, after="leader-change", uncertain=[0]) is Cause.UNTRIED
@@ -207,21 +207,21 @@ def test_a_field_in_compare_needs_no_twin_unless_a_command_may_be_late():
         (UNUSED, {0: {0: 2, UNUSED: 2}, 1.2: {0: 2, UNUSED: 2}}, Why.SERVER),
         (UNUSED, {0: {0: 8, UNUSED: 8}, 2: {0: 8, UNUSED: 8}}, Cause.UNCLEAR),
         (UNUSED, {0: {0: 8, UNUSED: 8}, 2: {0: 9, UNUSED: 9}}, Why.BY_ITSELF),
-        (1, {seconds: {0: 2, 1: 2, TWIN: 2} for seconds in (0, 2)}, Why.SERVER),
-        (1, {seconds: {0: 2, 1: 2, TWIN: 1} for seconds in (0, WATCH_S)}, Cause.STEP),
+        (1, {seconds: {0: 2, 1: 2, CLONE: 2} for seconds in (0, 2)}, Why.SERVER),
+        (1, {seconds: {0: 2, 1: 2, CLONE: 1} for seconds in (0, WATCH_S)}, Cause.STEP),
         (1, {seconds: {0: 2, 1: 2} for seconds in (0, WATCH_S)}, Cause.UNCLEAR),
     ],
 )
 def test_a_common_field_describes_the_server_if_an_object_without_state_has_it_too(other, rounds, expected):
     steps = [step("load", at(0, {0: 1, other: 1})), lasting("restart", 5, {0: 2, other: 2})]
     if rounds is not None:
-        twins = [{"of": 0, "key": TWIN, "watch_s": WATCH_S}]
-        steps.append(step("control", *(at(seconds, each) for seconds, each in rounds.items()), twins=twins))
+        clones = [{"of": 0, "key": CLONE, "watch_s": WATCH_S}]
+        steps.append(step("control", *(at(seconds, each) for seconds, each in rounds.items()), twins=clones))
     assert causes(*steps, unused=UNUSED) == [expected]
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "twin", "after", "expected"),
+    ("old", "new", "clone", "after", "expected"),
     [
         ({}, {"x": 1}, stays({"x": 2}), "upgrade", Why.RELEASE),
         ({}, {"x": 1}, stays({}), "upgrade", Cause.STEP),
@@ -231,8 +231,8 @@ def test_a_common_field_describes_the_server_if_an_object_without_state_has_it_t
         ({"x": []}, {"x": [1]}, stays({"x": [1]}), "upgrade", Cause.UNCLEAR),
     ],
 )
-def test_the_upgrade_may_add_a_key_that_a_new_object_has_too(old, new, twin, after, expected):
-    assert cause(old, new, twin, after=after) is expected
+def test_the_upgrade_may_add_a_key_that_a_new_object_has_too(old, new, clone, after, expected):
+    assert cause(old, new, clone, after=after) is expected
 
 
 @pytest.mark.parametrize(("upgraded", "expected"), [(["n1"], Why.RELEASE), ([], Cause.STEP)])

@@ -3,7 +3,7 @@
 import pytest
 
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import Settings
+from capsize.checker.survival.stages import Settings
 from capsize.history.json_object import JsonObject
 
 

@@ -1,7 +1,7 @@
-"""From constructed surveys to the verdict: its anomaly, its doubts, and what it says was not checked."""
+"""From constructed stages to the verdict: its anomaly, its doubts, and what it says was not checked."""
 
 import pytest
-from surveyed import (
+from recorded_stages import (
     CATCH_UP_S,
     GET,
     NODES,
@@ -22,7 +22,7 @@ from capsize.checker.linearizability.outcome import Exhausted, Suspect
 from capsize.checker.spec.model import model_of
 from capsize.checker.survival.by_model import ModelOfRun, Role
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import Refusal
+from capsize.checker.survival.stages import Refusal
 from capsize.checker.survival.verdict import blame_steps, check_survival
 from capsize.history.columns import History
 from capsize.history.verdict import Axis
@@ -37,7 +37,7 @@ def load(answers, **more):
     return step("load", at(0, answers, **more), queries=["get"])
 
 
-def twin(*values):
+def clone(*values):
     rounds = (at(70 * number, {7: value}) for number, value in enumerate(values))
     return step("control", *rounds, twins=[{"of": 0, "key": 7, "watch_s": 70}])
 
@@ -104,7 +104,7 @@ def test_missing_answers_are_a_doubt_unless_the_run_was_cut_short(end, axis):
             [lasting("restart", 5, {0: {"x": 0}})],
             ["get.x changed", "the run ended before", 'ignore=["x"]', 'compare=["x"]'],
         ),
-        (5, [lasting("restart", 5, {0: 0}), twin(0, 0)], ["could not tell", 'compare=["*"]', "leave that part out"]),
+        (5, [lasting("restart", 5, {0: 0}), clone(0, 0)], ["could not tell", 'compare=["*"]', "leave that part out"]),
         ([1, 2], [lasting("restart", 5, {0: [2, 1]})], ["the order of get", "may not matter", "ordered=True"]),
         ([], [lasting("restart", 5, {0: ([], [], None)})], ["between the nodes", "always return the same"]),
         (5, [lasting("restart", CATCH_UP_S, {0: GONE})], ["404", "with `ok`"]),
@@ -134,8 +134,8 @@ def test_an_unexplained_answer_gets_no_advice_to_ignore_it():
     assert "`ignore`" not in reasons(verdict_of(load({OWN: 5}, unexplained={OWN: ["n1"]})))
 
 
-def test_an_excused_change_is_listed_and_its_step_is_survived():
-    verdict = verdict_of(load({0: 5}), lasting("restart", 5, {0: 0}), twin(5, 0))
+def test_an_exempt_change_is_listed_and_its_step_is_survived():
+    verdict = verdict_of(load({0: 5}), lasting("restart", 5, {0: 0}), clone(5, 0))
     assert (verdict.valid, verdict.figures["survived"]) == (True, ["load", "restart"])
     assert verdict.figures["ignored"] == {"get": "changes by itself"}
     assert outcome(step("start", at(0, {0: ([1], [2])})), load({0: ([1, 5], [2, 5])})) == "each node has its own"
@@ -143,7 +143,7 @@ def test_an_excused_change_is_listed_and_its_step_is_survived():
 
 def test_a_change_that_a_late_command_explains_leaves_its_step_unchecked():
     again = lasting("leader-change", 5, {7: 5}, repeat=True)
-    verdict = verdict_of(load({0: 5}), lasting("leader-change", 5, {0: 6}), twin(5, 5), again, uncertain=[0])
+    verdict = verdict_of(load({0: 5}), lasting("leader-change", 5, {0: 6}), clone(5, 5), again, uncertain=[0])
     assert (verdict.valid, verdict.figures["survived"]) == (True, ["load"])
     assert "the state after a change of leader" in verdict.figures["unchecked"]
 
@@ -159,7 +159,7 @@ def test_a_change_that_a_late_command_explains_leaves_its_step_unchecked():
         ({0: 5}, {"undecided": [0]}, ["the local answers of some objects"]),
     ],
 )
-def test_what_a_survey_could_not_compare_is_named(answers, more, unchecked):
+def test_what_a_stage_could_not_compare_is_named(answers, more, unchecked):
     assert list(verdict_of(load(answers, **more), NO_SNAPSHOT).figures["unchecked"])[1:] == unchecked
 
 
@@ -283,9 +283,9 @@ def test_the_anomaly_names_the_nodes_that_were_upgraded_earlier(name, is_named):
     )
 
 
-def test_changes_without_a_twin_count_with_a_proved_one_of_their_field():
+def test_changes_without_a_clone_count_with_a_proved_one_of_their_field():
     old, new = ({0: {"x": x}, 1: {"x": x + 10}, 2: {"y": x}} for x in (5, 6))
-    (anomaly,) = verdict_of(load(old), lasting("restart", 5, new), twin({"x": 5}, {"x": 5})).anomalies
+    (anomaly,) = verdict_of(load(old), lasting("restart", 5, new), clone({"x": 5}, {"x": 5})).anomalies
     assert ("In 2 of 3 answers: get.x." in anomaly.because, "watched for 70 s" in anomaly.because[1]) == (True, True)
 
 

@@ -963,7 +963,7 @@ def test_a_periodic_task_that_meets_a_step_is_no_bug(first_s, tmp_path):
     assert run(Open, variant(CleansUp, first_s=first_s), tmp_path).verdict().valid is not False
 
 
-def test_a_loss_that_the_twin_does_not_repeat_is_still_a_bug(tmp_path):
+def test_a_loss_that_the_clone_does_not_repeat_is_still_a_bug(tmp_path):
     def restarted(self):
         self.total *= any(job["at"] > 2 for job in self.jobs)
 
@@ -1036,7 +1036,7 @@ def test_the_model_judges_a_local_answer_on_which_all_nodes_agree(tmp_path):
         variant(LeaseServer, show=lambda s: {**LeaseServer.show(s), "of": s.grants * (s.on.node != "n2")}),
     ],
 )
-def test_timers_excuse_neither_a_lost_lease_nor_a_further_field(server, tmp_path):
+def test_timers_exempt_neither_a_lost_lease_nor_a_further_field(server, tmp_path):
     assert run(Lease, server, tmp_path).verdict().valid is False
 
 
@@ -1104,7 +1104,7 @@ def test_what_could_not_be_checked_is_named(spec, server, config, unchecked, tmp
 
 
 @pytest.mark.parametrize(("has_index", "valid"), [(True, False), (False, "unknown")])
-def test_trouble_of_the_machine_excuses_only_a_node_that_may_be_behind(has_index, valid, tmp_path):
+def test_trouble_of_the_machine_exempts_only_a_node_that_may_be_behind(has_index, valid, tmp_path):
     server, lines = variant(KeepsDeletedJob, has_index=has_index), [("stood-still", {"for_s": 5.0})]
     assert run(Open, server, tmp_path, lines=lines).verdict().valid == valid
 
@@ -1152,5 +1152,5 @@ class DropsItsCopyLater(Ledger):
 
 
 @pytest.mark.parametrize("after_s", [2, 26])
-def test_a_local_answer_that_turns_wrong_late_in_a_survey_has_time_to_settle(after_s, tmp_path):
+def test_a_local_answer_that_turns_wrong_late_in_a_stage_has_time_to_settle(after_s, tmp_path):
     assert run(Ledger, variant(DropsItsCopyLater, drops_after_s=after_s), tmp_path).verdict().valid is False

@@ -1,4 +1,4 @@
-"""Asks all nodes in rounds, records what they say, and knows how long a survey lasts."""
+"""Asks all nodes in rounds, records what they say, and knows how long a stage lasts."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from capsize.checker.spec.model import SpecModel
 from capsize.checker.survival.comparison import LOCAL_FACTOR, Assessment, Comparison, Result
 from capsize.checker.survival.control import TICK_S
 from capsize.checker.survival.observations import Observations
-from capsize.checker.survival.surveys import (
+from capsize.checker.survival.stages import (
     ANSWERS,
     RESTARTS,
     SETTINGS,
@@ -24,8 +24,8 @@ from capsize.checker.survival.surveys import (
     Refusal,
     Round,
     Settings,
+    Stage,
     Step,
-    Survey,
     frozen,
 )
 from capsize.cluster.agent.polling import attempts
@@ -44,10 +44,10 @@ from capsize.seed import stream
 
 MAX_QUERIES = 500
 MIN_PAUSE_S, MAX_PAUSE_S = 0.2, 2.0
-"""Between two rounds. The pause grows with the length of the survey."""
+"""Between two rounds. The pause grows with the length of the stage."""
 
 
-class Surveyor:
+class Observer:
     """`ask_empty_cluster` and `begin` work at any time; all else needs `start`."""
 
     def __init__(
@@ -68,7 +68,7 @@ class Surveyor:
         self._seen = Observations(Settings(0.0, 0.0))
         self._modelled: ModelledAnswers | None = None
         self._queries: list[Invocation] = []
-        self._empty: list[Survey] = []
+        self._empty: list[Stage] = []
         self._latest = Round(0, {})
         """The last round as it was recorded, with its ignored fields."""
         self._timeline, self._lines_read = Timeline(), 0
@@ -84,7 +84,7 @@ class Surveyor:
         """Record one round before the first command."""
         self._queries = self._plan.workload.state_queries(keys)[:MAX_QUERIES]
         try:
-            start = Survey(Step.START, self._record(STEP, {"step": Step.START.value}))
+            start = Stage(Step.START, self._record(STEP, {"step": Step.START.value}))
             self._empty = [replace(start, rounds=[self._ask()])]
         finally:
             self._queries = []
@@ -113,7 +113,7 @@ class Surveyor:
 
     def queries_with_state(self) -> list[Invocation]:
         """Return the queries whose latest answers show some state."""
-        return self.comparison().queries_with_state(self._seen.surveys[-1].last)
+        return self.comparison().queries_with_state(self._seen.stages[-1].last)
 
     def comparison(self) -> Comparison:
         """Return the comparison of all rounds so far."""
@@ -124,49 +124,49 @@ class Surveyor:
         has_trouble = trouble_after_heal(self._timeline) is not None
         return Comparison(self._seen, None if self._modelled is None else self._modelled.model, has_trouble=has_trouble)
 
-    def begin(self, step: Step, **facts: Any) -> Survey:
+    def begin(self, step: Step, **facts: Any) -> Stage:
         """Record that a step is over, or was `skipped`."""
         line = {"step": step.value, **facts}
         if self._modelled is not None and step in (Step.COMMANDS, Step.CONTROL):
             self._modelled.after_commands()
-        return self._seen.add(Survey(step, self._record(STEP, line), JsonObject(line)))
+        return self._seen.add(Stage(step, self._record(STEP, line), JsonObject(line)))
 
     def disconnect(self) -> None:
         """Close all clients. The next request connects again."""
         self._asker.close()
 
-    # -- how long a survey lasts --------------------------------------------------------------------------------------
-    def watch(self, survey: Survey, *, is_last: bool = False) -> Assessment:
+    # -- how long a stage lasts --------------------------------------------------------------------------------------
+    def watch(self, stage: Stage, *, is_last: bool = False) -> Assessment:
         """Ask until the answers have settled, or the time is over. The model's answers then become operations.
 
-        No step follows the last survey, so it need not wait for late effects.
+        No step follows the last stage, so it need not wait for late effects.
         """
         settings = self._seen.settings
         longest_s = 2 * max(LOCAL_FACTOR * settings.settle_s, settings.catch_up_s)
         assessment = Assessment(Result.UNANSWERED)
-        for _ in self._rounds(survey, self._start_s + 2 * longest_s):
+        for _ in self._rounds(stage, self._start_s + 2 * longest_s):
             comparison = self.comparison()
-            assessment = comparison.assess(survey)
+            assessment = comparison.assess(stage)
             if assessment.result is Result.UNEXPLAINED:
                 self._record_answers(assessment.queries)
             elif assessment.result in (Result.SAME, Result.DIFFERENT):
-                if (is_last or self._has_waited(comparison, survey)) and self._has_heard_all(survey):
+                if (is_last or self._has_waited(comparison, stage)) and self._has_heard_all(stage):
                     break
             elif assessment.result in (Result.DIVERGED, Result.BEHIND):
                 break
             # An answer may turn wrong just before the end, and then still needs its time to settle.
-            if survey.watched_s >= (2 * longest_s if survey.last.unexplained else longest_s):
+            if stage.watched_s >= (2 * longest_s if stage.last.unexplained else longest_s):
                 break
         self._has_failed = assessment.result is Result.DIVERGED
         if not self.is_over:
             self._record_answers(())
-        if survey.step is Step.LOAD:  # each further round would wait for their timeouts
-            self._queries = [query for query in self._queries if frozen(query) in survey.last.answers]
+        if stage.step is Step.LOAD:  # each further round would wait for their timeouts
+            self._queries = [query for query in self._queries if frozen(query) in stage.last.answers]
         return assessment
 
-    def watch_until(self, survey: Survey, is_done: Callable[[], bool], expected_s: float) -> None:
+    def watch_until(self, stage: Stage, is_done: Callable[[], bool], expected_s: float) -> None:
         """Ask until an experiment is done, or has taken far longer than expected."""
-        for _ in self._rounds(survey, self._start_s + 2 * expected_s):
+        for _ in self._rounds(stage, self._start_s + 2 * expected_s):
             if is_done():
                 return
 
@@ -181,42 +181,42 @@ class Surveyor:
             if (serves and is_back) or self._interrupted.is_set() or not restarted.process().alive:
                 return
 
-    def _has_waited(self, comparison: Comparison, survey: Survey) -> bool:
+    def _has_waited(self, comparison: Comparison, stage: Stage) -> bool:
         """Return whether late effects of commands, or of a step on local copies, have had their time."""
         settings = self._seen.settings
-        if survey.watched_s < settings.settle_s and comparison.is_applying(survey, TICK_S):
+        if stage.watched_s < settings.settle_s and comparison.is_applying(stage, TICK_S):
             return False
-        if survey.step in WITH_COMMANDS:
-            return comparison.is_quiet(survey, TICK_S) or survey.watched_s >= LOCAL_FACTOR * settings.settle_s
-        can_lag = survey.step in RESTARTS and any(rule.local for rule in settings.rules.values())
-        return not can_lag or survey.watched_s >= TICK_S
+        if stage.step in WITH_COMMANDS:
+            return comparison.is_quiet(stage, TICK_S) or stage.watched_s >= LOCAL_FACTOR * settings.settle_s
+        can_lag = stage.step in RESTARTS and any(rule.local for rule in settings.rules.values())
+        return not can_lag or stage.watched_s >= TICK_S
 
-    def _has_heard_all(self, survey: Survey) -> bool:
+    def _has_heard_all(self, stage: Stage) -> bool:
         """Return whether all nodes have answered that will. In some systems, followers refuse all but local queries."""
-        settings, answers = self._seen.settings, survey.last.answers
-        if not survey.last.errors:
+        settings, answers = self._seen.settings, stage.last.answers
+        if not stage.last.errors:
             return True
-        if survey.step in WITH_COMMANDS:
+        if stage.step in WITH_COMMANDS:
             nodes = len(self._asker.nodes)
             needed = {frozen(query): nodes if settings.rule(query).local else 1 for query in self._queries}
             patience_s = settings.settle_s
         else:
-            needed = {query: len(by_node) for query, by_node in self._seen.before(survey).answers.items()}
+            needed = {query: len(by_node) for query, by_node in self._seen.before(stage).answers.items()}
             patience_s = settings.catch_up_s
-        return survey.watched_s >= patience_s or all(len(answers.get(query, ())) >= needed[query] for query in needed)
+        return stage.watched_s >= patience_s or all(len(answers.get(query, ())) >= needed[query] for query in needed)
 
-    def _rounds(self, survey: Survey, timeout_s: float) -> Iterator[None]:
+    def _rounds(self, stage: Stage, timeout_s: float) -> Iterator[None]:
         """Ask again and again, at least once, until the verdict is certain or the time is over."""
         while True:
-            self._show(_activity(survey))
-            self._seen.add_round(self._ask(is_judged=not survey.is_experiment))
-            if survey.last.errors and self._has_crash():
+            self._show(_activity(stage))
+            self._seen.add_round(self._ask(is_judged=not stage.is_experiment))
+            if stage.last.errors and self._has_crash():
                 self._has_crashed = True
             if self.is_over:
                 return
             yield
-            pause_s = min(MAX_PAUSE_S, max(MIN_PAUSE_S, survey.watched_s / 8))
-            is_late = self._clock.now_ns() - survey.time_ns > timeout_s * 1e9
+            pause_s = min(MAX_PAUSE_S, max(MIN_PAUSE_S, stage.watched_s / 8))
+            is_late = self._clock.now_ns() - stage.time_ns > timeout_s * 1e9
             if is_late or self.is_over or self._interrupted.wait(pause_s):
                 return
 
@@ -242,7 +242,7 @@ def _answering(answers: Answers, query: Invocation) -> list[str]:
     return [node for node, answer in answers.get(query, {}).items() if not isinstance(answer, Refusal)]
 
 
-def _activity(survey: Survey) -> str:
-    if survey.is_experiment:
+def _activity(stage: Stage) -> str:
+    if stage.is_experiment:
         return "an answer has changed; watching whether it does that by itself"
-    return f"comparing the state after {STEP_NAMES[survey.step]}"
+    return f"comparing the state after {STEP_NAMES[stage.step]}"

@@ -2,9 +2,9 @@
 
 import json
 
-from surveyed import GET, OWN, SILENT, at
+from recorded_stages import GET, OWN, SILENT, at
 
-from capsize.checker.survival.surveys import ANSWERS, Refusal, Round, Step, Survey
+from capsize.checker.survival.stages import ANSWERS, Refusal, Round, Stage, Step
 from capsize.history.cluster.timeline import Line
 from capsize.history.json_object import JsonObject
 
@@ -23,5 +23,5 @@ def test_a_node_without_an_answer_borrows_that_of_another():
 
 
 def test_a_repeated_step_is_an_experiment_and_has_no_answers_at_first():
-    first, again = (Survey(Step.RESTART, 0, JsonObject(facts)) for facts in ({}, {"repeat": True}))
+    first, again = (Stage(Step.RESTART, 0, JsonObject(facts)) for facts in ({}, {"repeat": True}))
     assert (first.is_experiment, again.is_experiment, again.last.answers) == (False, True, {})

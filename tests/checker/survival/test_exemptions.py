@@ -1,18 +1,18 @@
-"""Each experiment that excuses a field, beside the nearest cases in which the field counts."""
+"""Each experiment that exempts a field, beside the nearest cases in which the field counts."""
 
 import pytest
-from surveyed import SILENT, UNUSED, ask, at, comparison_of, step
+from recorded_stages import SILENT, UNUSED, ask, at, comparison_of, step
 
-from capsize.checker.survival.excuses import Why
+from capsize.checker.survival.exemptions import Why
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import Refusal
+from capsize.checker.survival.stages import Refusal
 
 
 def why(*steps, **settings):
-    """Return the excuses for the differences of the last survey, by their places."""
+    """Return the exemptions for the differences of the last stage, by their places."""
     comparison = comparison_of(*steps, unused=UNUSED, **settings)
-    mismatches = comparison.mismatches(comparison.seen.surveys[-1], lambda _: True)
-    return {each.difference.text: comparison.excuses.why(each) for each in mismatches if each.query.key == 0}
+    mismatches = comparison.mismatches(comparison.seen.stages[-1], lambda _: True)
+    return {each.difference.text: comparison.exemptions.why(each) for each in mismatches if each.query.key == 0}
 
 
 def series(name, values, applied=None, key=0, **facts):
@@ -30,7 +30,7 @@ CATCHES_UP = {0: (7, 7, 0), 3: (7, 7, 3), 5: 7, 6: 7}
 
 
 @pytest.mark.parametrize(
-    ("earlier", "later", "excuse"),
+    ("earlier", "later", "exemption"),
     [
         (series("load", TICKS), {0: 8, 1: 9}, Why.BY_ITSELF),
         (series("commands", {0: 0, 2.5: 3, 5: 6}), {0: 8, 1: 9}, Why.BY_ITSELF),
@@ -46,12 +46,12 @@ CATCHES_UP = {0: (7, 7, 0), 3: (7, 7, 3), 5: 7, 6: 7}
         (series("load", {0: 0, 1: 1}, {1: 10}, UNUSED), {0: 8, 1: 9}, Why.BY_ITSELF),
     ],
 )
-def test_a_field_changes_by_itself_if_it_ticked_when_idle_and_still_does(earlier, later, excuse):
-    assert why(once("load", {0: 0}), earlier, series("restart", later)) == {"": excuse}
+def test_a_field_changes_by_itself_if_it_ticked_when_idle_and_still_does(earlier, later, exemption):
+    assert why(once("load", {0: 0}), earlier, series("restart", later)) == {"": exemption}
 
 
 @pytest.mark.parametrize(
-    ("values", "applied", "excuse"),
+    ("values", "applied", "exemption"),
     [
         (CATCHES_UP, dict.fromkeys(CATCHES_UP), None),
         (CATCHES_UP, dict.fromkeys(CATCHES_UP, (9, 9, 8)), None),
@@ -62,9 +62,9 @@ def test_a_field_changes_by_itself_if_it_ticked_when_idle_and_still_does(earlier
         ({0: 0, 3: 3, 5: 7, 6: 7}, dict.fromkeys(CATCHES_UP), Why.BY_ITSELF),
     ],
 )
-def test_a_node_that_may_be_catching_up_shows_no_clock(values, applied, excuse):
+def test_a_node_that_may_be_catching_up_shows_no_clock(values, applied, exemption):
     load = series("load", values, applied)
-    assert why(load, series("restart", {0: 8, 1: 9}), rules={"get": QueryRule(local=True)}) == {"": excuse}
+    assert why(load, series("restart", {0: 8, 1: 9}), rules={"get": QueryRule(local=True)}) == {"": exemption}
 
 
 def test_a_local_clock_of_the_unused_object_may_tick_on_one_node():
@@ -73,7 +73,7 @@ def test_a_local_clock_of_the_unused_object_may_tick_on_one_node():
 
 
 @pytest.mark.parametrize(
-    ("counts", "applied", "excuse"),
+    ("counts", "applied", "exemption"),
     [
         ({0: 7, 1: 0, 6: 0}, {}, None),
         ({0: 1, 0.5: 2, 0.8: 3, 1: 4}, {}, None),
@@ -82,36 +82,36 @@ def test_a_local_clock_of_the_unused_object_may_tick_on_one_node():
         ({0: 1, 3: 2, 4: 3, 6: 4}, {}, Why.BY_ITSELF),
     ],
 )
-def test_a_place_with_the_name_of_a_clock_must_go_on_changing(counts, applied, excuse):
+def test_a_place_with_the_name_of_a_clock_must_go_on_changing(counts, applied, exemption):
     load = series("load", {seconds: {"jobs": {"count": 7}, "count": seconds} for seconds in TICKS})
     answers = {seconds: {"jobs": {"count": count}, "count": 6} for seconds, count in counts.items()}
-    assert why(load, series("restart", answers, applied)) == {"jobs.count": excuse}
+    assert why(load, series("restart", answers, applied)) == {"jobs.count": exemption}
 
 
-def test_a_clock_excuses_no_other_place_of_its_name():
+def test_a_clock_exempts_no_other_place_of_its_name():
     def rows(total, now, is_reversed=False):
         both = [{"name": "total", "value": total}, {"name": "now", "value": now}]
         return both, both[::-1] if is_reversed else both, both
 
     load = series("load", {seconds: rows(7, seconds) for seconds in TICKS})
-    excuses = why(load, series("restart", {seconds: rows(0, 8 + seconds, True) for seconds in (0, 1)}))
-    assert (excuses['[name="total"].value'], excuses['[name="now"].value']) == (None, Why.BY_ITSELF)
+    exemptions = why(load, series("restart", {seconds: rows(0, 8 + seconds, True) for seconds in (0, 1)}))
+    assert (exemptions['[name="total"].value'], exemptions['[name="now"].value']) == (None, Why.BY_ITSELF)
 
 
 @pytest.mark.parametrize(
-    ("start", "now", "excuses"),
+    ("start", "now", "exemptions"),
     [
         (({"x": 1, "y": 0}, {"x": 2, "y": 0}), ({"x": 3, "y": 1}, {"x": 4, "y": 2}), {"x": Why.PER_NODE, "y": None}),
         ((1, 2), (3, 4), {"": None}),
         (({"x": [1, 2]}, {"x": [2, 1]}), ({"x": [1]}, {"x": None}), {"x": None}),
     ],
 )
-def test_a_place_in_which_the_nodes_differed_before_the_load_belongs_to_the_node(start, now, excuses):
-    assert why(once("start", {UNUSED: start}), once("load", {0: now})) == excuses
+def test_a_place_in_which_the_nodes_differed_before_the_load_belongs_to_the_node(start, now, exemptions):
+    assert why(once("start", {UNUSED: start}), once("load", {0: now})) == exemptions
 
 
 @pytest.mark.parametrize(
-    ("values", "unused", "excuse"),
+    ("values", "unused", "exemption"),
     [
         (["abc"] * 3, {}, Why.PER_NODE),
         (["abc"] * 3, {"x": None}, None),
@@ -122,15 +122,15 @@ def test_a_place_in_which_the_nodes_differed_before_the_load_belongs_to_the_node
         ([["a", ["b"], ["c"]]] * 3, {}, None),
     ],
 )
-def test_a_value_belongs_to_the_node_if_each_node_has_its_own_for_all_objects(values, unused, excuse):
+def test_a_value_belongs_to_the_node_if_each_node_has_its_own_for_all_objects(values, unused, exemption):
     answers = {key: tuple({"x": value} for value in of_nodes) for key, of_nodes in enumerate(values)}
     nodes = len(values[0])
     start = once("start", {UNUSED: (unused,) * nodes})
-    assert why(start, once("load", {**answers, ask("more"): {"x": "z"}} if nodes == 3 else answers))["x"] == excuse
+    assert why(start, once("load", {**answers, ask("more"): {"x": "z"}} if nodes == 3 else answers))["x"] == exemption
 
 
 @pytest.mark.parametrize(
-    ("fields", "entries", "excuse"),
+    ("fields", "entries", "exemption"),
     [
         ((1, 2, 3), (1, 2, 3), Why.SERVER),
         (("n2", "n2", "n1"), ("n2", "n2", "n1"), Why.SERVER),
@@ -143,10 +143,10 @@ def test_a_value_belongs_to_the_node_if_each_node_has_its_own_for_all_objects(va
         ((SILENT, 2, 3), (1, 2, 3), None),
     ],
 )
-def test_a_field_describes_the_server_if_it_has_followed_one_entry_of_the_status(fields, entries, excuse):
+def test_a_field_describes_the_server_if_it_has_followed_one_entry_of_the_status(fields, entries, exemption):
     names = ("start", "load", "restart")
     steps = (once(name, {0: x}, status={"term": entry}) for name, x, entry in zip(names, fields, entries, strict=True))
-    assert why(*steps) == {"": excuse}
+    assert why(*steps) == {"": exemption}
 
 
 SHORT, LONG = [1, 2, 3, 4], [1, 2, 3, 4, 5]
@@ -157,7 +157,7 @@ def orders(items):
 
 
 @pytest.mark.parametrize(
-    ("earlier", "excuse"),
+    ("earlier", "exemption"),
     [
         ([once("load", {0: LONG})], None),
         ([once("start", {UNUSED: orders(LONG)}), once("load", {0: LONG})], Why.ORDER),
@@ -172,8 +172,8 @@ def orders(items):
         ([once("load", {0: LONG}), once("restart", {0: LONG, 1: orders(LONG)})], None),
     ],
 )
-def test_an_order_is_free_if_it_depended_on_the_request_or_the_process_before_any_restart(earlier, excuse):
-    assert why(*earlier, once("restart", {0: LONG[::-1]})) == {"": excuse}
+def test_an_order_is_free_if_it_depended_on_the_request_or_the_process_before_any_restart(earlier, exemption):
+    assert why(*earlier, once("restart", {0: LONG[::-1]})) == {"": exemption}
 
 
 def test_a_change_of_leader_says_nothing_about_the_order_of_a_local_answer():
@@ -194,12 +194,12 @@ def test_a_change_of_leader_says_nothing_about_the_order_of_a_local_answer():
 )
 def test_a_declaration_outweighs_every_experiment(rule, order, node):
     answers = tuple({"a": {"list": each, "rows": [{"node": each[0]}]}} for each in orders(LONG))
-    excuses = why(once("start", {UNUSED: answers}), once("load", {0: answers}), rules={"get": rule})
-    assert excuses == {"a.list": order, "a.rows[0].node": node}
+    exemptions = why(once("start", {UNUSED: answers}), once("load", {0: answers}), rules={"get": rule})
+    assert exemptions == {"a.list": order, "a.rows[0].node": node}
 
 
 @pytest.mark.parametrize(
-    ("name", "upgraded", "old", "new", "excuse"),
+    ("name", "upgraded", "old", "new", "exemption"),
     [
         ("load", ["n3"], {}, {"x": 1}, Why.RELEASE),
         ("load", ["n3"], {"x": "1"}, {"x": "2"}, Why.RELEASE),
@@ -210,9 +210,11 @@ def test_a_declaration_outweighs_every_experiment(rule, order, node):
         ("upgrade", ["n3"], {}, {"x": 1}, None),
     ],
 )
-def test_old_and_new_nodes_may_differ_in_keys_and_in_common_values_until_the_upgrade(name, upgraded, old, new, excuse):
+def test_old_and_new_nodes_may_differ_in_keys_and_in_common_values_until_the_upgrade(
+    name, upgraded, old, new, exemption
+):
     steps = once("load", {0: old}), once(name, {0: (old, old, new), 1: ({"x": "1"}, {"x": "1"}, {"x": "2"})})
-    assert list(why(*steps, upgraded=upgraded).values()) == [excuse]
+    assert list(why(*steps, upgraded=upgraded).values()) == [exemption]
 
 
 @pytest.mark.parametrize(
@@ -236,13 +238,13 @@ def test_an_object_is_empty_if_it_differs_from_an_unused_one_only_in_what_is_no_
     load = step("load", *(at(now, {0: used, UNUSED: empty(UNUSED, now)}) for now in (0, 1)))
     start = once("start", {ask("more", UNUSED): 1, UNUSED: empty(UNUSED), 98: empty(98)})
     comparison = comparison_of(start, load, unused=UNUSED)
-    assert comparison.queries_with_state(comparison.seen.surveys[0].last) == [ask()] * shows_state
+    assert comparison.queries_with_state(comparison.seen.stages[0].last) == [ask()] * shows_state
 
 
 def test_one_state_is_empty_if_it_answers_as_at_the_start():
     start, load = once("start", {ask(n=1): 0, ask(n=2): 5}), once("load", {ask(n=1): 5, ask(n=2): 5, ask(n=3): 0})
     comparison = comparison_of(start, load)
-    assert comparison.queries_with_state(comparison.seen.surveys[0].last) == [ask(n=1), ask(n=3)]
+    assert comparison.queries_with_state(comparison.seen.stages[0].last) == [ask(n=1), ask(n=3)]
 
 
 def test_a_clock_outside_lists_may_tick_on_another_node():

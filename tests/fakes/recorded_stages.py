@@ -1,11 +1,11 @@
-"""Constructed surveys of an idle cluster, as the lines of a history."""
+"""Constructed stages of an idle cluster, as the lines of a history."""
 
 from dataclasses import replace
 
 from capsize.checker.survival.comparison import Comparison
 from capsize.checker.survival.observations import Observations
 from capsize.checker.survival.rules import QueryRule
-from capsize.checker.survival.surveys import ANSWERS, SETTINGS, STEP, Round, Settings, read_surveys
+from capsize.checker.survival.stages import ANSWERS, SETTINGS, STEP, Round, Settings, read_stages
 from capsize.checker.survival.verdict import check_survival
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -73,9 +73,9 @@ def verdict_of(*steps, **options):
 
 
 def comparison_of(*steps, has_trouble=False, **settings):
-    surveys = read_surveys(Timeline.of(history_of(*steps)))
+    stages = read_stages(Timeline.of(history_of(*steps)))
     settings = replace(Settings(SETTLE_S, CATCH_UP_S, RULES), **settings)
-    return Comparison(Observations(settings, surveys), has_trouble=has_trouble)
+    return Comparison(Observations(settings, stages), has_trouble=has_trouble)
 
 
 def outcome(*steps, **options):

@@ -1,6 +1,6 @@
 """What a run records about its idle cluster, and how these lines are read (docs/reference/history-format.md).
 
-After each step, capsize asks every node all queries, in several rounds. A step with its rounds is a survey.
+After each step, capsize asks every node all queries, in several rounds. A step with its rounds is a stage.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ Answers = Mapping[Invocation, Mapping[str, Any]]
 
 
 class Step(StrEnum):
-    """What happened just before a survey."""
+    """What happened just before a stage."""
 
     START = "start"
     LOAD = "load"
@@ -35,7 +35,7 @@ class Step(StrEnum):
     SNAPSHOT_RESTART = "snapshot-restart"
     UPGRADE = "upgrade"
     CONTROL = "control"
-    """capsize built twins of the objects that a step had changed, and then did nothing."""
+    """capsize built clones of the objects that a step had changed, and then did nothing."""
 
 
 STEP_NAMES = {
@@ -176,7 +176,7 @@ class Round:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Survey:
+class Stage:
     """A step, and the rounds that followed it."""
 
     step: Step
@@ -198,7 +198,7 @@ class Survey:
 
     @property
     def is_experiment(self) -> bool:
-        """Whether it only looks for the cause of an earlier change."""
+        """Whether it only searches for the cause of an earlier change."""
         return self.step is Step.CONTROL or "repeat" in self.facts
 
     def since_s(self, earlier: Round) -> float:
@@ -228,14 +228,14 @@ def _grouped(by_node: Mapping[str, Any]) -> list[dict[str, Any]]:
     return list(groups.values())
 
 
-def read_surveys(timeline: Timeline) -> list[Survey]:
-    """Return the surveys of a run in their order, also those whose step was skipped."""
-    surveys: list[Survey] = []
+def read_stages(timeline: Timeline) -> list[Stage]:
+    """Return the stages of a run in their order, also those whose step was skipped."""
+    stages: list[Stage] = []
     answers: Answers = {}
     for line in sorted([*timeline.lines(STEP), *timeline.lines(ANSWERS)], key=lambda line: line.time_ns):
         if line.word == STEP:
-            surveys.append(Survey(Step(line.value["step"]), line.time_ns, JsonObject.of(line.value)))
+            stages.append(Stage(Step(line.value["step"]), line.time_ns, JsonObject.of(line.value)))
         else:
-            surveys[-1].rounds.append(Round.from_line(line, answers))
-            answers = surveys[-1].last.answers
-    return surveys
+            stages[-1].rounds.append(Round.from_line(line, answers))
+            answers = stages[-1].last.answers
+    return stages

@@ -1,6 +1,6 @@
-"""What the idle cluster has shown about a field, and what the class declares. Nothing else excuses a difference.
+"""What the idle cluster has shown about a field, and what the class declares. Nothing else exempts a difference.
 
-Each excuse is an experiment on the field itself: capsize varied the time, the node or the leader, but not the state,
+Each exemption is an experiment on the field itself: capsize varied the time, the node or the leader, but not the state,
 and the field changed. `control.py` has the experiments that need further commands.
 """
 
@@ -14,7 +14,7 @@ from typing import Any
 
 from capsize.checker.survival.differences import MISSING, Difference, Path, field_of, is_scalar
 from capsize.checker.survival.observations import Field, Mismatch, Observations
-from capsize.checker.survival.surveys import WITH_COMMANDS, Refusal, Round, Step, Survey
+from capsize.checker.survival.stages import WITH_COMMANDS, Refusal, Round, Stage, Step
 from capsize.history.operation import Invocation
 
 MIN_NODES = MIN_PLACES = 3
@@ -34,8 +34,8 @@ class Why(StrEnum):
     RELEASE = "differs between the releases"
 
 
-class Excuses:
-    """Answers for the rounds so far: make new excuses after each round."""
+class Exemptions:
+    """Answers for the rounds so far: make new exempts after each round."""
 
     def __init__(self, seen: Observations) -> None:
         self._seen, self._settings = seen, seen.settings
@@ -76,21 +76,19 @@ class Excuses:
         The unused object has no commands to catch up on. If a node may still be behind, the other nodes must tick, too.
         """
         ticking: set[tuple[str, Path]] = set()
-        for survey in self._seen.surveys:
-            ticks = list(self._idle_changes(survey))
+        for stage in self._seen.stages:
+            ticks = list(self._idle_changes(stage))
             ticked = {(query, node, difference.field) for _, query, node, difference in ticks}
             for earlier, query, node, difference in ticks:
                 is_on_all = all((query, each, difference.field) in ticked for each in earlier.answers[query])
-                if is_on_all or not self._may_be_behind(survey, earlier, query, node):
+                if is_on_all or not self._may_be_behind(stage, earlier, query, node):
                     ticking.add((query.f, difference.right_path))
         return ticking
 
-    def _idle_changes(self, survey: Survey) -> Iterator[tuple[Round, Invocation, str, Difference]]:
+    def _idle_changes(self, stage: Stage) -> Iterator[tuple[Round, Invocation, str, Difference]]:
         """Yield the changes of the unused object, and late ones without a new entry; each with the round before it."""
-        for earlier, later, following in zip(
-            survey.rounds, survey.rounds[1:], [*survey.rounds[2:], None], strict=False
-        ):
-            is_late = survey.step in WITH_COMMANDS and self._is_late(survey, earlier)
+        for earlier, later, following in zip(stage.rounds, stage.rounds[1:], [*stage.rounds[2:], None], strict=False):
+            is_late = stage.step in WITH_COMMANDS and self._is_late(stage, earlier)
             for query, node, difference in self._seen.changes(earlier, later):
                 # A round reads the status first, so a local answer may have an entry that only the next status shows.
                 end = following if self._settings.rule(query).local else later
@@ -98,16 +96,16 @@ class Excuses:
                 if _is_value(difference) and (is_idle or query.key == self._settings.unused):
                     yield earlier, query, node, difference
 
-    def _is_late(self, survey: Survey, heard: Round) -> bool:
-        """Return whether a round is in the second half of a survey that has had time to settle."""
-        return survey.watched_s >= self._settings.settle_s and survey.since_s(heard) <= survey.watched_s / 2
+    def _is_late(self, stage: Stage, heard: Round) -> bool:
+        """Return whether a round is in the second half of a stage that has had time to settle."""
+        return stage.watched_s >= self._settings.settle_s and stage.since_s(heard) <= stage.watched_s / 2
 
-    def _may_be_behind(self, survey: Survey, heard: Round, query: Invocation, node: str) -> bool:
+    def _may_be_behind(self, stage: Stage, heard: Round, query: Invocation, node: str) -> bool:
         """Return whether a node's answer may still lack commands that the answer of another node has."""
         if not self._settings.rule(query).local or query.key == self._settings.unused:
             return False
         if (index := heard.applied(node)) is None:
-            return survey.watched_s - survey.since_s(heard) < self._settings.catch_up_s
+            return stage.watched_s - stage.since_s(heard) < self._settings.catch_up_s
         return any(index < (heard.applied(other) or 0) for other in heard.answers[query])
 
     def _keeps_changing(self, mismatch: Mismatch) -> bool:
@@ -118,15 +116,15 @@ class Excuses:
         """
         if mismatch.field not in self.ticking:
             return False
-        survey, difference = mismatch.survey, mismatch.difference
-        by_node = survey.last.answers[mismatch.query]
+        stage, difference = mismatch.stage, mismatch.difference
+        by_node = stage.last.answers[mismatch.query]
         paths = {mismatch.right_nodes[0]: difference.right_path}
         if all(isinstance(step, str) for step in difference.right_path):
             paths = dict.fromkeys(by_node, difference.right_path)
         earlier_values = (
             (earlier, node, change.left)
             for node, path in paths.items()
-            for earlier in reversed(survey.rounds)
+            for earlier in reversed(stage.rounds)
             for change in self._seen.differences(
                 earlier.answers.get(mismatch.query, {}).get(node, MISSING), by_node[node]
             )
@@ -137,7 +135,7 @@ class Excuses:
         late_values = {
             value
             for earlier, node, value in earlier_values
-            if self._is_late(survey, earlier) and earlier.applied(node) == survey.last.applied(node)
+            if self._is_late(stage, earlier) and earlier.applied(node) == stage.last.applied(node)
         }
         return len(late_values) > 1
 
@@ -156,7 +154,7 @@ class Excuses:
 
         This is for fields that only used objects have, so that the start could not show them.
         """
-        first, node = self._seen.surveys[0].last, mismatch.right_nodes[0]
+        first, node = self._seen.stages[0].last, mismatch.right_nodes[0]
         empty = self._seen.without_state(mismatch.query, first, node)
         if not _is_value(mismatch.difference) or self._seen.values_in(empty, mismatch.difference.field):
             return False
@@ -170,8 +168,8 @@ class Excuses:
 
     def _is_between_releases(self, mismatch: Mismatch) -> bool:
         """Return whether old and new nodes differ as releases may. They are compared again after the upgrade."""
-        surveys = self._seen.surveys
-        if any(each.step is Step.UPGRADE for each in surveys[: surveys.index(mismatch.survey) + 1]):
+        stages = self._seen.stages
+        if any(each.step is Step.UPGRADE for each in stages[: stages.index(mismatch.stage) + 1]):
             return False
         left, right = (node in (self._settings.upgraded or ()) for _, node, _ in mismatch.sides)
         if left == right:
@@ -182,7 +180,7 @@ class Excuses:
     def _follows_status(self, mismatch: Mismatch) -> bool:
         """Return whether the field equals one entry of the status on both sides, and did so before the first command.
 
-        A number that went back is not excused: the server may have lost its log.
+        A number that went back is not exempt: the server may have lost its log.
         """
         (_, node, left), (_, _, right) = mismatch.sides
         start = self._seen.start
@@ -199,10 +197,10 @@ class Excuses:
         """The lists whose order depends on the request or on the process. A restart proves nothing: it may lose one."""
         fields: set[Field] = set()
         rounds = [self._seen.start]
-        for survey in self._seen.surveys:
-            if not self._seen.follows_restart(survey):
-                rounds.append(survey.last)
-                fields |= {(query.f, each.field) for query, each in self._reordered(survey)}
+        for stage in self._seen.stages:
+            if not self._seen.follows_restart(stage):
+                rounds.append(stage.last)
+                fields |= {(query.f, each.field) for query, each in self._reordered(stage)}
         longest: dict[Field, tuple[int, bool]] = {}
         for heard in rounds:
             pairs: dict[tuple[Invocation, Field, int], set[tuple[str, str]]] = {}
@@ -214,10 +212,10 @@ class Excuses:
                 longest[field] = max(longest.get(field, (0, False)), (min(length, TELLING_LENGTH), all_differ))
         return fields | {field for field, evidence in longest.items() if evidence != (TELLING_LENGTH, False)}
 
-    def _reordered(self, survey: Survey) -> Iterator[tuple[Invocation, Difference]]:
+    def _reordered(self, stage: Stage) -> Iterator[tuple[Invocation, Difference]]:
         """Yield the orders that changed from one request to the next, or when another leader gave the answer."""
-        before = self._seen.before(survey)
-        for earlier, later in pairwise([before, *survey.rounds]):
+        before = self._seen.before(stage)
+        for earlier, later in pairwise([before, *stage.rounds]):
             for query, _, difference in self._seen.changes(earlier, later):
                 if difference.is_order and (earlier is not before or not self._settings.rule(query).local):
                     yield query, difference
