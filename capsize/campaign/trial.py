@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
@@ -195,6 +195,8 @@ class TrialResult:
     """The checks that judged a simulated run, and the obstacle of each that could not; not written."""
     is_undecided: bool = False
     """Whether a check of safety or liveness left a simulated run unknown; not written."""
+    renamed: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
+    """For some of its `names`, those that findings of earlier releases have for the same anomaly."""
 
     @property
     def trial_name(self) -> str:
@@ -215,6 +217,10 @@ class TrialResult:
     def because(self) -> tuple[str, ...]:
         """The reasons as sentences; those about one key name it."""
         return tuple(reason.text if reason.key is None else reason.headline for reason in self.reasons)
+
+    def names_for(self, finding: str) -> tuple[str, ...]:
+        """Return those of its `names` that the name of a finding stands for."""
+        return tuple(name for name in self.names if finding in (name, *self.renamed.get(name, ())))
 
     def first_of(self, names: Iterable[str]) -> str | None:
         """Return the first of these names of anomalies or known bugs, or ids of invariants, that the run showed."""
@@ -246,6 +252,7 @@ class TrialResult:
             "evidence": self.evidence,
             "missing": self.missing,
             **({"drawn": self.batch} if self.batch else {}),
+            **({"renamed": dict(self.renamed)} if self.renamed else {}),
         }
 
     @classmethod
@@ -260,4 +267,5 @@ class TrialResult:
             data["evidence"],
             data.get("missing", ""),
             data.get("drawn"),
+            renamed=data.get("renamed", {}),
         )

@@ -2,12 +2,12 @@
 
     crashed   a process ended with an error, or by a signal of its own, although no active fault may end a process
 
-Nodes with the same crash output are one anomaly. These ends prove no bug: a fault that may end the process was active
-on it (its disk was full, it was removed from the members); a signal came from outside (SIGKILL: from the kernel because
-memory ran out, or from a person); the machine was in trouble (`trouble.py`); or it exited with code 0, as if asked to.
-A process that was started after the last heal, and ends with the same words as the one before, has failed to start,
-whatever its code. One that ran out of files or memory has crashed if it does so again, or if capsize `watched` its
-machine and saw no shortage.
+Nodes with the same innermost error are one anomaly. These ends prove no bug: a fault that may end the process was
+active on it (its disk was full, it was removed as a member); a signal came from outside (SIGKILL: from the kernel
+because memory ran out, or from a person); the machine was in trouble (`trouble.py`); or it exited with code 0, as if
+asked to. A process that was started after the last heal, and ends with the same words as the one before, has failed to
+start, whatever its code. One that ran out of files or memory has crashed if it does so again, or if capsize `watched`
+its machine and saw no shortage.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 from capsize.text.formatting import seconds
 from capsize.text.joining import joined
+from capsize.trace.logs.causes import innermost_cause
 
 NAME = "crashes"
 FROM_OUTSIDE = frozenset({1, 2, 9, 15})
@@ -64,7 +65,7 @@ def check_crashes(history: History, explained: Collection[str] = ()) -> Verdict:
         if doubt is None and _message(line) in explained:
             continue
         if doubt is None:
-            alike.setdefault(signature(_message(line)), []).append(line)
+            alike.setdefault(signature(_cause(line) or _message(line)), []).append(line)
         elif doubt[1]:
             unknown.setdefault(doubt[0], []).append(f"the process of {line.value.get('node')} ended {doubt[1]}")
     anomalies = tuple(_anomaly(words, lines, faults, history) for words, lines in alike.items())
@@ -88,6 +89,14 @@ def _message(crash: Line) -> str:
     line = str(crash.value.get("last_words", ""))
     fields = MESSAGE.findall(line) if line.startswith("{") else []
     return ": ".join(filter(None, fields)).replace('\\"', '"') or line
+
+
+def _cause(crash: Line) -> str | None:
+    return innermost_cause(_last_lines(crash).splitlines())
+
+
+def _last_lines(crash: Line) -> str:
+    return str(crash.value.get("last_lines") or crash.value.get("last_words", ""))
 
 
 def _doubt(line: Line, faults: Sequence[ActiveFault], timeline: Timeline) -> tuple[Axis, str] | None:
@@ -151,6 +160,8 @@ def _over(fault: ActiveFault, node: str, when: int, faults: Iterable[ActiveFault
 def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault], history: History) -> Anomaly:
     when, _, crash = crashes[0]
     node, last = str(crash.get("node")), _message(crashes[0])
+    if (cause := _cause(crashes[0])) is not None and cause != innermost_cause([last]):
+        last = f"{last}, caused by {cause}"
     ends = [(str(line.value.get("node")), seconds(line.time_ns)) for line in crashes]
     more = [f"{len(ends) - MAX_ENDS:,} more"] if len(ends) > MAX_ENDS else []
     nodes = joined([*(f"{name} at {time}" for name, time in ends[:MAX_ENDS]), *more])
@@ -178,14 +189,15 @@ def _anomaly(words: str, crashes: Sequence[Line], faults: Sequence[ActiveFault],
         for (name, _), line in zip(ends, crashes, strict=True)
     ]
     crashed = sorted({name for name, _ in ends})
-    lines = str(crash.get("last_lines") or crash.get("last_words", ""))
     details: dict[str, Any] = {
         "signature": words,
         "error": last,
         "at_s": round(when / 1e9, 3),
         "nodes": crashed,
-        "last_lines": lines,
+        "last_lines": _last_lines(crashes[0]),
     }
+    if former := {signature(_message(line)) for line in crashes} - {words}:
+        details["former_signatures"] = sorted(former)
     if cut_files:
         details["cut_files"] = cut_files
     if restarted and crash.get("repeats"):

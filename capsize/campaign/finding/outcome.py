@@ -8,7 +8,7 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from capsize.analysis.ignoring import finding_name
+from capsize.analysis.ignoring import finding_name, former_names
 from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.finding.suspicion import suspicion_of
 from capsize.campaign.trial import TrialResult
@@ -140,7 +140,7 @@ class Outcome:
 
 def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
     """Return what a result shows about `anomaly`. The folder `runs` holds its run, if it left one."""
-    related = tuple(name for name in result.names if are_related(anomaly, name))
+    related = tuple(name for name in result.names if are_related(anomaly, name) or name in result.names_for(anomaly))
     unrelated = tuple(name for name in result.names if name not in related)
     steps = result.trial.schedule.steps
     outcome = Outcome(related, unrelated, seconds=result.seconds, run=result.evidence, served=result.succeeded)
@@ -194,7 +194,11 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
 
 def related_anomalies(name: str, verdict: Verdict) -> list[Anomaly]:
     """Return the anomalies of a run that count as the same bug."""
-    return [each for each in verdict.anomalies if are_related(name, anomaly_name(finding_name(each)))]
+    return [
+        each
+        for each in verdict.anomalies
+        if are_related(name, anomaly_name(finding_name(each))) or name in former_names(each)
+    ]
 
 
 def witness_of(anomalies: Sequence[Anomaly]) -> tuple[str, ...]:

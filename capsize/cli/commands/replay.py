@@ -12,7 +12,7 @@ import click
 from capsize.api import replaying
 from capsize.api.stored import Run
 from capsize.campaign.finding.confirmation import Replay
-from capsize.campaign.finding.outcome import are_related
+from capsize.campaign.finding.outcome import are_related, related_anomalies
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay import with_changes
 from capsize.campaign.finding.replay_output import replay_as_data, replay_as_text
@@ -132,7 +132,8 @@ class _Output(RunOutput, replaying.ReplayListener):
 
 def _comparison(stored: Path, anomaly: str, run: Run) -> str:
     """Return whether the new run has the anomaly of the stored one."""
-    if any(are_related(anomaly, anomaly_name(name)) for name in anomaly_names(run.verdict)):
+    names = map(anomaly_name, anomaly_names(run.verdict))
+    if related_anomalies(anomaly, run.verdict) or any(are_related(anomaly, name) for name in names):
         return f"  replay  the {anomaly} of the stored run reproduced"
     return (
         f"  replay  {anomaly} did not reproduce, but one run proves little: a real run often misses its bug.\n"

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 from itertools import pairwise
 
+from capsize.trace.logs.causes import find_cause, start_of_chain
 from capsize.trace.logs.levels import BELOW_ERROR_LEVEL, CRASH_LINE, ERROR_LEVEL, LEVEL_WITHIN
 from capsize.trace.logs.reader import COLOUR
 from capsize.trace.logs.sanitizer_reports import Report, begins_report, parse_report
@@ -52,7 +53,7 @@ def last_error(log: str) -> str:
 
 
 def from_last_error(log: str) -> str:
-    r"""Return the end of a log from its last error on, at most `STACK_LINES` lines.
+    r"""Return the end of a log from its last error on, at most `STACK_LINES` lines. They include its innermost cause.
 
     >>> from_last_error("ready\npanic: log is empty\n\ngoroutine 1 [running]:\nmain.main()\n")
     'panic: log is empty\n\ngoroutine 1 [running]:\nmain.main()'
@@ -64,7 +65,11 @@ def from_last_error(log: str) -> str:
     if not numbers:
         return ""
     first = numbers[_find_error([lines[number] for number in numbers])]
-    return "\n".join(lines[first : first + STACK_LINES]).strip()
+    start = start_of_chain(lines, first)
+    last, half = first + find_cause(lines[first:])[0], STACK_LINES // 2
+    if last - start > half and len(lines) - start > STACK_LINES:
+        return "\n".join([*lines[start : start + half - 1], "\t…", *lines[last : last + half]]).strip()
+    return "\n".join(lines[start : start + STACK_LINES]).strip()
 
 
 def _final_report(log: str) -> Report | None:
