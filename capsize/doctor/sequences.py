@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import bisect
 import itertools
-import threading
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager
@@ -27,6 +26,7 @@ from capsize.history.verdict import Anomaly, Verdict
 from capsize.run.clients.worker import error_text
 from capsize.run.survival.asking import Asker
 from capsize.text.formatting import count
+from capsize.waiter import Waiter
 from capsize.workloads import Workload
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
@@ -72,7 +72,7 @@ def model(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 @contextmanager
 def _client(cluster: WorkloadCluster, operations: list[Operation]) -> Generator[Callable[[Invocation], Operation]]:
     """Return a function that sends a request to a node that takes it, and appends it to `operations`."""
-    asker = Asker(cluster, {}, cluster.timeout_s, threading.Event())
+    asker = Asker(cluster, {}, cluster.timeout_s, Waiter())
 
     clock = MonotonicClock()
 

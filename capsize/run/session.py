@@ -271,7 +271,7 @@ class ClusterSession:
             self.cluster,
             self.recorder,
             self.clock,
-            interrupted=self.interruption,
+            waiter=self.waiter,
             show=self.show_only,
             has_crash=self.poller.detect_crashes,
         )

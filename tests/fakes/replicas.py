@@ -21,6 +21,7 @@ from capsize.history.operation import Reply, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import merge
 from capsize.run.survival.experiment import SurvivalExperiment
+from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_workload import workload_of
 
 NODES = ("n1", "n2", "n3")
@@ -75,7 +76,7 @@ class Copy:
 
 
 class Replicas(FakeSystem):
-    """It is also the clock of the test, and its signal. The class `server` may set the attributes in `OPTIONS`."""
+    """It is also the clock of the test. The class `server` may set the attributes in `OPTIONS`."""
 
     def __init__(self, server, workload):
         super().__init__()
@@ -88,13 +89,6 @@ class Replicas(FakeSystem):
 
     def now_ns(self):
         return int(self.now * 1e9)
-
-    def wait(self, seconds):
-        self.now += seconds
-        return self.is_set()
-
-    def is_set(self):
-        return self.now >= self.interrupted_at
 
     def append(self, f, key=None, arguments=None):
         self.log.append((self.now, f, key, arguments))
@@ -151,6 +145,24 @@ class Replicas(FakeSystem):
         return super().command(node)
 
 
+class ReplicasWaiter(Waiter):
+    """Waits in the virtual time of the replicas."""
+
+    def __init__(self, replicas):
+        super().__init__()
+        self._replicas = replicas
+
+    @property
+    def is_cancelled(self):
+        return self._replicas.now >= self._replicas.interrupted_at
+
+    def now_s(self):
+        return self._replicas.now
+
+    def _block(self, alarm, seconds):
+        self._replicas.now += seconds
+
+
 @dataclass
 class Run:
     """`is_fit` is what the experiment returned."""
@@ -198,7 +210,8 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
     config = RunConfig(seed=seed, recovery_timeout_s=15.0, **config)
     recorder = Recorder(folder / "history.jsonl", replicas)
     plan = SimpleNamespace(workload=workload, system=replicas, config=config)
-    experiment = SurvivalExperiment(plan, cluster, recorder, replicas, interrupted=replicas, show=str, has_crash=bool)
+    waiter = ReplicasWaiter(replicas)
+    experiment = SurvivalExperiment(plan, cluster, recorder, replicas, waiter=waiter, show=str, has_crash=bool)
     experiment.ask_empty_cluster()
     _load(replicas, recorder, requests)
     for node in replicas.upgraded_first:
@@ -208,7 +221,7 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
         recorder.nemesis(*line)
     recorder.phase("survival", nodes=NODES)
     is_fit = experiment.run()
-    recorder.phase("interrupted" if replicas.is_set() else "done")
+    recorder.phase("interrupted" if waiter.is_cancelled else "done")
     recorder.close()
     cluster.destroy()
     return Run(replicas, read_history(recorder.path), is_fit)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import threading
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
@@ -15,6 +14,7 @@ from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, freeze, thaw
 from capsize.run.clients.worker import error_text
+from capsize.waiter import Waiter
 
 MAX_FAILURES = 3
 """After this many requests in a row without any response, a node is asked again only in the next round."""
@@ -28,11 +28,9 @@ class NotConnected(ConnectionError):
 class Asker:
     """Keeps one client for each of `nodes`."""
 
-    def __init__(
-        self, cluster: Cluster, rules: Mapping[str, QueryRule], timeout_s: float, interrupted: threading.Event
-    ) -> None:
+    def __init__(self, cluster: Cluster, rules: Mapping[str, QueryRule], timeout_s: float, waiter: Waiter) -> None:
         self.nodes = [node.name for node in cluster.client_nodes]
-        self._cluster, self._rules, self._timeout_s, self._interrupted = cluster, rules, timeout_s, interrupted
+        self._cluster, self._rules, self._timeout_s, self._waiter = cluster, rules, timeout_s, waiter
         self._clients: dict[str, Client] = {}
         self._processes = itertools.count(2 * READY_PROCESS)
 
@@ -44,7 +42,8 @@ class Asker:
         answers: dict[Invocation, dict[str, Any]] = {}
         errors: dict[str, str] = {}
         for node, task in tasks.items():
-            of_node, error = task.result()
+            with self._waiter.measure("answers about the state"):
+                of_node, error = task.result()
             for query, answer in of_node.items():
                 answers.setdefault(frozen(query), {})[node] = answer
             if error is not None:
@@ -93,7 +92,7 @@ class Asker:
         answers: dict[Invocation, Any] = {}
         last_error, failures = None, 0
         for query in queries:
-            if failures == MAX_FAILURES or self._interrupted.is_set():
+            if failures == MAX_FAILURES or self._waiter.is_cancelled:
                 break
             rule = self._rules.get(query.f, QueryRule())
             try:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import threading
 from collections.abc import Sequence
 from typing import Any
 
@@ -11,6 +10,7 @@ from capsize.checker.survival.observations import Mismatch
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Operation, Value, thaw
 from capsize.run.survival.recorded import RecordedRequests
+from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 MAX_OBJECTS, FURTHER_COMMANDS, FURTHER_S = 4, 48, 2.0
@@ -26,10 +26,8 @@ SLACK_S = 2.0
 class Commands:
     """A command without an answer ends each series: every further one could wait for its timeout, too."""
 
-    def __init__(
-        self, workload: SpecWorkload, requests: RecordedRequests, clock: Clock, interrupted: threading.Event
-    ) -> None:
-        self._workload, self._requests, self._clock, self._interrupted = workload, requests, clock, interrupted
+    def __init__(self, workload: SpecWorkload, requests: RecordedRequests, clock: Clock, waiter: Waiter) -> None:
+        self._workload, self._requests, self._clock, self._waiter = workload, requests, clock, waiter
 
     def send_further(self, keys: Sequence[Value]) -> list[Value]:
         """Send new commands to the first few of these objects, in turns; return their keys."""
@@ -38,7 +36,7 @@ class Commands:
             op = self._workload.next_command(key)
             if op is not None and self._requests.command(op)[0] == "info":
                 break
-            if self._clock.now_ns() > until_ns or self._interrupted.is_set():
+            if self._clock.now_ns() > until_ns or self._waiter.is_cancelled:
                 break
         return chosen
 
@@ -71,7 +69,7 @@ class Commands:
             if new is None and old.key != key:  # only a lost answer had its id
                 continue
             outcome, result = self._requests.command(self._workload.recordable_repetition(new or op) or op)
-            if outcome != "ok" or self._interrupted.is_set():
+            if outcome != "ok" or self._waiter.is_cancelled:
                 return False
             earlier.append((old.f, old.result, result))
         return True

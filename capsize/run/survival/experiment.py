@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
@@ -21,6 +20,7 @@ from capsize.run.plan.planner import RunPlan
 from capsize.run.survival.commands import Commands
 from capsize.run.survival.observer import Observer
 from capsize.run.survival.steps import Steps
+from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_requests import SPARE_KEYS
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
@@ -47,16 +47,16 @@ class SurvivalExperiment:
         recorder: Recorder,
         clock: Clock,
         *,
-        interrupted: threading.Event,
+        waiter: Waiter,
         show: Callable[[str], object],
         has_crash: Callable[[], object],
     ) -> None:
         assert isinstance(plan.workload, SpecWorkload)
         self._plan, self._workload, self._cluster, self._recorder = plan, plan.workload, cluster, recorder
         self._show = show
-        self._observer = Observer(plan, cluster, recorder, clock, interrupted, show, has_crash)
-        self._commands = Commands(self._workload, self._observer.requests, clock, interrupted)
-        self._steps = Steps(plan, cluster, interrupted, self._observer.wait_for_service)
+        self._observer = Observer(plan, cluster, recorder, clock, waiter, show, has_crash)
+        self._commands = Commands(self._workload, self._observer.requests, clock, waiter)
+        self._steps = Steps(plan, cluster, waiter, self._observer.wait_for_service)
         self._unused = () if self._workload.definition.one_state else UNUSED_KEYS
         self._keys: list[Value] = []
         self._taken: list[Step] = []

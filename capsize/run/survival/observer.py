@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
@@ -28,7 +27,6 @@ from capsize.checker.survival.stages import (
     Step,
     frozen,
 )
-from capsize.cluster.agent.polling import attempts
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.history.clock import Clock
@@ -41,6 +39,7 @@ from capsize.run.survival.asking import Asker
 from capsize.run.survival.modelled import ModelledAnswers
 from capsize.run.survival.recorded import RecordedRequests
 from capsize.seed import stream
+from capsize.waiter import Waiter
 
 MAX_QUERIES = 500
 MIN_PAUSE_S, MAX_PAUSE_S = 0.2, 2.0
@@ -56,13 +55,13 @@ class Observer:
         cluster: Cluster,
         recorder: Recorder,
         clock: Clock,
-        interrupted: threading.Event,
+        waiter: Waiter,
         show: Callable[[str], object],
         has_crash: Callable[[], object],
     ) -> None:
         self._plan, self._recorder, self._clock = plan, recorder, clock
-        self._interrupted, self._show, self._has_crash = interrupted, show, has_crash
-        self._asker = Asker(cluster, plan.workload.query_rules, plan.config.timeout_s, interrupted)
+        self._waiter, self._show, self._has_crash = waiter, show, has_crash
+        self._asker = Asker(cluster, plan.workload.query_rules, plan.config.timeout_s, waiter)
         self.requests = RecordedRequests(self._asker, recorder, plan.workload)
         self._start_s = max(plan.system.start_timeout_s, ELECTIONS * plan.config.recovery_timeout_s)
         self._seen = Observations(Settings(0.0, 0.0))
@@ -78,7 +77,7 @@ class Observer:
     def is_over(self) -> bool:
         """Whether the verdict is certain, a node has crashed, or the run was interrupted."""
         is_refuted = self._modelled is not None and self._modelled.is_refuted
-        return is_refuted or self._has_failed or self._has_crashed or self._interrupted.is_set()
+        return is_refuted or self._has_failed or self._has_crashed or self._waiter.is_cancelled
 
     def ask_empty_cluster(self, keys: Iterable[Value]) -> None:
         """Record one round before the first command."""
@@ -174,12 +173,14 @@ class Observer:
         """Wait until a restarted node responds and the cluster answers, as an operator would in a rolling upgrade."""
         self.disconnect()
         answered = [query for query in self._queries if _answering(self._latest.answers, frozen(query))]
-        for _ in attempts(self._seen.settings.catch_up_s, MIN_PAUSE_S):
+
+        def is_done() -> bool:
             heard = self._asker.ask_all(answered[:1])
             is_back = restarted.name not in heard.errors or restarted.name in heard.statuses
             serves = any(_answering(heard.answers, query) for query in heard.answers)
-            if (serves and is_back) or self._interrupted.is_set() or not restarted.process().alive:
-                return
+            return (serves and is_back) or not restarted.process().alive
+
+        self._waiter.until(is_done, self._seen.settings.catch_up_s, "an upgraded node", every_s=MIN_PAUSE_S)
 
     def _has_waited(self, comparison: Comparison, stage: Stage) -> bool:
         """Return whether late effects of commands, or of a step on local copies, have had their time."""
@@ -207,6 +208,7 @@ class Observer:
 
     def _rounds(self, stage: Stage, timeout_s: float) -> Iterator[None]:
         """Ask again and again, at least once, until the verdict is certain or the time is over."""
+        reason = "a clone to change" if stage.is_experiment else "answers to settle"
         while True:
             self._show(_activity(stage))
             self._seen.add_round(self._ask(is_judged=not stage.is_experiment))
@@ -217,7 +219,7 @@ class Observer:
             yield
             pause_s = min(MAX_PAUSE_S, max(MIN_PAUSE_S, stage.watched_s / 8))
             is_late = self._clock.now_ns() - stage.time_ns > timeout_s * 1e9
-            if is_late or self.is_over or self._interrupted.wait(pause_s):
+            if is_late or self.is_over or not self._waiter.sleep(pause_s, reason):
                 return
 
     # -- recording ----------------------------------------------------------------------------------------------------

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import signal
-import threading
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
 from capsize.checker.survival.stages import Step
-from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined, in_words
@@ -18,6 +16,7 @@ from capsize.nemesis.faults.admin_requests import REPORTED_WITHIN_S, TakeSnapsho
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
 from capsize.run.plan.planner import RunPlan
+from capsize.waiter import Waiter
 
 POLL_S = 0.1
 SNAPSHOT_S = 1.0
@@ -50,9 +49,9 @@ class Steps:
     """Takes the steps on one cluster. `wait_for_service` returns when the cluster answers, or has had its time."""
 
     def __init__(
-        self, plan: RunPlan, cluster: Cluster, interrupted: threading.Event, wait_for_service: Callable[[Node], object]
+        self, plan: RunPlan, cluster: Cluster, waiter: Waiter, wait_for_service: Callable[[Node], object]
     ) -> None:
-        self._config, self._cluster, self._interrupted = plan.config, cluster, interrupted
+        self._config, self._cluster, self._waiter = plan.config, cluster, waiter
         self._hooks = cluster.system.capabilities()
         self._wait_for_service = wait_for_service
 
@@ -71,8 +70,8 @@ class Steps:
         """Return the leader, if the nodes report one."""
         return self._cluster.leader(without=without)[0] if "status" in self._hooks else None
 
-    def _wait(self, holds: Callable[[], object], timeout_s: float) -> None:
-        wait_until(lambda: self._interrupted.is_set() or bool(holds()), timeout_s, POLL_S)
+    def _wait(self, holds: Callable[[], object], timeout_s: float, reason: str) -> None:
+        self._waiter.until(holds, timeout_s, reason, every_s=POLL_S)
 
     def _change_leader(self) -> dict[str, Any]:
         """Ask for a transfer, or else pause the leader. A kill would mix this step with a restart."""
@@ -86,11 +85,11 @@ class Steps:
             heir = next((name for name in heirs if name > old.name), heirs[0])
             with contextlib.suppress(Exception):  # the adapter may raise anything; a pause does it, too
                 cluster.system_of(old).transfer_leadership(old, cluster.node(heir))
-                self._wait(lambda: self.leader((old.name,)), REPORTED_WITHIN_S)
+                self._wait(lambda: self.leader((old.name,)), REPORTED_WITHIN_S, "a new leader")
         if len(heirs) > 1 and self.leader((old.name,)) is None:
             old.signal(signal.SIGSTOP)
             try:
-                self._wait(lambda: self.leader((old.name,)), self._config.recovery_timeout_s)
+                self._wait(lambda: self.leader((old.name,)), self._config.recovery_timeout_s, "a new leader")
             finally:
                 old.signal(signal.SIGCONT)
         new = self.leader((old.name,))
@@ -109,9 +108,9 @@ class Steps:
         if not nodes:
             raise Declined(f"the system refused it: {in_words(next(iter(errors.values())))}")
         if before:
-            self._wait(lambda: not self._bases().items() & before.items(), REPORTED_WITHIN_S)
+            self._wait(lambda: not self._bases().items() & before.items(), REPORTED_WITHIN_S, "a snapshot")
         else:
-            self._interrupted.wait(SNAPSHOT_S)
+            self._waiter.sleep(SNAPSHOT_S, "a snapshot")
         return {"nodes": nodes}
 
     def _bases(self) -> dict[str, int]:
@@ -151,4 +150,4 @@ class Steps:
 
     def _stop(self, node: Node) -> None:
         node.signal(signal.SIGTERM)
-        self._wait(lambda: not node.process().alive, Upgrade.grace_s)
+        self._wait(lambda: not node.process().alive, Upgrade.grace_s, "a node to stop")
