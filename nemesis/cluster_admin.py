@@ -9,7 +9,6 @@ import contextlib
 import itertools
 import logging
 import threading
-import time
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
@@ -23,6 +22,7 @@ from capsize.cluster.system import NodeStatus, System
 from capsize.errors import AdapterError, CapsizeError, DefiniteError, in_words
 from capsize.nemesis.state.elections import Elections
 from capsize.raft.runtime.client import NotDone
+from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -62,7 +62,8 @@ def _is_unreachable(error: BaseException | None) -> bool:
 class ClusterAdmin:
     """Sends requests to one cluster. Safe from any thread; every request has a time limit."""
 
-    def __init__(self, cluster: Cluster, *, timeout_s: float = 30.0) -> None:
+    def __init__(self, cluster: Cluster, *, timeout_s: float = 30.0, waiter: Waiter | None = None) -> None:
+        self._waiter = waiter or Waiter()
         self.timeout_s = max(timeout_s, MIN_TIMEOUT_S)
         """How long the system may refuse a removed member after all faults are healed."""
         self.system = cluster.system
@@ -259,7 +260,7 @@ class ClusterAdmin:
                 leader = self.leader()[0] if self.has("status") else through.name
                 counts = through.name == leader and through.name != name
                 if counts and is_refusal(error):
-                    refusals.append((time.monotonic(), error))
+                    refusals.append((self._waiter.now_s(), error))
                 elif counts or leader is None:
                     refusals.clear()
                 raise
@@ -284,7 +285,7 @@ class ClusterAdmin:
         self, name: str, ask: Callable[[Node], object], done: Callable[[], bool], within_s: float
     ) -> None:
         """Send a request through one node after the other, `name` last, until one succeeds or it is `done`."""
-        deadline = time.monotonic() + within_s
+        deadline = self._waiter.now_s() + within_s
         while not done():
             last: Exception | None = None
             for through in sorted(self._answering(), key=lambda node: node.name == name):
@@ -293,11 +294,11 @@ class ClusterAdmin:
                     return
                 except Exception as error:  # a client call: another node, or a later attempt, may succeed
                     last = error
-                    if time.monotonic() >= deadline:
+                    if self._waiter.now_s() >= deadline:
                         raise
-            if time.monotonic() >= deadline:
+            if self._waiter.now_s() >= deadline:
                 raise last or CapsizeError("no node responds")
-            time.sleep(AGAIN_S)
+            self._waiter.sleep(AGAIN_S, "a change of members")
 
     def listed_by(self, name: str) -> tuple[str, ...]:
         """Return the voters and learners according to `name`; none if it does not answer."""

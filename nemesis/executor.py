@@ -25,6 +25,7 @@ from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.schedule_clock import ScheduleClock
 from capsize.nemesis.targeting import LeaderOf, Record, Shared
 from capsize.nemesis.trigger import StepsDone
+from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
 
@@ -56,31 +57,30 @@ class Nemesis:
         self._active = active
         self.clock = ScheduleClock(running_clock or clock)
         active.clock, active.record = clock, record
-        self._ending = threading.Event()
+        self._waiter = active.waiter.child()
+        """Is cancelled when the load ends."""
         self._shared = Shared(
             schedule.seed,
             active,
             record,
             leader,
             self.clock,
-            self._ending,
-            StepsDone(active, self._ending, owed),
+            self._waiter,
+            StepsDone(active, self._waiter, owed),
             threading.Lock(),
             self.under_way,
         )
         self._threads: dict[threading.Thread, Step] = {}
-        self._by_hand: list[threading.Event] = []
+        self._by_hand: list[Waiter] = []
         self._numbers = itertools.count(len(schedule.steps) + 1)
         """For faults by hand. The number of a step is its position in the schedule."""
         self._first_steps = sum(not (step.queue or step.optional or step.nth) for step in schedule.steps)
         """The number of timed steps that are the first of their kind, and have not begun."""
         self._began_ns = 0
         self._timeline = threading.Thread(target=self._follow, name="nemesis", daemon=True)
-        self._started = False
 
     def start(self, *, optional_until_s: float = math.inf) -> None:
         """Start the schedule. Its times count from now. Queues leave out optional steps after `optional_until_s`."""
-        self._started = True
         self._began_ns = self.clock.now_ns()
         queues: dict[str, list[tuple[int, Step]]] = {}
         for number, step in enumerate(self.schedule.steps, start=1):
@@ -106,14 +106,11 @@ class Nemesis:
 
     def stop(self, *, timeout_s: float = 30.0) -> None:
         """Start no further fault, wait until the active ones have healed, and undo what is left."""
-        for ending in (self._ending, *self._by_hand):
-            ending.set()
+        for waiter in (self._waiter, *self._by_hand):
+            waiter.cancel()
         self.clock.release()
-        deadline_ns = self.clock.now_ns() + int(timeout_s * 1e9)
-        if self._started:
-            self._timeline.join(timeout_s)
-        for thread in list(self._threads):
-            thread.join(max(0.0, (deadline_ns - self.clock.now_ns()) / 1e9))
+        self._active.waiter.join([self._timeline], timeout_s, "the last heal")  # it may still add a thread
+        self._active.waiter.join(list(self._threads), timeout_s, "the last heal")
         late = {thread: step for thread, step in list(self._threads.items()) if thread.is_alive()}
         had_no_leader = bool(late) and self._active.has_no_leader()
         errors = self._active.heal_all()
@@ -153,7 +150,7 @@ class Nemesis:
                 injection.skip("the load ended before its turn; raise --time-limit")
             elif step.fault.is_outage:
                 self._begin(injection)
-                injection.probed.wait()
+                injection.wait_until_probed()
                 outage_ends_s = self._elapsed_s() + step.duration_s
             else:
                 thread.name, self._threads[thread] = f"{number} ({step.kind})", step
@@ -161,30 +158,30 @@ class Nemesis:
 
     def _take_next(self, waiting: list[tuple[int, Step]], outage_ends_s: float) -> tuple[int, Step]:
         """Remove the next step from a queue. During a long outage, steps that fit overtake the others."""
-        while self._active.away and not self._ending.is_set():
+        while self._active.away and not self._waiter.is_cancelled:
             only_required = self._elapsed_s() > outage_ends_s - OUTAGE_END_S and not waiting[0][1].optional
             for index, (_, step) in enumerate(waiting):
                 if step.at_s > self._elapsed_s() or (step.optional and only_required):
                     break
                 if fits_outage(step.fault, self._active.fewest_voters):
                     return waiting.pop(index)
-            self._ending.wait(OUTAGE_POLL_S)
+            self._waiter.sleep(OUTAGE_POLL_S, "the end of an outage")
         return waiting.pop(0)
 
     def _wait_for(self, step: Step) -> bool:
         """Wait for the time of a step; return False if the load ends first."""
-        return self.clock.sleep(step.at_s - self._elapsed_s(), self._ending)
+        return self.clock.sleep(step.at_s - self._elapsed_s(), self._waiter)
 
     def _elapsed_s(self) -> float:
         return (self.clock.now_ns() - self._began_ns) / 1e9
 
-    def begin(self, step: Step, ending: threading.Event, record: Record) -> threading.Thread:
-        """Inject one fault now, and return its thread. The fault lasts until `ending` is set, or its time is over.
+    def begin(self, step: Step, waiter: Waiter, record: Record) -> threading.Thread:
+        """Inject one fault now, and return its thread. It lasts until `waiter` is cancelled, or its time is over.
 
         `record` writes its phases.
         """
-        self._by_hand.append(ending)
-        shared = replace(self._shared, ending=ending, steps=StepsDone(self._active, ending), record=record)
+        self._by_hand.append(waiter)
+        shared = replace(self._shared, waiter=waiter, steps=StepsDone(self._active, waiter), record=record)
         return self._begin(Injection(next(self._numbers), step, shared))
 
     def on_skip(self, listener: Callable[[float], None]) -> None:
@@ -195,16 +192,17 @@ class Nemesis:
         """Skip time now, also after `stop`; return whether it landed. False if the schedule has no skips."""
         if not any(isinstance(step.fault, SkipTime) for step in self.schedule.steps):
             return False
-        landed = threading.Event()
+        landed: list[bool] = []
 
         def record(word: str, value: Mapping[str, Any]) -> None:
             self._shared.record(word, value)
-            if value["phase"] == "probe" and value["landed"]:
-                landed.set()
+            if value["phase"] == "probe":
+                landed.append(value["landed"])
 
         step = Step(0.0, 0.0, SkipTime.word, 1, SkipTime(seconds=min(seconds, LONGEST_S)), optional=True)
-        self.begin(step, threading.Event(), record).join()
-        return landed.is_set()
+        waiter = self._active.waiter
+        waiter.join([self.begin(step, waiter.child(), record)], math.inf, "a skip of time")
+        return any(landed)
 
     def _begin(self, injection: Injection) -> threading.Thread:
         number, step = injection.number, injection.step

@@ -8,16 +8,15 @@ from __future__ import annotations
 
 import contextlib
 import threading
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from signal import SIGCONT
 
-from capsize.cluster.agent.polling import attempts
 from capsize.cluster.node import SIGKILL
 from capsize.errors import BackendError
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.trigger import Failpoint, LogTail
+from capsize.waiter import IDLE, Waiter
 
 POLL_S = 0.005
 LEADER_EVERY_S = 0.1
@@ -44,18 +43,16 @@ class Caught:
 class ArmedFailpoint:
     """One armed failpoint. `action` is "crash" or "pause"."""
 
-    def __init__(
-        self, number: int, trigger: Failpoint, action: str, active: ActiveFaults, ending: threading.Event
-    ) -> None:
+    def __init__(self, number: int, trigger: Failpoint, action: str, active: ActiveFaults, waiter: Waiter) -> None:
         self._number = number
         self._trigger = trigger
         self._action = action
         self._active = active
-        self._ending = ending
+        self._waiter = waiter
         self._log: LogTail | None = None
         self._disarming: set[str] = set()
         """The nodes on which the failpoint may still be armed, although it was given up."""
-        self._until = time.monotonic() + trigger.within_s if trigger.within_s else None
+        self._until = self._waiter.now_s() + trigger.within_s if trigger.within_s else None
 
     @property
     def failpoint(self) -> str:
@@ -65,7 +62,7 @@ class ArmedFailpoint:
     @property
     def over(self) -> bool:
         """Whether no time is left to wait."""
-        return self._ending.is_set() or (self._until is not None and time.monotonic() >= self._until)
+        return self._waiter.is_cancelled or (self._until is not None and self._waiter.now_s() >= self._until)
 
     def wait(self, name: str, move: Callable[[], str | None]) -> Caught | str:
         """Arm the failpoint on `name` and wait; return the node that reached it, or why none did.
@@ -74,7 +71,7 @@ class ArmedFailpoint:
         it. The same happens if another fault takes the leader down first.
         """
         why_not = self._arm(name)
-        polled_at = time.monotonic()
+        polled_at = self._waiter.now_s()
         try:
             while not self.over:
                 if not why_not:
@@ -84,15 +81,15 @@ class ArmedFailpoint:
                     why_not = seen
                 elif self._trigger.node != "leader":
                     return why_not
-                if time.monotonic() - polled_at >= LEADER_EVERY_S:
+                if self._waiter.now_s() - polled_at >= LEADER_EVERY_S:
                     other = move()
                     if other is not None and (other != name or why_not):
                         if not why_not:
                             self._give_up(name)
                         name = other
                         why_not = self._arm(name)
-                    polled_at = time.monotonic()
-                self._ending.wait(POLL_S)
+                    polled_at = self._waiter.now_s()
+                self._waiter.sleep(POLL_S, "a failpoint")
         except BaseException:
             self._give_up(name)
             raise
@@ -158,8 +155,8 @@ class ArmedFailpoint:
         left_s = DISARM_AFTER_END_S
         with contextlib.suppress(BackendError):  # its host is lost, or the cluster is being removed
             while left_s > 0:
-                time.sleep(DISARM_EVERY_S)
-                if self._ending.is_set():
+                self._active.waiter.sleep(DISARM_EVERY_S, IDLE)
+                if self._waiter.is_cancelled:
                     left_s -= DISARM_EVERY_S
                     if not self._active.node(name).process().alive:
                         return  # the run's recovery starts it
@@ -185,7 +182,12 @@ class ArmedFailpoint:
 
     def _line(self) -> str:
         """Return the line of the node's log that names the failpoint, or "" if there is none."""
-        if self._log is None:
+        log, lines = self._log, list[str]()
+        if log is None:
             return ""
-        lines = (line for _ in attempts(LINE_WITHIN_S, POLL_S) for line in self._log.new_lines())
-        return next((line for line in lines if self._trigger.place in line), "")
+
+        def has_line() -> bool:
+            lines.extend(line for line in log.new_lines() if self._trigger.place in line)
+            return bool(lines)
+
+        return lines[0] if self._active.waiter.until(has_line, LINE_WITHIN_S, "a failpoint", every_s=POLL_S) else ""

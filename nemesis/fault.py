@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import logging
 import random
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import asdict, dataclass, field, replace
@@ -313,12 +312,16 @@ def probe_each(
         seen.update({name: {"error": error} for name, error in errors.items()})
         return Probe(not left, dict(sorted(seen.items())))
 
-    return probe_until(probe_again, within_s, every_s=every_s)
+    return probe_until(probe_again, active, within_s, every_s=every_s)
 
 
-def probe_until(observe: Callable[[], Probe], within_s: float, *, every_s: float = 0.05) -> Probe:
+def probe_until(observe: Callable[[], Probe], active: ActiveFaults, within_s: float, *, every_s: float = 0.05) -> Probe:
     """Repeat a probe until it holds or the time is over; return the last result."""
-    deadline = time.monotonic() + within_s
-    while not (probe := observe()).holds and time.monotonic() < deadline:
-        time.sleep(every_s)
-    return probe
+    probes: list[Probe] = []
+
+    def holds() -> bool:
+        probes.append(observe())
+        return probes[-1].holds
+
+    active.waiter.until(holds, within_s, "the probe of a fault", every_s=every_s)
+    return probes[-1]

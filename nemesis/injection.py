@@ -7,7 +7,7 @@ too.
 from __future__ import annotations
 
 import logging
-import time
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any
@@ -22,6 +22,7 @@ from capsize.nemesis.target import no_match
 from capsize.nemesis.targeting import TARGET_POLL_S, Targeting
 from capsize.nemesis.trigger import POLL_S, After, AfterHeal, Failpoint, Healing, Serving, Trigger
 from capsize.seed import stream
+from capsize.waiter import IDLE
 
 log = logging.getLogger(__name__)
 
@@ -38,13 +39,22 @@ class Injection(Targeting):
     def run(self) -> None:
         """Wait for the trigger, if there is one, and inject the fault."""
         try:
-            self._run(self.step.when)
+            with self.shared.waiter.measure(self._wait_reason):
+                self._run(self.step.when)
         except Exception as error:  # choosing a target sends requests, which may fail
             self._record("error", landed=False, detail={"error": in_words(error)})
             log.debug("fault %s", self.step.kind, exc_info=True)
         finally:
             self.shared.late.discard(self.number)
-            self.probed.set()
+            self._is_probed = True
+
+    @property
+    def _wait_reason(self) -> str:
+        return f"the fault {self.fault.word}"
+
+    def wait_until_probed(self) -> None:
+        """Wait, in another thread, until the fault is in place or the step is over."""
+        self.shared.active.waiter.until(lambda: self._is_probed, math.inf, IDLE, every_s=POLL_S)
 
     def _run(self, when: Trigger | None) -> None:
         if not isinstance(when, Serving):
@@ -71,7 +81,7 @@ class Injection(Targeting):
                 declined = self._inject_and_heal(plan, detail | before, self._inject(plan), last=tries == ASKED)
             if not declined or tries == ASKED:
                 return
-            if self.shared.ending.wait(TARGET_POLL_S):
+            if not self.shared.waiter.sleep(TARGET_POLL_S, "a declined request"):
                 self.skip(declined)
                 return
             before = {"declined": declined}
@@ -109,7 +119,7 @@ class Injection(Targeting):
             seen = dict(probe.seen) | ({"failpoint": _caught(caught)} if caught is not None else {})
             landed = probe.holds and not errors and (caught is None or caught.proven)
             self._record("probe", landed=landed, detail=seen)
-            self.probed.set()
+            self._is_probed = True
             more = fault.during(self.number, plan, shared.active, self._wait(until_ns, over))
         except Declined as no:
             declined = str(no)
@@ -119,7 +129,7 @@ class Injection(Targeting):
             self._record("error", landed=False, detail={"error": in_words(error)})
             log.debug("fault %s", self.step.kind, exc_info=True)
         finally:
-            shared.clock.wait_while_held(shared.ending)
+            shared.clock.wait_while_held(shared.waiter)
             if not declined:
                 shared.steps.note(Healing.word, self.step.name)
             self._heal(plan, more, recorded=last or not declined)
@@ -153,19 +163,20 @@ class Injection(Targeting):
 
     def _wait(self, until_ns: int, over: Callable[[], bool]) -> Callable[[float | None], bool]:
         # A fault that had to wait for its target still lasts at least half its duration.
-        clock, ending = self.shared.clock, self.shared.ending
+        clock, waiter = self.shared.clock, self.shared.waiter
         end_ns = max(until_ns, clock.now_ns() + int(self.step.duration_s * 5e8))
 
         def wait(seconds: float | None) -> bool:
             left_s = (end_ns - clock.now_ns()) / 1e9
             wait_s = max(0.0, left_s if seconds is None else min(seconds, left_s))
             if self.step.until is None:
-                ending.wait(wait_s)
-                return ending.is_set() or clock.now_ns() >= end_ns
+                waiter.sleep(wait_s, self._wait_reason)
+                return waiter.is_cancelled or clock.now_ns() >= end_ns
             asked_until_ns = clock.now_ns() + int(wait_s * 1e9)
-            while not (come := over()) and clock.now_ns() < asked_until_ns and not ending.wait(POLL_S):
-                pass
-            return come or ending.is_set() or clock.now_ns() >= end_ns
+            while not (come := over()) and clock.now_ns() < asked_until_ns:
+                if not waiter.sleep(POLL_S, self._wait_reason):
+                    break
+            return come or waiter.is_cancelled or clock.now_ns() >= end_ns
 
         return wait
 
@@ -178,7 +189,7 @@ class Injection(Targeting):
         tries = 0
         while tries < HEAL_TRIES or clock.now_ns() < until_ns:
             if tries and fault.heal_within_s:
-                time.sleep(HEAL_AGAIN_S)
+                active.waiter.sleep(HEAL_AGAIN_S, "a heal that failed")
             try:
                 errors = fault.heal(self.number, plan, active)
                 if tries == 0 and recorded:
@@ -206,7 +217,7 @@ class Injection(Targeting):
         there = whole.target in (trigger.node, (trigger.node,))
         crash = there and isinstance(whole, Kill)  # for a kill of another node, this one waits
         armed = ArmedFailpoint(
-            self.number, trigger, "crash" if crash else "pause", self.shared.active, self.shared.ending
+            self.number, trigger, "crash" if crash else "pause", self.shared.active, self.shared.waiter
         )
         caught = self._caught_at(trigger, armed)
         if isinstance(caught, str):
@@ -241,13 +252,13 @@ class Injection(Targeting):
         try:
             while True:
                 situation = self._situation(self._until_ns())
-                if not shared.clock.wait_while_held(shared.ending):
+                if not shared.clock.wait_while_held(shared.waiter):
                     return "the load ended while the cluster stalled"
                 names = situation.resolve(aim, stream(shared.seed, "target", self.step.kind, self.step.nth))
                 caught = self._wait_at(names[0], situation, armed) if names else no_match(aim)
                 if isinstance(caught, Caught):
                     return caught
-                if armed.over or shared.ending.wait(TARGET_POLL_S):
+                if armed.over or not shared.waiter.sleep(TARGET_POLL_S, "a target"):
                     before = [why for why in passed if why != caught][:MAX_REASONS]
                     return f"{caught}; before that, {', '.join(before)}" if before else caught
                 passed[caught] = None

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import math
 import threading
 
 from capsize.history.clock import Clock
+from capsize.waiter import Waiter
 
 POLL_S = 0.02
 
@@ -47,21 +49,18 @@ class ScheduleClock:
                 self._held_ns += self._clock.now_ns() - self._held_since_ns
                 self._held_since_ns = None
 
-    def wait_while_held(self, ending: threading.Event) -> bool:
-        """Return when the clock runs; False if `ending` was set while it stood still."""
-        while self.is_held:
-            if ending.wait(POLL_S):
-                return False
-        return True
+    def wait_while_held(self, waiter: Waiter) -> bool:
+        """Return when the clock runs; False if `waiter` was cancelled while it stood still."""
+        return waiter.until(lambda: not self.is_held, math.inf, "the end of a stall", every_s=POLL_S)
 
-    def sleep(self, seconds: float, ending: threading.Event) -> bool:
-        """Wait for so many seconds of this clock, and until it runs; return False if `ending` is set first."""
+    def sleep(self, seconds: float, waiter: Waiter) -> bool:
+        """Wait for so many seconds of this clock, and until it runs; return False if `waiter` is cancelled first."""
         while True:
             held_s = self.held_s
-            if ending.wait(max(0.0, seconds)):
+            if not waiter.sleep(seconds, "the time of the next fault"):
                 return False
             seconds = min(seconds, self.held_s - held_s)  # the part of the wait in which it stood still
-            if not self.wait_while_held(ending):
+            if not self.wait_while_held(waiter):
                 return False
             if seconds <= 0:
                 return True

@@ -21,6 +21,7 @@ from capsize.nemesis.state.connectivity import Cuts, drops
 from capsize.nemesis.target import LOGS, OF_LEADER, OF_VOTERS, QUORUMS, WITHOUT_LEADER
 from capsize.nemesis.trigger import ANSWER_S, LogMatches, StepsDone
 from capsize.seed import stream
+from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
 
@@ -54,7 +55,8 @@ class Shared:
     record: Record
     leader: LeaderOf
     clock: ScheduleClock
-    ending: threading.Event
+    waiter: Waiter
+    """Is cancelled when the faults must end."""
     steps: StepsDone
     planning: threading.Lock
     under_way: dict[int, str]
@@ -81,8 +83,8 @@ class Targeting:
         self.step = step
         self.shared = shared
         self.fault = step.fault
-        self.probed = threading.Event()
-        """Set when the fault is in place, or the step is over."""
+        self._is_probed = False
+        """Whether the fault is in place, or the step is over."""
         self._line: dict[str, Any] = {"id": number, "kind": step.kind, "fault": step.fault.to_json()}
         if step.fault.does is not None:
             self._line["does"] = sorted(step.fault.does)
@@ -161,7 +163,7 @@ class Targeting:
         while isinstance(plan, Skip) and plan.passing and self._waits(until_ns):
             if fault.exclusive and self.number not in shared.exclusive:
                 shared.active.unclaim(self.number)  # it may wait for a fault that needs the claim, such as an upgrade
-            if shared.ending.wait(TARGET_POLL_S):
+            if not shared.waiter.sleep(TARGET_POLL_S, "a target"):
                 break
             if not self._claim():
                 return None
@@ -177,7 +179,7 @@ class Targeting:
         while fault.claims and not shared.active.claim(self.number, fault.claims):
             if self.step.nth == 0 and not self.step.optional:
                 shared.late.add(self.number)
-            if shared.ending.wait(LEADER_POLL_S):
+            if not shared.waiter.sleep(LEADER_POLL_S, "the end of another fault"):
                 self.skip(f"another fault was changing the {fault.claims} until the end of the load")
                 return False
         return True
@@ -191,7 +193,7 @@ class Targeting:
         fault, shared = self.fault, self.shared
         situation = self._situation(until_ns)
         while shared.clock.is_held:  # a new leader does not end liveness mode, only its first write does
-            if not shared.clock.wait_while_held(shared.ending):
+            if not shared.clock.wait_while_held(shared.waiter):
                 return Skip("the load ended while the cluster stalled")
             situation = self._situation(until_ns)
         rng = stream(shared.seed, "target", self.step.kind, self.step.nth)
@@ -278,7 +280,7 @@ class Targeting:
         shared, target = self.shared, self.fault.target
         leader, term = self._leader()
         while leader is None and target in OF_LEADER and self._waits(until_ns):
-            if shared.ending.wait(LEADER_POLL_S) or self._why_not_aimed():
+            if not shared.waiter.sleep(LEADER_POLL_S, "a leader") or self._why_not_aimed():
                 break
             leader, term = shared.leader()
         quorum = self.step.quorum if self.fault.impairs else ""

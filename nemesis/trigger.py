@@ -17,9 +17,8 @@ Triggers are polled, and notice an event about 20 ms later. A failpoint is exact
 from __future__ import annotations
 
 import logging
+import math
 import re
-import threading
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
@@ -28,13 +27,12 @@ from typing import Any, ClassVar
 from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.target import SYMBOLS, check_target
+from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
 
 ANY = "any"
 POLL_S = 0.02
-STEP_WAIT_S = 0.2
-"""A step that waits for another one is woken by it. So it only looks this often whether the load is over."""
 ANSWER_S = 0.15
 """How long a poll waits for nodes that do not respond."""
 
@@ -234,12 +232,12 @@ class Serving(Trigger):
         return "the cluster takes writes"
 
     def watch(self, active: ActiveFaults, steps: StepsDone) -> Poll:
-        began = time.monotonic()
+        began = steps.waiter.now_s()
         first_served: float | None = None
 
         def observe() -> Seen | None:
             nonlocal first_served
-            now = time.monotonic()
+            now = steps.waiter.now_s()
             if steps.owed():
                 return {"serving": False} if 0 < self.at_most_s <= now - began else None
             first_served = now if first_served is None else first_served
@@ -321,38 +319,35 @@ class StepsDone:
     `owed` returns whether a working majority has yet to show that it takes writes.
     """
 
-    def __init__(self, active: ActiveFaults, ending: threading.Event, owed: Callable[[], bool] = bool) -> None:
+    def __init__(self, active: ActiveFaults, waiter: Waiter, owed: Callable[[], bool] = bool) -> None:
         self.owed = owed
         self._active = active
-        self._ending = ending
-        self._noted = threading.Condition()
+        self.waiter = waiter.child()
         self.happened: dict[str, set[str]] = {After.word: set(), Healing.word: set(), AfterHeal.word: set()}
         """"injected", "healing" or "healed" -> the names of steps."""
 
     def note(self, word: str, name: str) -> None:
         """Note that a step is "injected", "healing" or "healed"."""
-        with self._noted:
-            self.happened[word].add(name)
-            self._noted.notify_all()
+        self.happened[word].add(name)
+        self.waiter.wake()
 
     def wait(self, trigger: Trigger) -> Seen | None:
         """Wait for the event and the delay; return what was seen, or None if the time is over."""
         observe = trigger.watch(self._active, self)
-        until = time.monotonic() + trigger.within_s if trigger.within_s else None
-        while not self._ending.is_set():
-            seen = observe()
-            if seen is not None:
-                return None if self._ending.wait(trigger.delay_ms / 1000) else seen
-            if until is not None and time.monotonic() >= until:
-                return None
-            if isinstance(trigger, After) and until is None:
-                with self._noted:
-                    has_come = self._noted.wait_for(observe, STEP_WAIT_S)
-                if has_come:  # as late as a poll: a heal that has just begun must get its request out first
-                    self._ending.wait(POLL_S / 2)
-            else:
-                self._ending.wait(POLL_S)
-        return None
+        reason = f"the trigger {trigger.word}"
+        polls: list[Seen | None] = []
+
+        def has_come() -> bool:
+            polls.append(observe())
+            return polls[-1] is not None
+
+        every_s = math.inf if isinstance(trigger, After) else POLL_S
+        if not self.waiter.until(has_come, trigger.within_s or math.inf, reason, every_s=every_s):
+            return None
+        delay_s = trigger.delay_ms / 1000
+        if isinstance(trigger, After) and len(polls) > 1:
+            delay_s += POLL_S / 2  # as late as a poll: a heal that has just begun must get its request out first
+        return polls[-1] if self.waiter.sleep(delay_s, reason) else None
 
 
 class LogTail:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -16,6 +15,7 @@ from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.recovery import RecoverQuorum, Restore
 from capsize.nemesis.schedule import Schedule, Step
+from capsize.waiter import Waiter
 
 BEGINS_WITHIN_S = 20.0
 """How long a recovery waits for a leader, and for all nodes to vote."""
@@ -59,18 +59,18 @@ def _recover(cluster: ExaminedCluster, fault: Fault, advice: str) -> Iterator[Ch
 def _inject(cluster: ExaminedCluster, fault: Fault) -> list[Mapping[str, Any]]:
     """Inject and heal a fault, and return the lines that a run would have recorded."""
     lines: list[Mapping[str, Any]] = []
-    admin, ending = ClusterAdmin(cluster), threading.Event()
+    admin, waiter = ClusterAdmin(cluster), Waiter()
 
     def record(kind: str, value: Any) -> None:
         if kind == fault.word:
             lines.append(value)
             if value["phase"] == "probe":  # it has landed or failed, and need not last
-                ending.set()
+                waiter.cancel()
 
     active = ActiveFaults(cluster.nodes, cluster.restart, admin)
     nemesis = Nemesis(Schedule((), 0), active, record=record, leader=admin.leader, clock=MonotonicClock())
     try:
-        nemesis.begin(Step(0.0, BEGINS_WITHIN_S, fault.word, 0, fault), ending, record).join()
+        nemesis.begin(Step(0.0, BEGINS_WITHIN_S, fault.word, 0, fault), waiter, record).join()
     finally:
         nemesis.stop()
     return lines

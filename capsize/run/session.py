@@ -135,6 +135,7 @@ class ClusterSession:
         try:
             self._stack.enter_context(store.logged_to(self.record.folder))
             self.record.update()
+            self._stack.callback(self._record_waits)
             created = open_backend(self.plan, self.record.label)
             self.cluster = created.cluster
             self._stack.callback(self._remove_cluster)
@@ -214,7 +215,7 @@ class ClusterSession:
         except StoreError as error:
             self.log(warning(str(error)))
         self.interruption.gentle = True  # from now on, there is something to check
-        admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s)
+        admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s, waiter=self.waiter.detached())
         active = self.active = ActiveFaults(cluster.nodes, cluster.restart, admin, self.waiter.detached())
         limits = choose_limits(self.plan.system, self.config.recovery_timeout_s, self._ready_s)
         limits = replace(limits, without_clients=frozenset(active.names) - {node.name for node in cluster.client_nodes})
@@ -416,6 +417,8 @@ class ClusterSession:
         self.interruption.gentle = True
         self.interruption.set()
         self._stack.close()
+
+    def _record_waits(self) -> None:
         with contextlib.suppress(StoreError):  # the verdict does not need them
             self.record.update(waits_s=self.waiter.times.to_json())
 

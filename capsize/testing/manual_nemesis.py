@@ -21,6 +21,7 @@ from capsize.run.plan import requirements
 from capsize.run.plan.upgrade import check_upgrades
 from capsize.run.session import ClusterSession
 from capsize.seed import stream
+from capsize.waiter import Waiter
 
 LANDS_WITHIN_S = 30.0
 """Includes waiting for a leader as target, and for the probe."""
@@ -39,12 +40,13 @@ class NotLanded(CapsizeError):
 class InjectedFault:
     """One fault of a test. `phases` has the recorded event of each phase: inject, probe, heal …"""
 
-    def __init__(self, step: Step) -> None:
+    def __init__(self, step: Step, waiter: Waiter) -> None:
         self.step = step
         self.phases: dict[str, Mapping[str, Any]] = {}
         self.decided = threading.Event()
         """Set as soon as the fault has landed, has not landed, or was skipped."""
-        self.ending = threading.Event()
+        self.waiter = waiter
+        """Cancelling it heals the fault."""
         self.thread: threading.Thread
 
     @property
@@ -96,7 +98,7 @@ class ManualNemesis:
         try:
             yield injected
         except BaseException:
-            injected.ending.set()  # the test's own error matters more than a failed heal
+            injected.waiter.cancel()  # the test's own error matters more than a failed heal
             raise
         self.heal(injected)
 
@@ -111,7 +113,7 @@ class ManualNemesis:
         self._refuse(step)
         injected = self._begin(step)
         if not injected.decided.wait(LANDS_WITHIN_S) or not injected.landed:
-            injected.ending.set()
+            injected.waiter.cancel()
             injected.ends(HEALS_WITHIN_S)
             raise NotLanded(f"{step.kind} did not land: {injected.reason()}")
         return injected
@@ -121,7 +123,7 @@ class ManualNemesis:
         __tracebackhide__ = True
         faults = [fault] if fault is not None else [each for each in self._faults if each.thread.is_alive()]
         for injected in faults:
-            injected.ending.set()
+            injected.waiter.cancel()
         for injected in faults:
             self._confirm_healed(injected)
 
@@ -148,7 +150,7 @@ class ManualNemesis:
             if injected.step.queue:  # an upgrade goes on until its last node
                 injected.ends(LANDS_WITHIN_S)
         for injected in running:
-            injected.ending.set()
+            injected.waiter.cancel()
         for injected in running:
             if injected.ends(HEALS_WITHIN_S) and "skip" in injected.phases:
                 continue  # the verdict names faults that never landed
@@ -158,7 +160,7 @@ class ManualNemesis:
         """Heal all faults and accept no others; takes a limited time. The session reports faults that stayed."""
         self._closed = True
         for injected in self._faults:
-            injected.ending.set()
+            injected.waiter.cancel()
         deadline = time.monotonic() + HEALS_WITHIN_S
         for injected in self._faults:
             injected.ends(max(0.0, deadline - time.monotonic()))
@@ -168,7 +170,7 @@ class ManualNemesis:
             raise CapsizeError(f"{step.kind}: the test has ended, so no fault can be injected")
         session = self._session
         began_s = session.clock.now_ns() / 1e9
-        injected = InjectedFault(replace(step, at_s=round(began_s, 3)))
+        injected = InjectedFault(replace(step, at_s=round(began_s, 3)), session.active.waiter.child())
 
         def record(word: str, value: Mapping[str, Any]) -> None:
             phase = str(value["phase"])
@@ -183,7 +185,7 @@ class ManualNemesis:
                 if phase in ("probe", "skip", "error"):  # only after it is on disk may the test continue
                     injected.decided.set()
 
-        injected.thread = session.nemesis.begin(step, injected.ending, record)
+        injected.thread = session.nemesis.begin(step, injected.waiter, record)
         self._faults.append(injected)
         self._write_schedule()
         return injected

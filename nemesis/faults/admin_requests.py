@@ -88,7 +88,7 @@ class TransferLeadership(AdminRequest):
             seen = {"leader": leader, "term": term, "old_leader_is": status.role if status is not None else None}
             return Probe(leader not in (None, old), seen)
 
-        probe = probe_until(observe, REPORTED_WITHIN_S)
+        probe = probe_until(observe, active, REPORTED_WITHIN_S)
         return Probe(probe.holds or gave_up, probe.seen)
 
 
@@ -135,7 +135,7 @@ class TakeSnapshot(AdminRequest):
             later = any((after[name] or 0) > (before[name] or 0) for name in plan.targets)
             return Probe(unknown or later, {"base_before": before, "base_after": after, "verified": later})
 
-        return probe_until(observe, REPORTED_WITHIN_S)
+        return probe_until(observe, active, REPORTED_WITHIN_S)
 
 
 def request_transfer(active: ActiveFaults, leader: str, heir: str, wait_s: float) -> str:
@@ -151,5 +151,5 @@ def request_transfer(active: ActiveFaults, leader: str, heir: str, wait_s: float
 
     asking = threading.Thread(target=ask, name="transfer", daemon=True)
     asking.start()
-    asking.join(wait_s)
+    active.waiter.join([asking], wait_s, "a transfer of leadership")
     return answers[-1]

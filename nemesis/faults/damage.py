@@ -19,7 +19,6 @@ gets its file repaired and is started.
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
@@ -126,9 +125,9 @@ class DamageFile(StateFault):
         return {name: error for name, error in errors.items() if name not in empty}
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
-        deadline = time.monotonic() + REACTION_S
+        deadline = active.waiter.now_s() + REACTION_S
         active.on_each(plan.targets, lambda name: wait_settled(active, name))
-        seen = probe_gone(plan.targets, active, wait_s=max(0.0, deadline - time.monotonic()))
+        seen = probe_gone(plan.targets, active, wait_s=max(0.0, deadline - active.waiter.now_s()))
         damaged: dict[str, Any] = {}
         for name in plan.targets:
             done = active.notes(DamageNotes).last.get(name)

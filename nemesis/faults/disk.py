@@ -6,7 +6,6 @@ Only one fault at a time may hold a disk; a second one is skipped.
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
@@ -279,9 +278,9 @@ class ReorderedPowerLoss(PowerLoss):
             seed = self.seed + active.names.index(node.name)  # each node loses different writes
             # Not on all nodes at once: followers get no entries from a leader whose own fsync hangs.
             works_s = random.Random(seed).uniform(0.0, UNSYNCED_S)
-            time.sleep(works_s)
+            active.waiter.sleep(works_s, f"the fault {self.word}")
             node.disk.slow(HANGING_FSYNC_MS, 0.0, "fsync")
-            time.sleep(2 * UNSYNCED_S - works_s)
+            active.waiter.sleep(2 * UNSYNCED_S - works_s, f"the fault {self.word}")
             active.notes(PowerNotes).cuts[node.name] = active.power_off(node, self.mode, seed)
 
         return active.hold(self.state, number, plan.targets, pull_the_plug)

@@ -213,7 +213,7 @@ class RemoveMember(StateFault):
             voters = min(accounts.values(), key=len, default=())
             return Probe(bool(removed), {"voters": list(voters), "removed": removed})
 
-        return probe_until(observe, REPORTED_WITHIN_S)
+        return probe_until(observe, active, REPORTED_WITHIN_S)
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         """Add them again, one after the other, and start those that are down."""
@@ -235,7 +235,7 @@ class RemoveMember(StateFault):
             voters = active.admin.voters() or ()
             return Probe(all(name in voters for name in plan.targets), {"voters": list(voters)})
 
-        return probe_until(observe, REPORTED_WITHIN_S)
+        return probe_until(observe, active, REPORTED_WITHIN_S)
 
 
 preset("shrink", "Remove a minority of the members, add them back later", RemoveMember("minority"), phase=0.48)

@@ -60,7 +60,7 @@ class Messages(Shaping):
             hurt = {kind: hurt for kind, (_, hurt) in active.admin.shape_messages().items() if hurt}
             return Probe(bool(hurt), {"hurt": hurt})
 
-        return probe_until(observe, PROBE_WAIT_S)
+        return probe_until(observe, active, PROBE_WAIT_S)
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         active.admin.shape_messages({})

@@ -14,7 +14,6 @@ Shapes (x | y: the two groups cannot reach each other):
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
@@ -260,7 +259,7 @@ class Swizzle(Fault):
         errors: Errors = {}
         for count in range(1, len(plan.targets) + 1):
             errors |= active.links.cut(number, around(plan.targets[:count], active.names))
-            time.sleep(self.step_ms / 1000)
+            active.waiter.sleep(self.step_ms / 1000, f"the fault {self.word}")
         return errors
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
@@ -274,7 +273,7 @@ class Swizzle(Fault):
         if active.links.cuts_of(number):  # a heal that is tried again opens what is left, all at once
             for count in range(1, len(order)):
                 active.links.cut(number, around(order[count:], active.names))
-                time.sleep(self.step_ms / 1000)
+                active.waiter.sleep(self.step_ms / 1000, f"the fault {self.word}")
         return active.links.heal(number)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from signal import SIGCONT, SIGSTOP
 from typing import Any, ClassVar
 
-from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.node import Node
 from capsize.nemesis.active import STATES, ActiveFaults, State
@@ -51,7 +50,11 @@ def wait_settled(active: ActiveFaults, name: str) -> None:
     """Wait until a started node answers or has exited. On a busy host it can take seconds until a node refuses."""
     has_status = active.asks and active.admin.has("status")
     node = active.node(name)
-    wait_until(lambda: not node.process().alive or not has_status or name in active.admin.statuses(0.3), SETTLED_S)
+    active.waiter.until(
+        lambda: not node.process().alive or not has_status or name in active.admin.statuses(0.3),
+        SETTLED_S,
+        "the start of a node",
+    )
 
 
 def probe_processes(

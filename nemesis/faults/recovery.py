@@ -7,13 +7,11 @@ runs beside them, and they do not begin while nodes differ in release or setting
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.system import NodeStatus
 from capsize.errors import BackendError, Declined, in_words
 from capsize.history.cluster.rollbacks import Rollback, record_rollback
@@ -106,11 +104,11 @@ def _probe_lost(names: Sequence[str], active: ActiveFaults) -> Probe:
 
 def _wait_for_leader(names: Sequence[str], active: ActiveFaults) -> str | None:
     """Return the leader of a cluster that has just started; None if it elects none in time, or these nodes exit."""
-    deadline = time.monotonic() + max(LEADS_WITHIN_S, active.admin.system.start_timeout_s)
-    while (leader := active.admin.leader()[0]) is None and time.monotonic() < deadline:
+    deadline = active.waiter.now_s() + max(LEADS_WITHIN_S, active.admin.system.start_timeout_s)
+    while (leader := active.admin.leader()[0]) is None and active.waiter.now_s() < deadline:
         if not any(active.node(name).process().alive for name in names):
             break
-        time.sleep(POLL_S)
+        active.waiter.sleep(POLL_S, "a leader")
     return leader
 
 
@@ -144,7 +142,7 @@ class RecoverQuorum(Recovery):
         first, then = ([survivor], lost) if self.behind_s else (lost, [survivor])
         _kill(number, first, active)
         first_down_ns = active.clock.now_ns()
-        time.sleep(self.behind_s or self.outlives_s)
+        active.waiter.sleep(self.behind_s or self.outlives_s, f"the fault {self.word}")
         _kill(number, then, active)
         stopped_ns = active.clock.now_ns()
         active.admin.force_alone(survivor)  # before anything is deleted: if it fails, the old cluster starts again
@@ -190,13 +188,17 @@ class RecoverQuorum(Recovery):
             return active.release("down", number, [name for name in plan.targets if active.held("down", name)])
         if not active.node(survivor).process().alive:
             return {survivor: "its process has ended"}
-        if not wait_until(lambda: not active.has_no_leader(), active.admin.system.election_s, POLL_S):
+        if not active.waiter.until(
+            lambda: not active.has_no_leader(), active.admin.system.election_s, "a leader", every_s=POLL_S
+        ):
             return {survivor: no_match("leader")}
         for name in lost:
             for state in ("out", "wiped", "down"):
                 if errors := active.release(state, number, [name]):
                     return errors
-            if not wait_until(partial(_votes, name, active), VOTES_WITHIN_S, POLL_S):
+            if not active.waiter.until(
+                partial(_votes, name, active), VOTES_WITHIN_S, "a change of members", every_s=POLL_S
+            ):
                 return {name: "it does not vote yet"}
         return {}
 
@@ -235,7 +237,7 @@ def _applies_a_write(source: str, active: ActiveFaults) -> bool:
     def observe() -> Probe:
         return Probe((_applied(admin.statuses().get(source)) or 0) >= goal, {})
 
-    if not probe_until(observe, CAUGHT_UP_WITHIN_S).holds:
+    if not probe_until(observe, active, CAUGHT_UP_WITHIN_S).holds:
         raise Declined(f"{source} has not caught up with {leader}")
     return True
 
@@ -276,7 +278,7 @@ class Restore(Recovery):
         except Exception as error:  # a client call
             raise Declined(f"{plan.targets[0]} gave no backup: {in_words(error)}") from error
         notes.backup_ns = began_ns, active.clock.now_ns()
-        time.sleep(self.age_s)
+        active.waiter.sleep(self.age_s, f"the fault {self.word}")
         _kill(number, plan.targets, active)
         return active.on_each(plan.targets, active.admin.wipe)
 

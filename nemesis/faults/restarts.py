@@ -8,14 +8,12 @@ from __future__ import annotations
 
 import contextlib
 import random
-import time
 from collections.abc import Mapping, Sequence
 from concurrent import futures
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
-from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.client import in_background
 from capsize.cluster.node import SIGTERM, Node
 from capsize.errors import UsageError
@@ -163,7 +161,7 @@ class KillInOrder(Kill):
         errors: Errors = {}
         for index, name in enumerate(plan.targets):
             if index:
-                time.sleep(self.gap_s)
+                active.waiter.sleep(self.gap_s, f"the fault {self.word}")
             errors |= active.release(self.state, number, [name])
         return errors
 
@@ -251,11 +249,11 @@ def stop_gracefully(number: int, names: Sequence[str], active: ActiveFaults, gra
     notes = active.notes(StopNotes)
 
     def end(node: Node) -> None:
-        began = time.monotonic()
+        began = active.waiter.now_s()
         notes.pid_before[node.name] = node.process().pid
         node.signal(SIGTERM)
-        if wait_until(lambda: not node.process().alive, grace_s, every_s=0.01):
-            notes.ended_by[node.name] = f"SIGTERM, after {time.monotonic() - began:.2f} s"
+        if active.waiter.until(lambda: not node.process().alive, grace_s, "a graceful stop", every_s=0.01):
+            notes.ended_by[node.name] = f"SIGTERM, after {active.waiter.now_s() - began:.2f} s"
         else:
             node.kill(wait_s=2.0)
             notes.ended_by[node.name] = f"SIGKILL, {grace_s:g} s after SIGTERM"

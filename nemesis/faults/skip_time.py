@@ -100,7 +100,7 @@ class SkipTime(Fault):
             errors = active.on_each([name for name in plan.targets if seen.get(name) != "read the new time"], ask)
             return Probe(not errors and "read no clock" not in seen.values(), dict(sorted((seen | errors).items())))
 
-        return probe_until(observe, SEEN_WITHIN_S)
+        return probe_until(observe, active, SEEN_WITHIN_S)
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         return {}

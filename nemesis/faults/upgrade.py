@@ -88,7 +88,7 @@ class Upgrade(StateFault):
         """
         (name,) = plan.targets
         wait_settled(active, name)
-        return probe_until(lambda: self._observe(name, active), SHOWN_WITHIN_S, every_s=0.1)
+        return probe_until(lambda: self._observe(name, active), active, SHOWN_WITHIN_S, every_s=0.1)
 
     def _observe(self, name: str, active: ActiveFaults) -> Probe:
         notes, now = active.notes(UpgradeNotes), _running(active, name)

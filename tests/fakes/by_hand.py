@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import threading
 from collections.abc import Callable, Generator, Mapping
 from typing import Any
 from unittest.mock import patch
@@ -13,6 +12,7 @@ from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Step
 from capsize.run.session import ClusterSession
+from capsize.waiter import Waiter
 
 WAIT_S = 60.0
 """Only against a hang."""
@@ -22,9 +22,9 @@ class ByHand:
     """A fault that begins now. Unless `duration_s` is given, it lasts until `heal`, or until the nemesis stops."""
 
     def __init__(self, nemesis: Nemesis, fault: Fault, *, nth: int = 0, duration_s: float = 600.0) -> None:
-        self._nemesis, self._ending = nemesis, threading.Event()
+        self._nemesis, self._waiter = nemesis, Waiter()
         self._phases: list[str] = []
-        self._thread = nemesis.begin(Step(0.0, duration_s, fault.word, nth, fault), self._ending, self._record)
+        self._thread = nemesis.begin(Step(0.0, duration_s, fault.word, nth, fault), self._waiter, self._record)
 
     def _record(self, word: str, value: Mapping[str, Any]) -> None:
         self._nemesis._shared.record(word, value)
@@ -45,7 +45,7 @@ class ByHand:
 
     def heal(self) -> None:
         """End the fault, and wait until it is healed."""
-        self._ending.set()
+        self._waiter.cancel()
         self._thread.join(WAIT_S)
         assert not self._thread.is_alive(), self._phases
 

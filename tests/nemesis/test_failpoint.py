@@ -1,6 +1,5 @@
 """Races between a failpoint and its node, or another fault."""
 
-import threading
 from types import SimpleNamespace
 
 import pytest
@@ -11,6 +10,7 @@ from capsize.cluster.agent.results import ProcessState
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.failpoint import ArmedFailpoint
 from capsize.nemesis.trigger import Failpoint
+from capsize.waiter import Waiter
 
 WAIT_S = 25.0
 """Only against a hang."""
@@ -20,7 +20,7 @@ def armed(action, process, arm, launch=lambda node: None):
     node = SimpleNamespace(name="n1", process=process, signal=lambda number: None, read_tail=lambda *_: (b"", 0))
     active = ActiveFaults([node], launch, SimpleNamespace(arm=arm, log_path=lambda name: "log"))
     trigger = Failpoint(within_s=0.02, place="after_append", node="n1")
-    return active, ArmedFailpoint(1, trigger, action, active, threading.Event())
+    return active, ArmedFailpoint(1, trigger, action, active, Waiter())
 
 
 @pytest.mark.parametrize("then", ["dies", "answers"])

@@ -1,6 +1,5 @@
 """Faults count the voters of one Raft group, can aim at a role, and wait for the successor of a leader."""
 
-import threading
 from random import Random
 from types import SimpleNamespace
 
@@ -23,6 +22,7 @@ from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse
 from capsize.nemesis.succession import Succession
 from capsize.nemesis.trigger import Serving
 from capsize.run.plan.planner import plan_run
+from capsize.waiter import Waiter
 
 VOTERS = {"meta": ("n1", "n2", "n3"), **{f"g{number}": ("n4", "n5", "n6") for number in range(100)}}
 ROLES = ["controller"] * 3 + ["broker"] * 3 + ["store"]
@@ -64,7 +64,7 @@ def inject(active, *steps):
 
     nemesis = Nemesis(Schedule((), 1), active, record=record, leader=active.admin.leader, clock=MonotonicClock())
     for step in steps:
-        nemesis.begin(step, threading.Event(), record).join(60)
+        nemesis.begin(step, Waiter(), record).join(60)
     nemesis.stop()
     return list(timeline.faults.values())
 

@@ -18,6 +18,7 @@ from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.outage import add_outages, fits_outage
 from capsize.nemesis.schedule import Schedule, Step, generate_schedule
 from capsize.nemesis.trigger import Healing, Serving
+from capsize.waiter import Waiter
 
 
 @pytest.mark.parametrize(
@@ -135,7 +136,7 @@ def test_timed_faults_and_an_outage_never_take_the_majority_together(active, wai
     )
     try:
         for fault in active:
-            nemesis.begin(Step(0, 600, fault.word, 1, fault), threading.Event(), lambda kind, value: None)
+            nemesis.begin(Step(0, 600, fault.word, 1, fault), Waiter(), lambda kind, value: None)
         assert wait_until(lambda: sum(world.alive.values()) == 3, 60)
         nemesis.start()
         assert not wait_until(lambda: lines, 0.3)

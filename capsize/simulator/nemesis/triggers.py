@@ -5,7 +5,6 @@ Real runs poll triggers every few milliseconds. The simulator polls them wheneve
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import cast
@@ -15,6 +14,7 @@ from capsize.nemesis.state.elections import Elections
 from capsize.nemesis.trigger import ANY, BecomesLeader, Poll, Seen, StepsDone, Trigger
 from capsize.simulator.world import World
 from capsize.trace.events import NodeState
+from capsize.waiter import Waiter
 
 
 class StatusReader:
@@ -59,7 +59,7 @@ class Triggers:
     def __init__(self, world: World) -> None:
         self._world = world
         self._cluster = cast("ActiveFaults", ClusterView(StatusReader(world)))
-        self._steps = StepsDone(self._cluster, threading.Event())
+        self._steps = StepsDone(self._cluster, Waiter())
         self._watches: list[Watch] = []
         self._stopped = False
 

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from capsize.cluster.agent.agent import KILLED_WITHIN_S
-from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.node import Node
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Situation, Skip, Wait
@@ -69,15 +67,15 @@ class KillCatchingUp(Kill):
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors = active.links.cut(number, plan.cuts, sever=True)
-        until = time.monotonic() + self.behind_s
+        until = active.waiter.now_s() + self.behind_s
         if still_open := confirm_cut(plan, active):
             return errors | still_open
-        time.sleep(max(0.0, until - time.monotonic()))
+        active.waiter.sleep(until - active.waiter.now_s(), f"the fault {self.word}")
         errors |= active.links.heal(number)
-        wait_until(lambda: all(map(active.may_die, plan.targets)), THAWED_WITHIN_S)
-        began = time.monotonic()
+        active.waiter.until(lambda: all(map(active.may_die, plan.targets)), THAWED_WITHIN_S, "the end of another fault")
+        began = active.waiter.now_s()
         errors |= self._kill(number, plan.targets, active, 0)
-        if time.monotonic() - began >= KILLED_WITHIN_S:
+        if active.waiter.now_s() - began >= KILLED_WITHIN_S:
             active.notes(RenameNotes).in_vain.add(number)
         return errors
 
@@ -96,7 +94,9 @@ class KillCatchingUp(Kill):
 
         def kill(node: Node) -> None:
             if goal:
-                wait_until(lambda: _applied(node, active) >= goal, APPLIED_WITHIN_S, every_s=POLL_S)
+                active.waiter.until(
+                    lambda: _applied(node, active) >= goal, APPLIED_WITHIN_S, "a node to catch up", every_s=POLL_S
+                )
                 node.kill(wait_s=2.0)
                 return
             rng = random.Random(f"{number} {nth} {node.name}")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import time
 from dataclasses import dataclass, replace
 
 from capsize.nemesis.active import ActiveFaults, Errors
@@ -46,7 +45,7 @@ class PauseIsolated(PauseProcess):
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors = active.links.cut(number, {name: plan.cuts[name] for name in plan.targets})
-        time.sleep(self.deaf_s)
+        active.waiter.sleep(self.deaf_s, f"the fault {self.word}")
         errors |= super().inject(number, plan, active)
         return errors | active.links.cut(number, plan.cuts)
 
@@ -56,7 +55,7 @@ class PauseIsolated(PauseProcess):
 
     def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors = super().heal(number, plan, active)
-        time.sleep(self.alone_s)
+        active.waiter.sleep(self.alone_s, f"the fault {self.word}")
         return errors | active.links.heal(number)
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import time
 from dataclasses import dataclass
 
 from capsize.errors import Declined
@@ -42,7 +41,7 @@ class FailedTransfer(Partition):
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         errors = super().inject(number, plan, active)
-        time.sleep(BEHIND_S)
+        active.waiter.sleep(BEHIND_S, f"the fault {self.word}")
         return errors
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:

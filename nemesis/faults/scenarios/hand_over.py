@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -60,10 +59,10 @@ class HandOver(Kill):
         no data waits in connections, because the cut ends them.
         """
         errors = active.links.cut(number, plan.cuts, sever=True)
-        until = time.monotonic() + self.behind_s
+        until = active.waiter.now_s() + self.behind_s
         if still_open := confirm_cut(plan, active):
             return errors | still_open
-        time.sleep(max(0.0, until - time.monotonic()))
+        active.waiter.sleep(until - active.waiter.now_s(), f"the fault {self.word}")
         errors |= self._last_cut(number, plan, active)
         return errors | super().inject(number, plan, active) | active.links.heal(number)
 
@@ -78,11 +77,11 @@ class HandOver(Kill):
         """Go on until another node leads, but not longer than three elections may take."""
         if not (active.asks and active.admin.has("status")):
             return super().during(number, plan, active, wait)
-        until = time.monotonic() + 3 * active.admin.system.election_s  # most candidates must lose this one
+        until = active.waiter.now_s() + 3 * active.admin.system.election_s  # most candidates must lose this one
         wait(None)
         leader, _ = active.admin.leader()
-        while leader in (None, *plan.targets) and time.monotonic() < until:
-            time.sleep(POLL_S)
+        while leader in (None, *plan.targets) and active.waiter.now_s() < until:
+            active.waiter.sleep(POLL_S, "a leader")
             leader, _ = active.admin.leader()
         return {"next_leader": leader}
 
@@ -114,7 +113,7 @@ class LateHandOver(HandOver):
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         seen = super().during(number, plan, active, wait)
         self._delay_leader(number, active)
-        time.sleep(LATE_S)
+        active.waiter.sleep(LATE_S, f"the fault {self.word}")
         return seen
 
     def _delay_leader(self, number: int, active: ActiveFaults) -> Errors:

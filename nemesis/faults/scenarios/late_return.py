@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -49,12 +48,12 @@ class LateReturn(Partition):
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         """Go on until a cut-off node is in a later term than the leader, but not longer than elections may take."""
-        until = time.monotonic() + ELECTIONS * active.admin.system.election_s
+        until = active.waiter.now_s() + ELECTIONS * active.admin.system.election_s
         over, term = wait(0.0), active.admin.leader()[1]
         later: dict[str, int] = {}
-        while not later and time.monotonic() < until:
+        while not later and active.waiter.now_s() < until:
             over = over or wait(0.0)
-            time.sleep(POLL_S)
+            active.waiter.sleep(POLL_S, f"the fault {self.word}")
             terms = {name: status.term for name, status in active.admin.statuses().items()}
             later = {name: seen for name in plan.targets if (seen := terms.get(name) or 0) > (term or 0)}
         return {"leader_in_term": term, "returned_in_term": later}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -52,5 +51,5 @@ class LateTransfer(Shaping):
             return {}
         heir = heirs[number % len(heirs)]
         answer = request_transfer(active, leader, heir, ANSWER_S)
-        time.sleep(OVERLAP * self.delay_ms / 1000)
+        active.waiter.sleep(OVERLAP * self.delay_ms / 1000, f"the fault {self.word}")
         return {"heir": heir, "answer": answer}

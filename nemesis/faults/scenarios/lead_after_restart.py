@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from capsize.cluster.agent.polling import wait_until
 from capsize.errors import in_words
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.catching_up import catching_up
@@ -50,7 +48,7 @@ class LeadAfterRestart(Kill):
 
     def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
         """Restart the nodes, and hand leadership to one after the other, even if the fault's time is over."""
-        time.sleep(self.dead_s)
+        active.waiter.sleep(self.dead_s, f"the fault {self.word}")
         errors = active.release(self.state, number, plan.targets)
         led: dict[str, str] = {}
         for name in plan.targets:
@@ -61,7 +59,9 @@ class LeadAfterRestart(Kill):
     def _promote(self, name: str, active: ActiveFaults) -> str:
         """Make `name` the leader as soon as it has caught up; return "yes", or why it does not lead."""
         admin = active.admin
-        if not wait_until(lambda: catching_up(active) is None, CAUGHT_UP_WITHIN_S, every_s=POLL_S):
+        if not active.waiter.until(
+            lambda: catching_up(active) is None, CAUGHT_UP_WITHIN_S, "a node to catch up", every_s=POLL_S
+        ):
             return "it did not catch up in time"
         leader, _ = admin.leader()
         if leader is None:
@@ -71,7 +71,7 @@ class LeadAfterRestart(Kill):
                 admin.transfer(leader, name)
         except Exception as error:  # a client call, which may still have worked
             return in_words(error)
-        if not wait_until(lambda: admin.leader()[0] == name, LEADS_WITHIN_S, every_s=POLL_S):
+        if not active.waiter.until(lambda: admin.leader()[0] == name, LEADS_WITHIN_S, "a leader", every_s=POLL_S):
             return "another node was elected"
-        time.sleep(self.serve_s)
+        active.waiter.sleep(self.serve_s, f"the fault {self.word}")
         return "yes"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -48,7 +47,7 @@ class LoseReplies(Partition):
             if nth:
                 active.links.heal(number)
                 active.links.cut(number, plan.cuts)
-                time.sleep(self.lost_s)
+                active.waiter.sleep(self.lost_s, f"the fault {self.word}")
             active.links.reset(number, split([plan.targets, others]))
-            time.sleep(RESET_S)
+            active.waiter.sleep(RESET_S, f"the fault {self.word}")
         return {}

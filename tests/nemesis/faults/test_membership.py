@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
+from virtual_time import VirtualWaiter
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.client import Client
@@ -123,10 +124,12 @@ class OneLearner(System):
 def system(monkeypatch: pytest.MonkeyPatch) -> OneLearner:
     system = OneLearner()
 
-    def sleep(seconds: float) -> None:
+    def on_pause(seconds: float) -> None:
         system.now_s += 5 * seconds
 
-    monkeypatch.setattr(cluster_admin, "time", SimpleNamespace(monotonic=lambda: system.now_s, sleep=sleep))
+    waiter = VirtualWaiter(on_pause)
+    monkeypatch.setattr(waiter, "now_s", lambda: system.now_s)
+    monkeypatch.setattr(cluster_admin, "Waiter", lambda: waiter)
     return system
 
 

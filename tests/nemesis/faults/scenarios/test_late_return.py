@@ -6,12 +6,11 @@ import random
 from types import SimpleNamespace
 from typing import Any
 
-import pytest
 from fake_cluster import World, nodes_of
+from virtual_time import VirtualWaiter
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
-from capsize.nemesis.faults.scenarios import late_return
 from capsize.nemesis.faults.scenarios.late_return import LateReturn
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
@@ -58,7 +57,7 @@ def test_it_waits_until_all_nodes_have_caught_up() -> None:
     assert isinstance(LateReturn().plan(situation, random.Random(1), active), Skip)  # the next fault looks anew
 
 
-def test_the_nodes_return_as_soon_as_one_is_in_a_later_term(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_nodes_return_as_soon_as_one_is_in_a_later_term() -> None:
     terms = dict.fromkeys(NAMES, 4)
     world, active = cluster(terms, election_s=60.0)
     plan = plan_for(world, active)
@@ -70,17 +69,17 @@ def test_the_nodes_return_as_soon_as_one_is_in_a_later_term(monkeypatch: pytest.
         if len(waited) == 3:
             terms[plan.targets[1]] = 5
 
-    monkeypatch.setattr(late_return, "time", SimpleNamespace(monotonic=lambda: sum(waited), sleep=sleep))
+    active.waiter = VirtualWaiter(sleep)
     seen = LateReturn().during(1, plan, active, lambda seconds: True)
     assert seen == {"leader_in_term": 4, "returned_in_term": {plan.targets[1]: 5}}
     assert len(waited) == 3
 
 
-def test_it_ends_if_no_node_ever_tries_to_become_leader(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_ends_if_no_node_ever_tries_to_become_leader() -> None:
     world, active = cluster(election_s=1.0)
     plan = plan_for(world, active)
     assert isinstance(plan, Plan)
     waited: list[float] = []
-    monkeypatch.setattr(late_return, "time", SimpleNamespace(monotonic=lambda: sum(waited), sleep=waited.append))
+    active.waiter = VirtualWaiter(waited.append)
     assert LateReturn().during(1, plan, active, lambda seconds: True)["returned_in_term"] == {}
     assert 2.9 < sum(waited) < 3.3

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 from fake_cluster import World, nodes_of
+from virtual_time import VirtualWaiter
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation
-from capsize.nemesis.faults.scenarios import lead_after_restart
 from capsize.nemesis.faults.scenarios.lead_after_restart import LeadAfterRestart
 
 
@@ -43,10 +43,10 @@ class Led:
 
 
 @pytest.fixture
-def cluster(monkeypatch: pytest.MonkeyPatch) -> Led:
-    waited: list[float] = []
-    monkeypatch.setattr(lead_after_restart, "time", SimpleNamespace(monotonic=lambda: sum(waited), sleep=waited.append))
-    return Led()
+def cluster() -> Led:
+    cluster = Led()
+    cluster.active.waiter = VirtualWaiter()
+    return cluster
 
 
 def test_each_restarted_follower_leads_in_turn(cluster: Led) -> None:

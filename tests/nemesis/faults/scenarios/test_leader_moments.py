@@ -7,11 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 from fake_cluster import World, nodes_of
+from virtual_time import VirtualWaiter
 
 from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Situation
-from capsize.nemesis.faults.scenarios import deposed_leader, failed_transfer, late_transfer, lost_replies
+from capsize.nemesis.faults.scenarios import failed_transfer, late_transfer
 from capsize.nemesis.faults.scenarios.deposed_leader import PauseIsolated
 from capsize.nemesis.faults.scenarios.failed_transfer import FailedTransfer
 from capsize.nemesis.faults.scenarios.lost_replies import LoseReplies
@@ -27,14 +28,14 @@ def cluster(transfer=None):
     return world, active, Situation(tuple(world.names), "n2", 4)
 
 
-def test_a_paused_leader_first_only_sends_and_resumes_while_it_is_still_cut_off(monkeypatch) -> None:
+def test_a_paused_leader_first_only_sends_and_resumes_while_it_is_still_cut_off() -> None:
     world, active, situation = cluster()
     moments = []
 
     def note(_seconds) -> None:
         moments.append((active.held("paused", "n2"), set(world.drops["n2"]), set(world.drops["n1"])))
 
-    monkeypatch.setattr(deposed_leader, "time", SimpleNamespace(sleep=note))
+    active.waiter = VirtualWaiter(note)
     fault = PauseIsolated()
     plan = fault.plan(situation, random.Random(1), active)
     assert not fault.inject(1, plan, active)
@@ -45,9 +46,9 @@ def test_a_paused_leader_first_only_sends_and_resumes_while_it_is_still_cut_off(
     assert not any(world.drops.values())
 
 
-def test_lost_replies_end_the_connections_and_open_the_links_in_one_step(monkeypatch) -> None:
+def test_lost_replies_end_the_connections_and_open_the_links_in_one_step() -> None:
     _, active, situation = cluster()
-    monkeypatch.setattr(lost_replies, "time", SimpleNamespace(sleep=lambda _: None))
+    active.waiter = VirtualWaiter()
     calls = []
     active.node("n1").drop_from = lambda peers, severed: calls.append((len(peers), len(severed)))
     fault = LoseReplies(("n1",), times=2)
