@@ -106,6 +106,7 @@ class Agent:
             except Exception as error:  # the other faults must still be healed
                 problems.append(str(error))
 
+        attempt(self.disk.disarm)
         attempt(self.disk.thaw)
         attempt(self.firewall.heal)
         attempt(self.clock.heal)
@@ -216,13 +217,10 @@ class Agent:
     @request("process", within_s=8.0, waits="wait_s")
     def kill(self, *, wait_s: float, between: tuple[int, int] | None = None) -> bool:
         """Implement `Node.kill`."""
-        if between is not None:
-            self.disk.halt(*between, KILLED_WITHIN_S)
-            try:
-                self.process.send(signal.SIGKILL)
-            finally:  # only now can processes end that wait for the disk
-                self.disk.abandon()
-        return self.process.kill(wait_s)
+        if between is None:
+            return self.disk.kill_system(wait_s)
+        with self.disk.halted_after(*between, KILLED_WITHIN_S):
+            return self.disk.kill_system(wait_s)
 
     @request(repeatable=True)
     def listeners(self) -> list[Listener] | None:

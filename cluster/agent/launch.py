@@ -32,9 +32,11 @@ def command(module: str, *arguments: str, python: str = sys.executable, path: st
 class Helper:
     """A program that the agent starts. `remote` sends it requests, one at a time; errors call it `name`."""
 
-    def __init__(self, name: str, argv: list[str]) -> None:
+    def __init__(self, name: str, argv: list[str], pass_fds: tuple[int, ...] = ()) -> None:
         self.name = name
-        self.process = subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/")
+        self.process = subprocess.Popen(
+            argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/", pass_fds=pass_fds
+        )
         self.remote: Any = Remote(self._request)
         self._lock = threading.Lock()
 

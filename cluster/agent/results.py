@@ -45,6 +45,14 @@ class DiskProbe(NamedTuple):
     error: str = ""
 
 
+class ReachedPoint(NamedTuple):
+    """The crash point at which a disk stands still for a fault, and the server's last file operations up to there."""
+
+    fault: int
+    point: str
+    operations: list[str]
+
+
 class PowerCut(NamedTuple):
     """The confirmed steps of a power failure. With `--disk fuse`, also the lost data (`disk/power_loss.py`)."""
 

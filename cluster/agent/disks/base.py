@@ -14,7 +14,7 @@ from typing import Any
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.protocol import request
-from capsize.cluster.agent.results import DiskProbe, PowerCut
+from capsize.cluster.agent.results import DiskProbe, PowerCut, ReachedPoint
 
 UNMOUNTED_WITHIN_S = 5.0
 STOPPED_WITHIN_S = 3.0
@@ -72,11 +72,36 @@ class Disk:
         """
         raise RequestError(NO_DISK)
 
-    def halt(self, renames: int, others: int, within_s: float) -> None:
-        """Stand still in the last of some renames and then other changes; wait at most `within_s` for that."""
+    @request()
+    def arm(self, fault: int, patterns: list[str], points: dict[str, bool], nth: int = 1) -> None:
+        """Stand still when the server reaches one of some crash points for the `nth` time, also after a restart.
 
-    def abandon(self) -> None:
-        """End a halt after a kill. System calls that wait for the disk still take effect."""
+        `points` says which are armed, and `patterns` decide for all others. A kill or `disarm` ends the halt.
+        """
+        raise RequestError("crash points need --disk fuse")
+
+    @request(repeatable=True)
+    def disarm(self, fault: int | None = None) -> None:
+        """Undo `arm`, for one fault or for all."""
+
+    @request(waits="wait_s", repeatable=True)
+    def reached_point(self, fault: int, *, wait_s: float) -> ReachedPoint | None:
+        """Return the crash point at which the disk stands still for this fault; wait for one while it is armed."""
+        return None
+
+    @request()
+    def take_counts(self) -> dict[str, int]:
+        """Return how often the server has made each file operation since the last call."""
+        return {}
+
+    def kill_system(self, wait_s: float) -> bool:
+        """Kill the system, also if it waits at a crash point; return whether it is gone."""
+        return self.system.kill(wait_s)
+
+    @contextlib.contextmanager
+    def halted_after(self, renames: int, others: int, within_s: float) -> Generator[None]:
+        """Stand still after some renames and then other file operations; wait at most `within_s` for that."""
+        yield
 
     def kill_writes(self) -> None:
         """Make every further write fail with EIO, and lose whatever was not synced."""

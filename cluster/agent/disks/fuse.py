@@ -11,6 +11,7 @@ import signal
 import subprocess
 import threading
 import time
+from collections.abc import Generator
 from typing import TYPE_CHECKING, Any
 
 from capsize.cluster.agent.disks.base import NO_DISK, UNMOUNTED_WITHIN_S, Disk
@@ -18,11 +19,15 @@ from capsize.cluster.agent.host import RequestError, run
 from capsize.cluster.agent.launch import Helper, command
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.process import Process
+from capsize.cluster.agent.results import ReachedPoint
 from capsize.cluster.disk import sync_calls
 from capsize.cluster.disk.mapped_files import mapped_inodes
 
 if TYPE_CHECKING:
     from capsize.cluster.disk.mount import FileSystem
+
+OWN_KILL = -1
+"""Stands for the fault when the agent itself arms crash points."""
 
 
 class FuseDisk(Disk):
@@ -38,6 +43,10 @@ class FuseDisk(Disk):
         }
         self.helper: Helper | None = None
         self.filled = False
+        self.armed: set[int] = set()
+        """The faults that wait for crash points."""
+        self.halts = threading.Condition()
+        """Notified when the disk halts at a crash point, or a fault is disarmed."""
         self.intercepted: set[int] = set()
         """The threads whose child processes have their sync() and syncfs() calls intercepted."""
 
@@ -88,14 +97,21 @@ class FuseDisk(Disk):
     def create(self) -> dict[str, str]:
         if why := sync_calls.why_not():  # a server that uses them would be blamed for losing data that it had synced
             raise RequestError(f"sync() and syncfs() cannot be intercepted here: {why}")
-        self.helper = Helper("the process behind the data disk", command("disk.mount", json.dumps(self.config)))
+        ringing, bell = os.pipe()
+        argv = command("disk.mount", json.dumps({**self.config, "bell": bell}))
+        self.helper = Helper("the process behind the data disk", argv, (bell,))
+        os.close(bell)
         self.process = self.helper.process
-        threading.Thread(target=self.watch, args=(self.process,), daemon=True).start()
+        threading.Thread(target=self.watch, args=(self.process, ringing), daemon=True).start()
         self.mount()
         return {}
 
-    def watch(self, process: subprocess.Popen[bytes]) -> None:
-        """Unmount the disk if its process is killed: the dead mount would stay forever."""
+    def watch(self, process: subprocess.Popen[bytes], ringing: int) -> None:
+        """Announce each halt until the disk's process ends. If it was killed, remove the dead mount."""
+        while os.read(ringing, 64):
+            with self.halts:
+                self.halts.notify_all()
+        os.close(ringing)
         if process.wait():
             run(command("disk.mount", "--unmount", self.mount_point))
 
@@ -133,19 +149,59 @@ class FuseDisk(Disk):
         self.file_system.slow(stall_ms, run_ms, operations)
         self.slowed = True
 
-    def halt(self, renames: int, others: int, within_s: float) -> None:
-        if self.frozen or self.slowed:
-            return
-        self.file_system.halt(renames, others)
-        wait_until(self.file_system.has_halted, within_s, 0.002)
+    def arm(self, fault: int, patterns: list[str], points: dict[str, bool], nth: int = 1) -> None:
+        self.armed.add(fault)
+        self.file_system.arm(fault, patterns, points, nth)
 
-    def abandon(self) -> None:
-        self.file_system.resume()
+    def disarm(self, fault: int | None = None) -> None:
+        with self.halts:
+            for each in list(self.armed) if fault is None else [fault]:
+                if self.mounted:
+                    self.file_system.disarm(each)
+                self.armed.discard(each)
+            self.halts.notify_all()
+
+    def reached_point(self, fault: int, *, wait_s: float) -> ReachedPoint | None:
+        deadline = time.monotonic() + wait_s
+        with self.halts:
+            while fault in self.armed:
+                reached = self.file_system.reached_point()
+                if reached is not None and reached.fault == fault:
+                    return reached
+                if not self.halts.wait(deadline - time.monotonic()):
+                    break
+        return None
+
+    def take_counts(self) -> dict[str, int]:
+        return self.file_system.take_counts()
+
+    def kill_system(self, wait_s: float) -> bool:
+        def is_gone() -> bool:
+            if self.armed and self.mounted:  # a process that waits for the disk cannot end
+                self.file_system.abandon()
+            return not self.system.members()
+
+        self.system.send(signal.SIGKILL)
+        return wait_until(is_gone, wait_s, 0.002)
+
+    @contextlib.contextmanager
+    def halted_after(self, renames: int, others: int, within_s: float) -> Generator[None]:
+        deadline = time.monotonic() + within_s
+        try:
+            for pattern, nth in (("after rename **", renames), ("after * **", others)):
+                if nth and not self.frozen and not self.slowed:
+                    self.arm(OWN_KILL, [pattern], {}, nth)
+                    self.file_system.pass_point(OWN_KILL)
+                    if self.reached_point(OWN_KILL, wait_s=deadline - time.monotonic()) is None:
+                        break
+            yield
+        finally:
+            self.disarm(OWN_KILL)
 
     def stop_system(self) -> None:
         """Halt the disk and send SIGKILL. SIGSTOP would wait for a hanging fsync, and then nothing is left to lose."""
         if not self.dead:
-            self.file_system.halt(0, 0)
+            self.file_system.halt()
         self.system.send(signal.SIGKILL)
 
     def kill_writes(self) -> None:

@@ -255,7 +255,7 @@ def test_a_probe_of_ours_does_not_come_back(disk: FuseDisk, mode: str) -> None:
 
 
 def test_an_idle_disk_sleeps_between_its_turns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    disk = FileSystem(str(tmp_path / "disk"), str(tmp_path), "capsize-test-n1", str(tmp_path / "log"))
+    disk = FileSystem(str(tmp_path / "disk"), str(tmp_path), "capsize-test-n1", str(tmp_path / "log"), bell=-1)
     monkeypatch.setattr("capsize.cluster.disk.mount.time", SimpleNamespace(monotonic=lambda: 100.0))
     assert disk.rest_ms(ticked_at=100.0 - TICK_S / 2) == pytest.approx(1000 * TICK_S / 2)
 

@@ -125,16 +125,16 @@ def test_capsize_does_not_sync_for_the_server(node):
 
 
 # -- kills and mapped pages ------------------------------------------------------------------------------------------
-@pytest.mark.parametrize("others", [0, 1, 2])
-def test_a_kill_between_changes_is_exact_and_loses_no_mapped_page(node, others):
+@pytest.mark.parametrize("point", ["after rename a", "before sync log", "after sync log", "before create c"])
+def test_a_kill_between_changes_is_exact_and_loses_no_mapped_page(node, point):
     node.write("log", bytes(4096))
     node.write("a", b"")
     wait = "print('ready')\nwhile not os.path.exists('../../go'): time.sleep(0.005)\n"
     node.serve(MAPPED + wait + "memory[:3] = b'new'; os.rename('a', 'b'); memory.flush(); os.mkdir('c')")
-    node.disk.halt(1, others, 0.0)
+    node.disk.arm(1, [point], {})
     (node.data / "../../go").touch()
-    assert wait_until(node.disk.file_system.has_halted, WAIT_S)
-    assert node.kill(between=(0, 0))
+    assert node.disk.reached_point(1, wait_s=WAIT_S)
+    assert node.kill()
     node.sync("log")
     node.lose_power()
     assert sorted(path.name for path in node.data.iterdir()) == ["b", "log"]
