@@ -16,6 +16,9 @@ from capsize.errors import BackendError
 
 Send = Callable[[bytes], None]
 
+START_TIMEOUT_S = 180.0
+"""The extra time for requests to an agent that has never answered: on a slow host, Python may still be starting."""
+
 
 class AgentConnection:
     """A connection to one agent, or to the proxy, which has the same protocol.
@@ -48,12 +51,15 @@ class AgentConnection:
         self._open: dict[int, tuple[Future[Any], bool, bytes]] = {}
         """Request number -> (future, whether it is repeatable, line)."""
         self._gone = ""
+        self._has_started = False
         threading.Thread(target=self._run, name=f"answers of {name}", daemon=True).start()
 
     def _begin(self, do: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Callable[[], Any]:
         """Send a request; return a function that waits for its result, or raises BackendError with the node's name."""
         offer = offers_of(Agent).get(do, Offer())
         within_s = offer.within_s + kwargs.get(offer.waits, 0.0)
+        if not self._has_started and do != "quit":  # the removal of a cluster does not wait for a start
+            within_s += START_TIMEOUT_S
         future = self._submit({"do": do, "args": args, "kwargs": kwargs}, offer.repeatable)
 
         def result() -> Any:
@@ -135,6 +141,7 @@ class AgentConnection:
 
     def _take(self, line: bytes) -> None:
         answer = from_line(line)
+        self._has_started = True
         with self._lock:
             request = self._open.pop(answer["id"], None)
         if request is None:

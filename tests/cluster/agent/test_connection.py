@@ -9,8 +9,9 @@ from collections.abc import Callable, Iterable
 
 import pytest
 
+from capsize.cluster.agent import connection
 from capsize.cluster.agent.connection import AgentConnection
-from capsize.cluster.agent.protocol import begin
+from capsize.cluster.agent.protocol import Offer, begin
 from capsize.errors import BackendError
 
 
@@ -109,3 +110,39 @@ def test_after_quit_no_new_connection_is_made() -> None:
     with pytest.raises(BackendError, match="n1: the agent is gone"):
         agent.remote.ping()
     assert tries == []
+
+
+@pytest.fixture
+def starting(monkeypatch: pytest.MonkeyPatch) -> Wire:
+    """A connection to an agent that has not answered yet. Requests have no time of their own."""
+    monkeypatch.setattr(connection, "offers_of", lambda _: dict.fromkeys(("hello", "quit"), Offer(within_s=0.0)))
+    wire = Wire("first")
+    wire.silent = True
+    return wire
+
+
+def test_an_agent_gets_extra_time_until_its_first_answer(starting: Wire) -> None:
+    agent = over(starting)
+    waiting = begin(agent.remote.hello)
+    threading.Timer(0.05, starting.answers.put, [b'{"id": 1, "ok": true, "result": "late"}']).start()
+    assert waiting() == "late"
+    with pytest.raises(BackendError, match="within 0 s"):
+        agent.remote.hello()
+
+
+def test_the_wait_for_a_start_is_bounded(starting: Wire, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(connection, "START_TIMEOUT_S", 0.01)
+    with pytest.raises(BackendError, match=r"'hello' within 0\.01 s"):
+        over(starting).remote.hello()
+
+
+def test_quitting_does_not_wait_for_a_start(starting: Wire) -> None:
+    with pytest.raises(BackendError, match="'quit' within 0 s"):
+        over(starting).remote.quit()
+
+
+def test_an_agent_that_dies_while_it_starts_ends_the_wait(starting: Wire) -> None:
+    waiting = begin(over(starting).remote.hello)
+    starting.cut()
+    with pytest.raises(BackendError, match="the agent is gone"):
+        waiting()
