@@ -1,4 +1,4 @@
-# `.ci/run`, and the main job with the tests of what differs between Linux and macOS.
+# `.ci/run`, and the main job with the tests of what differs between Linux and macOS, and between processors.
 name: test
 on:
   push: {branches: [main]}
@@ -20,6 +20,7 @@ jobs:
         include:
           - {os: ubuntu-latest, python: "3.11", backend: docker, relay: auto}
           - {os: ubuntu-latest, python: "3.14", backend: docker, relay: always}
+          - {os: ubuntu-24.04-arm, python: "3.12", backend: docker, relay: auto}
           - {os: macos-latest, python: "3.13", backend: local, relay: auto}  # these runners have no container engine
     runs-on: ${{ matrix.os }}
     timeout-minutes: 30
@@ -32,6 +33,9 @@ jobs:
       - run: >-
           make test ARGS='tests/checker tests/history tests/raft tests/cluster/protocols
           tests/cluster/network/test_callers.py tests/cluster/backends/test_docker_relay.py'
+      - name: Power losses on capsize's own disk, whose system calls depend on the processor
+        if: runner.os == 'Linux' && runner.arch == 'ARM64'
+        run: .venv/bin/capsize run --backend local --disk fuse --nodes 3 --faults power-loss
       - if: failure()
         uses: actions/upload-artifact@v7
         with: {name: "store-${{ matrix.os }}-${{ matrix.python }}", path: "store\n!store/**/latest"}
