@@ -60,7 +60,7 @@ TESTS = {
     **dict.fromkeys(REPLAY_RULES, ("tests/campaign/finding",)),
     **dict.fromkeys(SPEC_RULES, SPEC_TESTS),
     "checker/timers": ("tests/checker/timers",),
-    "checker/survival": ("tests/run/survival", "tests/checker/survival"),
+    **dict.fromkeys(("checker/survival", "capsize/run/survival"), ("tests/run/survival", "tests/checker/survival")),
     **dict.fromkeys(DUTY_RULES, ("tests/run/liveness/test_duties.py", "tests/run/liveness/test_probe_requests.py")),
 }
 """What is mutated -> the tests that must notice it."""
