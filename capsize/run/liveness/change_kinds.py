@@ -29,7 +29,7 @@ class ChangeKind:
     follows_itself: bool = False
     """Whether a key has taken it twice in a row, as no lock does."""
     refused_keys: Counter[Value] = field(default_factory=Counter[Value])
-    """Its refusals, that is single failures between two successes of a node, since each key last took it."""
+    """For each key, the refusals since its last success. A refusal is one failure between two successes on a node."""
     refusals: int = 0
     passed_refusals: int = 0
     """The refusals that came before its last success."""

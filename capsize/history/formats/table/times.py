@@ -57,7 +57,7 @@ _DURATION = re.compile(r"(\d{1,18}(?:[.,]\d+)?(?:[eE][+-]?\d\d?)?)\s*([^\W\d]*)$
 _EXPECTED = "expected an integer, a decimal number or ISO 8601, in one form for all"
 _OPEN_UNIT = blank("s", "ms", "us", "ns")
 _LONGEST = 10**18
-"""More passes in no run, whatever the unit."""
+"""The longest time that a log may span. Even in nanoseconds, this is over 30 years."""
 _EPOCH = 10**9
 """Smaller numbers are no times since 1970."""
 _SHOWN_UNITS = {1: "ns", 10**3: "µs", 10**6: "ms", 10**9: "s"}
