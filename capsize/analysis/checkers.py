@@ -133,6 +133,7 @@ def _check_completeness(evidence: Evidence) -> list[Verdict]:
         because = ["the nodes' logs and traces were not collected, because capsize ended before"]
     else:
         because = [str(problem) for problem in not_collected or ()]
+    because += map(str, evidence.run.get("internal_errors", ()))
     for node, names in evidence.missing_traces().items():
         because.append(f"{node}: its trace ({', '.join(names)}) is missing: Raft's rules were checked without it")
     return [Verdict("evidence", {Axis.HARNESS: Finding("unknown", tuple(because))})] if because else []

@@ -17,6 +17,7 @@ from typing import Any, NoReturn
 from capsize.errors import StoreError
 from capsize.history.clock import Clock
 from capsize.history.extras import dump_json
+from capsize.history.live import LiveView
 from capsize.history.operation import NEMESIS, Invocation, Outcome, Value, keys_of
 from capsize.history.store import store_errors
 from capsize.history.versions import FIRST, version_of_event
@@ -36,6 +37,7 @@ class Recorder:
         """Called with the operation, node, outcome and error of each completion, and its `not_leader`."""
         self.nemesis_lines: list[Mapping[str, Any]] = []
         """All lines so far that are not operations."""
+        self.live = LiveView(path, self.nemesis_lines)
         self._clock = clock
         self._lock = threading.Lock()
         self._index = 0

@@ -12,7 +12,6 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 from capsize.checker.budget import Budget
@@ -24,9 +23,10 @@ from capsize.checker.models.model import plain
 from capsize.checker.online import PrefixChecker
 from capsize.errors import in_words
 from capsize.history.columns import History
-from capsize.history.formats.jsonl import GrowingHistory
+from capsize.history.live import LiveView
 from capsize.history.operation import NEMESIS, freeze
 from capsize.history.verdict import Axis, Verdict
+from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
 
@@ -72,20 +72,19 @@ class EarlyStop:
     It checks linearizability, crashes and polled terms. For other checkers, later operations may explain an answer.
     """
 
-    def __init__(self, path: Path, checkers: Sequence[Checker]) -> None:
-        self.path = path
+    def __init__(self, live: LiveView, checkers: Sequence[Checker]) -> None:
+        self._live = live
         self.anomaly: FirstAnomaly | None = None
         self._checkers = [
             PrefixChecker(checker, budget=BUDGET, every=ONLY_WHEN_CALLED)
             for checker in checkers
             if isinstance(checker, Linearizability)
         ]
-        self._history = GrowingHistory(path)
         self._began_s = 0.0
         self._broke = ""
         self._led_terms: dict[tuple[str | None, str], int] = {}
         """By group and node, the highest term in which it led."""
-        self._ending = threading.Event()
+        self._waiter = Waiter()
         self._thread = threading.Thread(target=self._poll, name="early-stop", daemon=True)
 
     def start(self) -> None:
@@ -94,7 +93,7 @@ class EarlyStop:
 
     def stop(self) -> None:
         """Stop watching."""
-        self._ending.set()
+        self._waiter.cancel()
         self._thread.join(JOIN_S)
 
     def warning(self) -> str:
@@ -109,9 +108,9 @@ class EarlyStop:
 
     def _poll(self) -> None:
         try:
-            with self.path.open("rb") as file:
+            with self._live.path.open("rb") as file:
                 left = b""
-                while self.anomaly is None and not self._ending.wait(REST_S):
+                while self.anomaly is None and self._waiter.sleep(REST_S, IDLE):
                     self._began_s = time.thread_time()
                     *lines, left = (left + file.read()).split(b"\n")
                     events = [json.loads(line) for line in lines]
@@ -123,9 +122,9 @@ class EarlyStop:
             self._broke = in_words(error)
 
     def _rest(self) -> bool:
-        ending = self._ending.wait(REST_FACTOR * (time.thread_time() - self._began_s))
+        self._waiter.sleep(REST_FACTOR * (time.thread_time() - self._began_s), IDLE)
         self._began_s = time.thread_time()
-        return ending
+        return self._waiter.is_cancelled
 
     def _check_crashes(self, events: Sequence[Mapping[str, Any]]) -> None:
         """Ask the checker of crashes when a process has ended: a fault may excuse that."""
@@ -151,7 +150,7 @@ class EarlyStop:
 
     def _ask(self, check: Callable[[History], Verdict], event: Mapping[str, Any]) -> None:
         """Let a checker judge the whole history so far, because of a suspicious event."""
-        history = self._history.read()
+        history = self._live.history()
         for found in check(history).anomalies[:1]:
             at_s = int(event["time_ns"]) / 1e9
             self.anomaly = FirstAnomaly(at_s, at_s, int(event["index"]), len(history), found.name, found.because[0])

@@ -16,7 +16,6 @@ from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import MIN_LIMIT_S
 from capsize.cluster.client import in_background
 from capsize.errors import AdapterError, BackendError
-from capsize.history.cluster.timeline import Timeline
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.final_members import record_members
 from capsize.run.liveness.last_requests import LastRequests
@@ -35,6 +34,8 @@ class Step:
     """One step of the end. After a signal, only those run that are `always` needed."""
 
     take: Callable[[], object]
+    waits_for: str
+    """The reason under which run.json has its time, apart from the waits that name their own."""
     always: bool = False
 
 
@@ -48,7 +49,7 @@ class Ending:
 
     def __init__(self, session: ClusterSession) -> None:
         self._session = session
-        self._cluster, self._recorder, self._interrupted = session.cluster, session.recorder, session.interruption
+        self._cluster, self._recorder, self._waiter = session.cluster, session.recorder, session.waiter
         self._serves = False
         """Whether the cluster has answered a final read."""
         self._catch_up_s = session.config.recovery_timeout_s
@@ -63,48 +64,54 @@ class Ending:
     def steps(self) -> list[Step]:
         """Return the steps in their order."""
         return [
-            Step(self._session.quiesce, always=True),
-            Step(self._recover),
-            Step(self._send_failing_changes),
-            Step(self._await_timers),
-            Step(self._let_settle),
-            Step(self._read_finally),
-            Step(self._ask_for_duties),
-            Step(self._compare_replicas),
-            Step(self._compare_members),
-            Step(self._report_unreachable_nodes, always=True),
-            Step(self._detect_hidden_retries),
-            Step(self._session.poller.detect_restart_loops),
-            Step(self._stop_watching, always=True),
-            Step(self._compare_state, always=True),
-            Step(self._send_remaining_changes),
-            Step(self._close_history, always=True),
-            Step(self._collect_evidence, always=True),
+            Step(self._session.quiesce, "the last heal", always=True),
+            Step(self._recover, "a leader"),
+            Step(self._send_failing_changes, "the duties"),
+            Step(self._await_timers, "timers"),
+            Step(self._let_settle, "the workload to settle"),
+            Step(self._read_finally, "the final reads"),
+            Step(self._ask_for_duties, "the duties"),
+            Step(self._compare_replicas, "the replicas to agree"),
+            Step(self._compare_members, "the members to agree"),
+            Step(self._report_unreachable_nodes, "the hosts", always=True),
+            Step(self._detect_hidden_retries, "the test for hidden retries"),
+            Step(self._session.poller.detect_restart_loops, "the test for restart loops"),
+            Step(self._stop_watching, "the clients to close", always=True),
+            Step(self._compare_state, "the comparison of the state", always=True),
+            Step(self._send_remaining_changes, "the duties"),
+            Step(self._close_history, "the history to close", always=True),
+            Step(self._collect_evidence, "the logs", always=True),
         ]
 
     def run(self) -> None:
-        """Take the steps. Raises CapsizeError if the history is incomplete."""
+        """Take the steps. Raises CapsizeError if the store, the backend or the user's code has failed."""
         session = self._session
         with session.advise_on_errors():
             for step in self.steps():
-                if step.always or not self._interrupted.is_set():
-                    step.take()
-                    if not self._is_history_closed:
-                        session.report_interruption()
-                        session.raise_failure()
+                if step.always or not self._waiter.is_cancelled:
+                    self._take(step)
         session.show_only("checking")
+
+    def _take(self, step: Step) -> None:
+        session = self._session
+        with session.surviving_bugs(), self._waiter.measure(step.waits_for):
+            step.take()
+            if not self._is_history_closed:
+                session.raise_failure()
+        if not self._is_history_closed:
+            session.report_interruption()
 
     def _recover(self) -> None:
         """Restart the nodes that ended by themselves, and wait for a leader."""
         session = self._session
         self._recorder.phase("recover")
-        self._last = LastRequests(session.probes, self._interrupted, has_stalled=session.liveness.has_stalled)
+        self._last = LastRequests(session.probes, self._waiter, has_stalled=session.liveness.has_stalled)
         recover(
             self._cluster,
             self._recorder,
             session.poller,
             within_s=self._last.cluster_left_s(),
-            interrupted=self._interrupted,
+            waiter=self._waiter,
             log=session.log,
             on_poll=lambda: session.show("recovery"),
             is_hopeless=self._last.is_hopeless,
@@ -132,7 +139,7 @@ class Ending:
     def _let_settle(self) -> None:
         if settles_s := self._session.plan.workload.settles_s:
             self._session.show(f"settling for {settles_s:g} s")
-            self._interrupted.wait(settles_s)
+            self._waiter.sleep(settles_s, "the workload to settle")
 
     def _read_finally(self) -> None:
         """Read every key on every node."""
@@ -147,7 +154,7 @@ class Ending:
         left = readers.read_finally(
             keys,
             timeout_s=max(least_s, last.nodes_left_s()) + 0.02 * len(keys),
-            interrupted=self._interrupted,
+            waiter=self._waiter,
             on_poll=lambda left: session.show("final reads", left),
             patient=not one_refusal,
             first_within_s=last.cluster_left_s(),
@@ -156,7 +163,7 @@ class Ending:
         self._serves = self._recorder.outcomes["ok"] > answered or not keys
         if left:
             session.log(warning(f"{left} final reads got no answer"))
-        if left and not self._interrupted.is_set():
+        if left and not self._waiter.is_cancelled:
             detect_starvation(self._cluster, self._recorder)
             if not self._serves and not last.is_hopeless():
                 read = session.plan.workload.final_reads(keys)[0]
@@ -170,7 +177,7 @@ class Ending:
             self._last.ask_for_reads()
 
     def _compare_replicas(self) -> None:
-        compare_replicas(self._cluster, self._recorder, interrupted=self._interrupted, recovery_s=self._catch_up_s)
+        compare_replicas(self._cluster, self._recorder, waiter=self._waiter, recovery_s=self._catch_up_s)
 
     def _compare_members(self) -> None:
         if self._serves:  # without a leader, no node can learn of a change
@@ -179,7 +186,7 @@ class Ending:
                 self._session.active,
                 self._recorder,
                 self._session.first_members,
-                interrupted=self._interrupted,
+                waiter=self._waiter,
                 within_s=self._catch_up_s,
             )
 
@@ -219,7 +226,7 @@ class Ending:
 
     def _why_no_comparison(self) -> str | None:
         session = self._session
-        if self._interrupted.is_set() or self._was_stopped:
+        if self._waiter.is_cancelled or self._was_stopped:
             return "the run ended early"
         ignores_anomalies = session.config.ignores_anomalies
         if self._last.has_failed or not self._serves or (session.liveness.has_stalled and not ignores_anomalies):
@@ -245,15 +252,18 @@ class Ending:
         self._recorder.close()
         if self._recorder.failure is not None:  # the last fsync failed, so data may be missing on disk
             raise self._recorder.failure
-        for trouble in find_troubles(Timeline(self._recorder.nemesis_lines)):
+        with self._recorder.live.timeline() as timeline:
+            troubles = list(find_troubles(timeline))
+        for trouble in troubles:
             self._session.warn(trouble.reason)
 
     def _collect_evidence(self) -> None:
         """Collect logs and traces, and the servers' stacks after a stall."""
         session = self._session
         library_ended = in_background("library", session.finish_library)
-        if not self._interrupted.by and self._has_proved_stall():
-            collect_at_end(self._cluster, session.record)
+        with session.surviving_bugs():
+            if not session.interruption.by and self._has_proved_stall():
+                collect_at_end(self._cluster, session.record)
         for problem in session.record.collect(session.plan, self._cluster):
             session.log(warning(problem))
         library_ended.result()
@@ -261,6 +271,7 @@ class Ending:
     def _has_proved_stall(self) -> bool:
         """Return whether the closed history has a stall. A run that never had to wait needs no check for that."""
         session = self._session
-        ending_s = (session.clock.now_ns() - (Timeline(self._recorder.nemesis_lines).began_ns("recover") or 0)) / 1e9
+        with self._recorder.live.timeline() as timeline:
+            ending_s = (session.clock.now_ns() - (timeline.began_ns("recover") or 0)) / 1e9
         has_waited = session.liveness.has_stalled or ending_s >= MIN_LIMIT_S
         return has_waited and proves_stall(session.record.folder, session.plan.workload)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import threading
-import time
 from collections.abc import Mapping
 from typing import Any
 
@@ -12,12 +10,12 @@ from capsize.checker.cluster.replica_digests import STILL_S
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.history.cluster.roster import FINAL_MEMBERS
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.run.teardown import detect_starvation
+from capsize.waiter import Waiter
 
 MIN_WAIT_S = 2 * STILL_S
 AGAIN_S = 0.3
@@ -44,7 +42,7 @@ def record_members(
     recorder: Recorder,
     at_start: Mapping[str, Answer],
     *,
-    interrupted: threading.Event,
+    waiter: Waiter,
     within_s: float,
 ) -> None:
     """Wait until the nodes name the members that were ordered, at most `within_s`, and record their last answers.
@@ -55,22 +53,23 @@ def record_members(
         return
     line: dict[str, Any] = {"nodes": list(active.names), "ordered": _orders(active, at_start)}
     line["at_start"] = dict(at_start)
-    timeline = Timeline(recorder.nemesis_lines)
     goal = max(_applied(active).values(), default=0)
-    began = changed = time.monotonic()
+    began = changed = waiter.now_s()
     while True:
         behind = sorted(name for name, index in _applied(active).items() if index < goal)
         seen = {"answers": ask_members(cluster), "behind": behind}
         if any(line.get(name) != value for name, value in seen.items()):
-            changed = time.monotonic()
-        line |= seen | {"still_s": round(time.monotonic() - changed, 1)}
-        if compare_members(JsonObject.of(line), timeline)[1] is None:
-            if not behind or time.monotonic() - began >= 3 * AGAIN_S:  # other checkers report a node that is stuck
+            changed = waiter.now_s()
+        line |= seen | {"still_s": round(waiter.now_s() - changed, 1)}
+        with recorder.live.timeline() as timeline:
+            _, difference = compare_members(JsonObject.of(line), timeline)
+        if difference is None:
+            if not behind or waiter.now_s() - began >= 3 * AGAIN_S:  # other checkers report a node that is stuck
                 break
-        elif time.monotonic() - began >= max(within_s, MIN_WAIT_S):
+        elif waiter.now_s() - began >= max(within_s, MIN_WAIT_S):
             detect_starvation(cluster, recorder)
             break
-        if interrupted.wait(AGAIN_S):
+        if not waiter.sleep(AGAIN_S, "the members to agree"):
             return
     recorder.nemesis(FINAL_MEMBERS, line)
 

@@ -6,7 +6,6 @@ import threading
 from itertools import chain, zip_longest
 
 from capsize.cluster.groups import KnownGroups
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Value
 from capsize.history.recorder import Recorder
 from capsize.workloads.framework.kept_keys import KeptKeys
@@ -23,7 +22,6 @@ class GroupLoad:
 
     def __init__(self, groups: KnownGroups, recorder: Recorder, kept: KeptKeys) -> None:
         self._groups, self._recorder, self._kept = groups, recorder, kept
-        self._timeline, self._lines_read = Timeline(), 0
         self._written_ns: dict[str, int] = {}
         self._keys: dict[str, list[int]] = {}
         """The newest keys of each group."""
@@ -44,10 +42,7 @@ class GroupLoad:
 
     def _targets(self, now_ns: int) -> list[str]:
         """Return the groups of the faults that are active or just healed, the latest first."""
-        lines = self._recorder.nemesis_lines[self._lines_read :]
-        self._lines_read += len(lines)
-        for line in lines:
-            self._timeline.add(line)
-        faults = reversed(self._timeline.faults.values())
-        groups = (fault.group for fault in faults if fault.over_ns is None or now_ns < fault.over_ns + AFTER_HEAL_NS)
+        with self._recorder.live.timeline() as timeline:
+            faults = reversed(timeline.faults.values())
+            groups = [each.group for each in faults if each.over_ns is None or now_ns < each.over_ns + AFTER_HEAL_NS]
         return list(dict.fromkeys(filter(None, groups)))

@@ -15,6 +15,7 @@ from capsize.errors import in_words
 from capsize.history.cluster.groups import KEY_GROUP
 from capsize.history.operation import Value
 from capsize.history.recorder import Recorder
+from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
 
@@ -46,7 +47,7 @@ class KeyGroups:
         self._tried: set[str] = set()
         self._searched: set[str] = set()
         self._node_number = 0
-        self._ending = threading.Event()
+        self._waiter = Waiter()
         self._thread = threading.Thread(target=self._watch, name="key-groups", daemon=True)
 
     def start(self) -> None:
@@ -56,7 +57,7 @@ class KeyGroups:
 
     def stop(self) -> None:
         """Ask no more."""
-        self._ending.set()
+        self._waiter.cancel()
 
     def look_up(self, key: Value) -> None:
         """Have the group of a key asked for soon."""
@@ -73,14 +74,14 @@ class KeyGroups:
         return group
 
     def _watch(self) -> None:
-        while not self._ending.wait(POLL_S):
+        for _ in self._waiter.ticks(POLL_S):
             try:
                 self.poll()
             except Exception as error:  # the adapter may raise anything: the node may be down
                 log.debug("the group of a key is unknown: %s", error)
                 self.error = None if self._groups else in_words(error)
                 self._node_number += 1
-                self._ending.wait(2 * POLL_S)
+                self._waiter.sleep(2 * POLL_S, IDLE)
 
     def poll(self) -> None:
         """Look up the keys that are due, new ones first; then search for the missing keys of probes."""
@@ -120,7 +121,7 @@ class KeyGroups:
     def _note(self, key: Value, group: str | None) -> None:
         before = self._groups.get(repr(key))
         self._groups[repr(key)], self._asked_at[repr(key)] = group, time.monotonic()
-        if group == before or self._ending.is_set():
+        if group == before or self._waiter.is_cancelled:
             return
         self._recorder.nemesis(KEY_GROUP, {"key": key, "name": group})
         if group is not None:

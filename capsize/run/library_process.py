@@ -6,13 +6,14 @@ process simulates the library and writes `library.json`, which `analysis/library
 
 from __future__ import annotations
 
+import math
 import os
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 from capsize.analysis.library_verdict import FOLDER, MIN_RUNS, SUMS, find_invalid_run, read_results
+from capsize.waiter import Waiter
 
 __all__ = ["DONE", "FOLDER", "RUNS", "SUMS", "LibrarySimulation"]
 
@@ -40,11 +41,14 @@ class LibrarySimulation:
             argv, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
         )
 
-    def finish(self) -> None:
+    def finish(self, waiter: Waiter) -> None:
         """Wait a little if there are too few runs, or if a finding is being explained; then end the process."""
-        began = time.monotonic()
-        while self._process.poll() is None and time.monotonic() - began < self._timeout_s():
-            time.sleep(POLL_S)
+        began_s = waiter.now_s()
+
+        def is_over() -> bool:
+            return self._process.poll() is not None or waiter.now_s() - began_s >= self._timeout_s()
+
+        waiter.until(is_over, math.inf, "the simulation of the library", every_s=POLL_S)
         self.end()
 
     def _timeout_s(self) -> float:

@@ -23,6 +23,7 @@ from capsize.checker.cluster.trouble import SHORTAGE, SHORTAGE_NS, STOOD_STILL, 
 from capsize.errors import StoreError, in_words
 from capsize.history.clock import Clock
 from capsize.history.recorder import Recorder
+from capsize.waiter import Waiter
 
 BEAT_S = 0.25
 STOOD_STILL_NS = 3_000_000_000
@@ -116,7 +117,7 @@ class MachineWatch:
         self._still_ns = 0
         self._recorded_ns: dict[Kind, int] = {}
         self._spare_files: list[int] = []
-        self._ending = threading.Event()
+        self._waiter = Waiter()
 
     def start(self) -> None:
         """Start to watch."""
@@ -132,7 +133,7 @@ class MachineWatch:
         """Record nothing more, and free the spare descriptors."""
         self.now_ns()
         with self._lock:
-            self._ending.set()
+            self._waiter.cancel()
         _watches.discard(self)
         while self._spare_files:
             os.close(self._spare_files.pop())
@@ -143,7 +144,7 @@ class MachineWatch:
             now_ns, slept = self._clock.now_ns(), slept_ns()
             gap_ns, asleep_ns = now_ns - self._beat_ns, max(0, slept - self._slept_ns)
             self._beat_ns, self._slept_ns = now_ns, slept
-            if gap_ns + asleep_ns >= STOOD_STILL_NS and not self._ending.is_set():
+            if gap_ns + asleep_ns >= STOOD_STILL_NS and not self._waiter.is_cancelled:
                 self._still_ns += max(0, gap_ns - COUNTED_NS)
                 value = {"for_s": round((gap_ns + asleep_ns) / 1e9, 1), "asleep_s": round(asleep_ns / 1e9, 1)}
                 with contextlib.suppress(StoreError):  # kept in the recorder
@@ -154,7 +155,7 @@ class MachineWatch:
         """Record a shortage, unless that was done a moment ago."""
         with self._lock, contextlib.suppress(StoreError):  # kept in the recorder
             now_ns, last_ns = self._clock.now_ns(), self._recorded_ns.get(kind)
-            if not self._ending.is_set() and (last_ns is None or now_ns - last_ns >= SHORTAGE_NS):
+            if not self._waiter.is_cancelled and (last_ns is None or now_ns - last_ns >= SHORTAGE_NS):
                 self._recorded_ns[kind] = now_ns
                 self._recorder.nemesis(SHORTAGE, {"of": str(kind), "seen": seen})
 
@@ -171,11 +172,11 @@ class MachineWatch:
             self.record_shortage(Kind.DISK, f"no space is left in {folder}")
 
     def _beat(self) -> None:
-        while not self._ending.wait(BEAT_S):
+        for _ in self._waiter.ticks(BEAT_S):
             self.now_ns()
 
     def _keep_measuring(self) -> None:
-        while not self._ending.wait(2 * BEAT_S):
+        for _ in self._waiter.ticks(2 * BEAT_S):
             self.measure()
 
 

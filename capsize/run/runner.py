@@ -94,14 +94,15 @@ def run(
         try:
             if plan.default_faults is not None and library_module is not None:
                 session.simulate_library(library_module)
-            with session.advise_on_errors():
+            with session.advise_on_errors(), session.surviving_bugs():
                 _follow_schedule(session)
                 if plan.default_faults is not None:
                     _make_unstarted_faults_optional(session)
             Ending(session).run()
             with session.advise_on_errors():
                 verdict = session.check(remove=True)
-            report = write_reports(record.folder, session.log)
+            with session.waiter.measure("the reports"):
+                report = write_reports(record.folder, session.log)
             finished = Finished(
                 plan.config,
                 record.folder,
@@ -129,10 +130,11 @@ def _make_unstarted_faults_optional(session: ClusterSession) -> None:
 
 def _wait_for_first_write(session: ClusterSession, load: Load, timeout_s: float) -> None:
     deadline_ns = session.watch.now_ns() + int(timeout_s * 1e9)
-    while not load.first_write.wait(POLL_S) and session.watch.now_ns() < deadline_ns:
-        if session.interruption.is_set() or session.failure is not None:
+    while not load.has_written and session.failure is None and session.watch.now_ns() < deadline_ns:
+        if not session.waiter.sleep(POLL_S / 2, "the first write"):
             return
-        session.show("load", "the first write")
+        if not load.has_written:
+            session.show("load", "the first write")
 
 
 def _faults_left(session: ClusterSession) -> str:
@@ -147,7 +149,7 @@ def _follow_schedule(session: ClusterSession) -> None:
     limit_s, nemesis, clock = session.config.time_limit_s, session.nemesis, session.watch
     early_stop = None
     if session.config.stop_at_anomaly:
-        early_stop = EarlyStop(session.recorder.path, session.plan.workload.judges())
+        early_stop = EarlyStop(session.recorder.live, session.plan.workload.judges())
     workload = session.plan.workload
     if "delete" in workload.optional and can_delete(session.cluster):
         workload.confirmed = frozenset({"delete"})
@@ -172,10 +174,11 @@ def _follow_schedule(session: ClusterSession) -> None:
     if early_stop is not None:
         early_stop.start()
     try:
-        while (
-            (left_s := time_left()) and not session.interruption.wait(min(POLL_S, left_s)) and session.failure is None
-        ):
+        while (left_s := time_left()) and session.failure is None:
             is_late = clock.now_ns() - began_ns > limit_s * 1e9
+            reason = "faults that are late" if is_late else "the load"
+            if not session.waiter.sleep(min(POLL_S, left_s), "the end of a stall" if liveness.waits_for else reason):
+                return
             session.show("load", liveness.waits_for or (_faults_left(session) if is_late else ""))
             if early_stop is not None and (anomaly := early_stop.anomaly) is not None:
                 session.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
@@ -184,7 +187,8 @@ def _follow_schedule(session: ClusterSession) -> None:
                 return
     finally:
         load_s = (clock.now_ns() - began_ns) / 1e9
-        session.quiesce()
+        with session.waiter.measure("the last heal"):
+            session.quiesce()
         if early_stop is not None:
             early_stop.stop()
             if problem := early_stop.warning():

@@ -10,8 +10,6 @@ from __future__ import annotations
 import contextlib
 import logging
 import shlex
-import threading
-import time
 from collections.abc import Generator, Mapping
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
@@ -28,7 +26,7 @@ from capsize.cluster.probe_requests import ProbeRequests
 from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import open_ports
 from capsize.config import RunConfig
-from capsize.errors import AdapterError, BackendError, CapsizeError, NotReady, StoreError
+from capsize.errors import AdapterError, BackendError, CapsizeError, HistoryError, NotReady, StoreError, in_words
 from capsize.history import store
 from capsize.history.clock import MonotonicClock
 from capsize.history.recorder import Recorder
@@ -69,6 +67,7 @@ from capsize.run.teardown import (
 )
 from capsize.run.voter_watch import VoterWatch
 from capsize.text.progress_lines import backend_line, left_out_line, warning
+from capsize.waiter import IDLE
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 logger = logging.getLogger(__name__)
@@ -136,13 +135,16 @@ class ClusterSession:
             self._stack.enter_context(store.logged_to(self.record.folder))
             self.record.update()
             self._stack.callback(self._record_waits)
-            created = open_backend(self.plan, self.record.label)
-            self.cluster = created.cluster
-            self._stack.callback(self._remove_cluster)
-            self._plan_for_backend(created.why)
-            self._start_cluster()
-            warm_up_programs(self.plan, self.cluster)
-            self._start_recording()
+            with self.waiter.measure("the hosts"):
+                created = open_backend(self.plan, self.record.label)
+                self.cluster = created.cluster
+                self._stack.callback(self._remove_cluster)
+                self._plan_for_backend(created.why)
+            with self.waiter.measure("the start of the cluster"):
+                self._start_cluster()
+            with self.waiter.measure("the start of the clients"):
+                warm_up_programs(self.plan, self.cluster)
+                self._start_recording()
         except BaseException as error:
             logger.error("%s", error)
             self.close()
@@ -166,7 +168,8 @@ class ClusterSession:
         try:
             cluster.start()
             self._processes = ClientProcesses(self.config, self.plan.workload.threads, cluster)
-            self._ready_s = self._wait_ready()
+            with self.waiter.measure("the first leader"):
+                self._ready_s = self._wait_ready()
         except (AdapterError, BackendError) as error:
             raise type(error)(f"{error}{collect_logs_for_error(cluster, self.record.nodes_folder)}") from error
         self._advance_plan(plan_for_running_servers(self.plan, cluster))
@@ -177,11 +180,11 @@ class ClusterSession:
 
     def _wait_ready(self) -> float:
         """Return how long the cluster took to start. One that declares no time for that gets a generous one."""
-        began, system, recovery_s = time.monotonic(), self.plan.system, self.config.recovery_timeout_s
+        began, system, recovery_s = self.waiter.now_s(), self.plan.system, self.config.recovery_timeout_s
         try:
             return self.cluster.wait_ready(max(READY_S, recovery_s))
         except NotReady as error:
-            left_s = round(ELECTIONS * recovery_s - (time.monotonic() - began))
+            left_s = round(ELECTIONS * recovery_s - (self.waiter.now_s() - began))
             if system.start_timeout_s or left_s <= 0:
                 raise
             self.log(warning(f"{error}; waiting {left_s} s more, unless start_timeout_s says how long a start takes"))
@@ -189,7 +192,7 @@ class ClusterSession:
                 self.cluster.wait_ready(left_s)
             except NotReady:
                 raise NotReady(f"{error}; nor {left_s} s later") from error
-        return time.monotonic() - began
+        return self.waiter.now_s() - began
 
     def _advance_plan(self, plan: RunPlan) -> None:
         for reason in plan.left_out:
@@ -221,7 +224,7 @@ class ClusterSession:
         limits = replace(limits, without_clients=frozenset(active.names) - {node.name for node in cluster.client_nodes})
         workload, timeout_s = self.plan.workload, self.config.timeout_s
         self.clients = ClientPool(
-            self.plan, cluster, self.recorder, self.clock, lambda key: self.groups.keys.group_of(key)
+            self.plan, cluster, self.recorder, self.clock, lambda key: self.groups.keys.group_of(key), self.waiter
         )
         new_probes = partial(
             Probes,
@@ -286,7 +289,7 @@ class ClusterSession:
             self._stack.callback(self._library.end)
 
     @property
-    def failure(self) -> CapsizeError | None:
+    def failure(self) -> Exception | None:
         """Why the run cannot continue: the history cannot be written, or the backend or the workload broke."""
         return self.recorder.failure or self.cluster.backend.failure or self.clients.failure
 
@@ -360,13 +363,11 @@ class ClusterSession:
         """Limit recovery and final reads: after this time they end as after a signal, but only for this run."""
 
         def cut_short() -> None:
-            self._cut_short_by = why
-            self.interruption.set()
+            if self.waiter.sleep(seconds, IDLE):
+                self._cut_short_by = why
+                self.interruption.set()
 
-        timer = threading.Timer(seconds, cut_short)
-        timer.daemon = True
-        self._stack.callback(timer.cancel)
-        timer.start()
+        in_background("time-limit", cut_short)
 
     def check(self, *, remove: bool = False) -> Verdict:
         """Check the finished run, and keep the nodes' data if it is invalid.
@@ -380,7 +381,8 @@ class ClusterSession:
             if remove:
                 self._removal = in_background("removal", lambda: remove_cluster(self.cluster))
 
-        return check_run(self.record.folder, self.plan.workload, self.log, on_verdict)
+        with self.waiter.measure("the checkers"):
+            return check_run(self.record.folder, self.plan.workload, self.log, on_verdict)
 
     @contextlib.contextmanager
     def advise_on_errors(self) -> Generator[None, None, None]:
@@ -392,6 +394,38 @@ class ClusterSession:
             advice = type(error)(f"{error}; {command} checks what was recorded")
             logger.error("%s", advice)
             raise advice from error
+
+    @contextlib.contextmanager
+    def surviving_bugs(self) -> Generator[None, None, None]:
+        """End the run early if capsize itself fails in this block. The run is still checked, but cannot be valid.
+
+        Errors of the user's code, the backend or the store are raised, after the nodes' logs have been collected.
+        """
+        try:
+            yield
+        except Exception as error:
+            if isinstance(error, CapsizeError) and not isinstance(error, HistoryError):
+                self._rescue_logs()
+                raise
+            problem = f"capsize itself failed: {in_words(error)}; {store.LOG} has the traceback"
+            if warning(problem) not in self.messages:
+                logger.exception("a bug of capsize")
+                self.log(warning(problem))
+                with contextlib.suppress(StoreError):  # the check fails for the same reason
+                    self.record.update(internal_errors=[*self.record.metadata.get("internal_errors", ()), problem])
+            self._cut_short_by = self._cut_short_by or "a bug of capsize"
+            self.interruption.set()
+
+    def _rescue_logs(self) -> None:
+        """Collect the logs of a run that cannot continue. That stops the nodes, so all that watches them ends first."""
+        if self.record.metadata.get("not_collected") is not None:
+            return
+        self.interruption.set()
+        for step in (self.quiesce, self.poller.stop, lambda: self.record.collect(self.plan, self.cluster)):
+            try:
+                step()
+            except Exception:  # the user sees the first error
+                logger.exception("the logs may be incomplete")
 
     def report_interruption(self) -> None:
         """Record, once, that the run ends early; a signal may also come during recovery or final reads."""
@@ -405,12 +439,8 @@ class ClusterSession:
 
     def finish_library(self) -> None:
         """End the simulation of the library, if one runs."""
-        if self._library is None:
-            return
-        if self.interruption.is_set():
-            self._library.end()
-        else:
-            self._library.finish()
+        if self._library is not None:
+            self._library.finish(self.waiter)
 
     def close(self) -> None:
         """Heal, and remove the cluster. Safe at any time, and more than once; bounded in time."""
@@ -423,11 +453,12 @@ class ClusterSession:
             self.record.update(waits_s=self.waiter.times.to_json())
 
     def _remove_cluster(self) -> None:
-        if self._removal is None:
-            problems = remove_cluster(self.cluster)
-        else:
-            if not wait([self._removal], SHOW_REMOVAL_AFTER_S).done:
-                self.show_only("removing the cluster")
-            problems = self._removal.result()
+        with self.waiter.measure("the removal of the cluster"):
+            if self._removal is None:
+                problems = remove_cluster(self.cluster)
+            else:
+                if not wait([self._removal], SHOW_REMOVAL_AFTER_S).done:
+                    self.show_only("removing the cluster")
+                problems = self._removal.result()
         for problem in problems:
             self.log(warning(problem))

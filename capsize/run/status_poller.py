@@ -28,6 +28,7 @@ from capsize.errors import StoreError
 from capsize.history.cluster.groups import GROUPS
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
+from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
 
@@ -37,17 +38,17 @@ Polls = Mapping[str, Poll | None]
 Replica = tuple[str, str | None]
 """A node and one of its groups; None for the node's own status."""
 POLL_S = 0.25
-CRASH_EVERY = 4
-"""Processes are checked only in every fourth round."""
+CRASH_POLL_S = 1.0
+STOP_TIMEOUT_S = 5.0
 RECORDED = tuple(name for name in NodeStatus.__dataclass_fields__ if name not in ("observations", "groups"))
 MAX_SEEN = 2
 """How often an unchanged answer of a node is recorded."""
 
 
 class StatusPoller:
-    """A thread that polls the cluster. `current` is the last known leader with its term.
+    """Polls each node in its own thread, so a silent node delays no other.
 
-    `origin_ns` is the start of the run on the machine's monotonic clock.
+    `current` is the last known leader with its term. `origin_ns` is the start of the run on the monotonic clock.
     """
 
     def __init__(self, cluster: Cluster, active: ActiveFaults, recorder: Recorder, *, origin_ns: int) -> None:
@@ -62,48 +63,65 @@ class StatusPoller:
         self._last: dict[Replica, Poll] = {}
         self._times: dict[Replica, int] = {}
         self._crashed: set[tuple[str, int | None]] = set()
-        self._ending = threading.Event()
-        self._thread = threading.Thread(target=self._poll, name="status-poller", daemon=True)
+        self._waiter = Waiter()
+        self._answers: dict[str, NodeStatus] = {}
+        """The statuses of the nodes that answered their last poll."""
+        self._lock = threading.Lock()
+        self._crash_watch = threading.Thread(target=self._watch_processes, name="crash-watch", daemon=True)
 
     def start(self) -> None:
         """Start polling."""
-        self._thread.start()
+        self._crash_watch.start()
+        for node in self._cluster.nodes:
+            threading.Thread(target=self._poll, args=(node.name,), name=f"poll-{node.name}", daemon=True).start()
 
     def stop(self) -> None:
-        """Stop polling, and record the last answer of every node. Waits up to 5 s for the poll that is under way."""
-        if self._ending.is_set():
+        """Stop polling, and record the last answer of every node. Answers that are under way are dropped."""
+        if self._waiter.is_cancelled:
             return
-        self._ending.set()
-        if self._thread.ident is not None:
-            self._thread.join(5.0)
-        with contextlib.suppress(StoreError):  # kept in the recorder
+        self._waiter.cancel()
+        self._waiter.detached().join([self._crash_watch], STOP_TIMEOUT_S, IDLE)
+        with self._lock, contextlib.suppress(StoreError):  # kept in the recorder
             for replica, poll in list(self._last.items()):
                 if self._times[replica] > MAX_SEEN:
                     self._record(replica, poll, {})
 
-    def _poll(self) -> None:
-        rounds = 0
-        while not self._ending.wait(POLL_S):
-            rounds += 1
+    def _poll(self, name: str) -> None:
+        others = [node.name for node in self._cluster.nodes if node.name != name]
+        for _ in self._waiter.ticks(POLL_S):
             try:
-                self.hear(self._cluster.polls())
-                self._active.admin.elections.note(*self.current)  # for the trigger `leader`
-                if rounds % CRASH_EVERY == 0:
-                    self.detect_crashes()
+                polls = self._cluster.polls(without=others)
+                with self._lock:
+                    if not self._waiter.is_cancelled:
+                        self.hear(polls)
+                        self._active.admin.elections.note(*self.current)  # for the trigger `leader`
             except Exception as error:  # faults may keep the cluster from answering; polling continues
-                log.debug("the poll failed: %s", error)
+                log.debug("the poll of %s failed: %s", name, error)
+
+    def _watch_processes(self) -> None:
+        for _ in self._waiter.ticks(CRASH_POLL_S):
+            try:
+                self.detect_crashes()
+            except Exception as error:  # a host may be lost; the others are still watched
+                log.debug("the processes were not checked: %s", error)
 
     def hear(self, polls: Polls) -> None:
-        """Record what changed in one round of answers."""
-        statuses: dict[str | None, dict[str, NodeStatus]] = {group: {} for group in (None, *self._leaders)}
+        """Record what these answers have changed. Other nodes keep their last answer."""
         for node, poll in polls.items():
             if poll is None:  # record its next answer: it shows when a restarted node is back
                 self._times.update({replica: 0 for replica in self._times if replica[0] == node})
+                self._answers.pop(node, None)
                 continue
-            groups = poll.status.groups or {}
-            self._note_layout(node, groups)
-            for group, status in ((None, poll.status), *groups.items()):
+            self._answers[node] = poll.status
+            self._note_layout(node, poll.status.groups or {})
+            for group, status in _by_group(poll.status):
                 self._note((node, group), replace(poll, status=status))
+        self._note_leaders()
+
+    def _note_leaders(self) -> None:
+        statuses: dict[str | None, dict[str, NodeStatus]] = {group: {} for group in (None, *self._leaders)}
+        for node, answer in self._answers.items():
+            for group, status in _by_group(answer):
                 statuses.setdefault(group, {})[node] = status
         for group, of_group in statuses.items():
             name, term = leading(of_group)
@@ -122,11 +140,11 @@ class StatusPoller:
             del self._last[node, name]
 
     def detect_crashes(self) -> list[str]:
-        """Record and return the nodes whose process ended by itself since the last look, not because of a fault."""
+        """Record and return the nodes whose process ended by itself since the last call, not because of a fault."""
         gone = self._find_ended()
         if not gone:
             return []
-        again = self._find_ended()  # a fault may have started or ended between the two looks
+        again = self._find_ended()  # a fault may have started or ended between the two checks
         crashed: list[str] = []
         for name, state in gone.items():
             if name in again and (name, state.pid) not in self._crashed:
@@ -141,12 +159,12 @@ class StatusPoller:
         if not isinstance(system, RunsImages):
             return
 
-        def look(node: Node) -> None:
+        def check(node: Node) -> None:
             state = node.process()
             if state.alive and not self._active.may_have_ended(node.name) and not system.stays_up(node):
                 self._record_crash(node.name, state.pid, system.last_exit_code(node))
 
-        self._cluster.at_once(look)
+        self._cluster.at_once(check)
 
     def _record_crash(self, name: str, pid: int | None, code: int | None) -> None:
         node = self._cluster.node(name)
@@ -193,6 +211,10 @@ class StatusPoller:
         known = {name: value for name, value in fields.items() if value is not None and value is not False}
         times = {"call_ns": poll.call_ns - self._origin_ns, "return_ns": poll.return_ns - self._origin_ns}
         self._recorder.nemesis("status", {**known, **_tag(replica[1]), "seen": self._times[replica], **times, **more})
+
+
+def _by_group(status: NodeStatus) -> list[tuple[str | None, NodeStatus]]:
+    return [(None, status), *(status.groups or {}).items()]
 
 
 def _tag(group: str | None) -> dict[str, str]:

@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 import json
 import logging
-import threading
-import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,6 +22,7 @@ from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.run.status_poller import StatusPoller
 from capsize.text.progress_lines import warning
+from capsize.waiter import Waiter
 
 logger = logging.getLogger(__name__)
 
@@ -45,7 +44,7 @@ def recover(
     poller: StatusPoller,
     *,
     within_s: float,
-    interrupted: threading.Event,
+    waiter: Waiter,
     log: Callable[[str], object],
     on_poll: Callable[[], object] = lambda: None,
     is_hopeless: Callable[[], bool] = bool,
@@ -66,13 +65,12 @@ def recover(
             log(warning(f"{name} could not be restarted: {error}"))
     if "status" not in cluster.system.capabilities():
         return
-    deadline = time.monotonic() + within_s
-    while time.monotonic() < deadline and not interrupted.is_set():
+
+    def is_decided() -> bool:
         on_poll()
-        if cluster.leader()[0] is not None or is_hopeless():
-            return
-        interrupted.wait(POLL_S)
-    if not interrupted.is_set():
+        return cluster.leader()[0] is not None or is_hopeless()
+
+    if not waiter.until(is_decided, within_s, "a leader", every_s=POLL_S) and not waiter.is_cancelled:
         recorder.phase("not-recovered", within_s=round(within_s))
 
 
@@ -114,7 +112,7 @@ def compare_replicas(
     cluster: Cluster,
     recorder: Recorder,
     *,
-    interrupted: threading.Event,
+    waiter: Waiter,
     within_s: float = REPLICAS_S,
     recovery_s: float = 0.0,
 ) -> None:
@@ -126,7 +124,7 @@ def compare_replicas(
     """
     if "replica" not in cluster.system.capabilities():
         return
-    began = time.monotonic()
+    began = waiter.now_s()
     farthest: int | None = None
     behind: dict[str, Behind] = {}
     differences = 0
@@ -146,15 +144,16 @@ def compare_replicas(
             behind = {}
             break
         if at is not None:
-            behind = _behind(cluster, at, states, behind)
-        waited_s = time.monotonic() - began
-        stuck = any(replica.still_s() >= STILL_S for replica in behind.values())
+            behind = _behind(cluster, at, states, behind, waiter)
+        waited_s = waiter.now_s() - began
+        stuck = any(waiter.now_s() - replica.since >= STILL_S for replica in behind.values())
         limit_s = max(within_s, recovery_s) if stuck else within_s
         if differences == 1:  # ask once more
             limit_s += STILL_S
         if waited_s >= limit_s:
             break
-        if interrupted.wait(0.0 if at is None else REPLICAS_AGAIN_S):  # the first answers only tell how far to compare
+        pause_s = 0.0 if at is None else REPLICAS_AGAIN_S  # the first answers only tell how far to compare
+        if not waiter.sleep(pause_s, "the replicas to agree"):
             behind = {}
             break
         farthest = max((index for index, _ in states.values()), default=farthest)
@@ -164,9 +163,10 @@ def compare_replicas(
     if failed:
         value["failed"] = failed
     if behind:
-        value["farthest"], value["waited_s"] = farthest, round(time.monotonic() - began, 1)
+        value["farthest"], value["waited_s"] = farthest, round(waiter.now_s() - began, 1)
         value["behind"] = {
-            name: {"at": replica.at, "still_s": round(replica.still_s(), 1)} for name, replica in behind.items()
+            name: {"at": replica.at, "still_s": round(waiter.now_s() - replica.since, 1)}
+            for name, replica in behind.items()
         }
         detect_starvation(cluster, recorder)
     recorder.nemesis("replicas", value)
@@ -179,13 +179,9 @@ class Behind:
     at: int
     since: float
 
-    def still_s(self) -> float:
-        """Return for how long the index has not grown."""
-        return time.monotonic() - self.since
-
 
 def _behind(
-    cluster: Cluster, farthest: int, states: Mapping[str, tuple[int, str]], before: Mapping[str, Behind]
+    cluster: Cluster, farthest: int, states: Mapping[str, tuple[int, str]], before: Mapping[str, Behind], waiter: Waiter
 ) -> dict[str, Behind]:
     """Return the nodes that answer with an index below `farthest`; `before` is the previous result.
 
@@ -202,7 +198,7 @@ def _behind(
     for name, at in sorted(cluster.at_once(own).items()):
         if isinstance(at, int) and at < farthest:
             last = before.get(name)
-            behind[name] = last if last is not None and last.at == at else Behind(at, time.monotonic())
+            behind[name] = last if last is not None and last.at == at else Behind(at, waiter.now_s())
         elif isinstance(at, Exception) and name in before:
             behind[name] = before[name]
     return behind

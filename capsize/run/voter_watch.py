@@ -16,6 +16,7 @@ from capsize.errors import StoreError
 from capsize.history.cluster.roster import VOTERS
 from capsize.history.recorder import Recorder
 from capsize.run.final_members import Answer
+from capsize.waiter import Waiter
 
 POLL_S = 0.5
 
@@ -31,7 +32,7 @@ class VoterWatch:
         self._recorder = recorder
         self._named: dict[str, list[str]] = {}
         self._asked: dict[str, Future[list[str]]] = {}
-        self._ending = threading.Event()
+        self._waiter = Waiter()
         self._thread = threading.Thread(target=self._watch, name="voter-watch", daemon=True)
 
     def start(self, at_start: Mapping[str, Answer]) -> None:
@@ -48,7 +49,7 @@ class VoterWatch:
 
     def stop(self) -> None:
         """Stop asking. Answers that are under way are dropped."""
-        self._ending.set()
+        self._waiter.cancel()
         if self._thread.ident is not None:
             self._thread.join()
 
@@ -64,7 +65,7 @@ class VoterWatch:
 
     def _watch(self) -> None:
         with contextlib.suppress(StoreError):  # kept in the recorder
-            while not self._ending.wait(POLL_S):
+            for _ in self._waiter.ticks(POLL_S):
                 self.poll()
 
     def _ask(self, node: Node) -> list[str]:

@@ -144,7 +144,7 @@ def test_a_forgotten_term_ends_the_load(tmp_path):
         times = {"call_ns": clock.now_ns(), "return_ns": clock.now_ns()}
         recorder.nemesis("status", {"node": "n1", "role": "leader", "term": term, "seen": seen, **times})
     recorder.close()
-    early_stop = EarlyStop(path, [])
+    early_stop = EarlyStop(recorder.live, [])
     early_stop.start()
     wait_until(lambda: early_stop.anomaly is not None or bool(early_stop.warning()), 60.0)
     early_stop.stop()
@@ -154,7 +154,7 @@ def test_a_forgotten_term_ends_the_load(tmp_path):
 def test_a_line_is_read_once_it_is_whole_and_a_broken_search_says_so(tmp_path: Path) -> None:
     path = tmp_path / "history.jsonl"
     recorder = Recorder(path, MonotonicClock())
-    early_stop = EarlyStop(path, [Linearizability(CasRegister())])
+    early_stop = EarlyStop(recorder.live, [Linearizability(CasRegister())])
     early_stop.start()
     recorder.invoke(0, Invocation("write", 1, 5), "n1")
     recorder.close()
@@ -182,7 +182,7 @@ def test_keys_that_were_too_expensive_to_check_are_reported(tmp_path: Path, monk
         recorder.invoke(process, Invocation("incr", 1, 1 + process % 2), "n1")
     recorder.invoke(50, Invocation("read", 1), "n1")
     recorder.complete(50, Invocation("read", 1), "n1", "ok", result=17)
-    early_stop = EarlyStop(path, [Linearizability(Counter())])
+    early_stop = EarlyStop(recorder.live, [Linearizability(Counter())])
     early_stop.start()
     deadline = time.monotonic() + 240  # only against a hang
     while not early_stop.warning() and time.monotonic() < deadline:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from virtual_time import VirtualWaiter
 
 from capsize.checker.cluster.members import check_members
 from capsize.history import load_history
@@ -21,29 +21,23 @@ from capsize.run import final_members
 NAMES = ("n1", "n2", "n3")
 
 
-def recorded(path: Path, patch: pytest.MonkeyPatch, of_n3: Callable[[float], tuple[str, ...]]) -> Verdict | None:
+def recorded(path: Path, of_n3: Callable[[float], tuple[str, ...]]) -> Verdict | None:
     """Record a cluster in which n3's answer depends on the time, on a clock that only waiting advances."""
-    now = [0.0]
-
-    class Waiting(threading.Event):
-        def wait(self, timeout: float | None = None) -> bool:
-            now[0] += timeout or 0.0
-            return False
+    waiter = VirtualWaiter()
 
     def members(node: Any) -> tuple[str, ...]:
-        return of_n3(now[0]) if node.name == "n3" else NAMES
+        return of_n3(waiter.now_s()) if node.name == "n3" else NAMES
 
     def at_once(action: Callable[[Any], Any]) -> dict[str, Any]:
         return {name: action(SimpleNamespace(name=name)) for name in NAMES}
 
-    patch.setattr(final_members, "time", SimpleNamespace(monotonic=lambda: now[0]))
     system = SimpleNamespace(capabilities=lambda: {"members"}, members=members)
     cluster: Any = SimpleNamespace(system=system, system_of=lambda node: system, at_once=at_once, nodes=())
     admin = SimpleNamespace(has=lambda hook: False, unanswered_removals=(), is_emptied=lambda name: False)
     active: Any = SimpleNamespace(names=NAMES, admin=admin, notes=lambda kind: MembershipNotes())
     recorder = Recorder(path / "history.jsonl", MonotonicClock())
     at_start: dict[str, dict[str, list[str]]] = {"n1": {"voters": list(NAMES), "learners": []}}
-    final_members.record_members(cluster, active, recorder, at_start, interrupted=Waiting(), within_s=30.0)
+    final_members.record_members(cluster, active, recorder, at_start, waiter=waiter, within_s=30.0)
     recorder.close()
     return check_members(load_history(recorder.path))
 
@@ -57,8 +51,8 @@ def recorded(path: Path, patch: pytest.MonkeyPatch, of_n3: Callable[[float], tup
     ],
 )
 def test_only_a_difference_that_lasts_is_an_anomaly(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, of_n3: Callable[[float], tuple[str, ...]], valid: object
+    tmp_path: Path, of_n3: Callable[[float], tuple[str, ...]], valid: object
 ) -> None:
-    verdict = recorded(tmp_path, monkeypatch, of_n3)
+    verdict = recorded(tmp_path, of_n3)
     assert verdict is not None
     assert verdict.valid == valid

@@ -8,6 +8,7 @@ from service_events import S, line
 
 from capsize.cluster.groups import KnownGroups
 from capsize.cluster.system import GroupStatus, NodeStatus
+from capsize.history.live import LiveView
 from capsize.nemesis.group_choice import GroupChoice
 from capsize.run.group_load import GroupLoad
 from capsize.workloads.framework.kept_keys import KeptKeys
@@ -16,7 +17,7 @@ from capsize.workloads.register import Registers
 
 def test_the_keys_of_a_faults_group_are_kept_until_shortly_after_its_heal():
     groups, lines, kept = KnownGroups(["n1"]), [], KeptKeys()
-    load = GroupLoad(groups, SimpleNamespace(nemesis_lines=lines), kept)
+    load = GroupLoad(groups, SimpleNamespace(live=LiveView(None, lines)), kept)
     for key in (1, 2, 3):
         load.note_change(key, "g1", S)
     lines += line("kill", 1, id=0, phase="intend", detail={"group": "g1"})

@@ -172,6 +172,8 @@ class Timeline:
         self.words: set[str] = set()
         """The `f` of all lines, even of those that are skipped."""
         self._lines: dict[str, list[Line]] = {}
+        self.line_count = 0
+        """The number of lines that were not skipped."""
         self._time_ns = 0
         for event in events:
             self.add(event)
@@ -193,6 +195,7 @@ class Timeline:
             return None
         self._time_ns = self._time_ns if time_ns is None else time_ns
         line = Line(self._time_ns, word, value)
+        self.line_count += 1
         if line.fault_id is not None:
             self.faults.setdefault(line.fault_id, RecordedFault(word)).add(line)
             return line

@@ -12,6 +12,7 @@ from capsize.errors import StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation
 from capsize.run.clients.worker import Worker, close_clients
+from capsize.waiter import IDLE, Waiter
 
 RETRY_S, POLL_S = 0.1, 0.2
 REFUSED_ENOUGH = 30
@@ -33,7 +34,7 @@ class FinalReads:
         requests: Sequence[Invocation],
         workers: Sequence[Worker],
         clock: Clock,
-        interrupted: threading.Event,
+        waiter: Waiter,
         *,
         timeout_s: float,
         first_within_s: float,
@@ -41,7 +42,7 @@ class FinalReads:
         in_turns: bool = False,
     ) -> None:
         self._in_turns = in_turns
-        self._requests, self._workers, self._clock, self._interrupted = requests, workers, clock, interrupted
+        self._requests, self._workers, self._clock, self._waiter = requests, workers, clock, waiter
         self._timeout_s, self._first_within_s, self._one_refusal = timeout_s, first_within_s, one_refusal
         self._deadline_ns = clock.now_ns() + int(max(timeout_s, first_within_s) * 1e9)
         self._left = {worker.node: set(range(len(requests))) for worker in workers}
@@ -61,7 +62,7 @@ class FinalReads:
         while alive := [thread for thread in reading.values() if thread.is_alive()]:
             if self._clock.now_ns() >= self._deadline_ns + int(join_s * 1e9):
                 break
-            alive[0].join(POLL_S)
+            self._waiter.detached().join(alive, POLL_S, "the final reads")
             self._given_up.update(dead())
             for worker, share in shares.items():
                 if worker.abandon_if_stuck():
@@ -116,13 +117,13 @@ class FinalReads:
                             numbers.append(number)
                             break
                         case _:
-                            self._interrupted.wait(RETRY_S)
+                            self._waiter.sleep(RETRY_S, IDLE)
                             if self._in_turns:
                                 numbers.append(number)
                                 break
 
     def _is_over(self, node: str) -> bool:
-        return self._clock.now_ns() >= self._deadline_ns or self._interrupted.is_set() or node in self._given_up
+        return self._clock.now_ns() >= self._deadline_ns or self._waiter.is_cancelled or node in self._given_up
 
     def _note_answer(self, node: str, number: int) -> None:
         now_ns = self._answered_ns[node] = self._clock.now_ns()

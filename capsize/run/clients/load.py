@@ -20,6 +20,7 @@ from capsize.run.clients.final_reads import FinalReads
 from capsize.run.clients.pace import Pace
 from capsize.run.clients.silent_groups import SilentGroups
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
+from capsize.waiter import IDLE, Waiter
 from capsize.workloads import Workload
 
 log = logging.getLogger(__name__)
@@ -62,13 +63,15 @@ class Load:
         requests: Sequence[Iterator[Invocation]] = (),
         election_s: float = 0.0,
         group_of: GroupOf | None = None,
+        waiter: Waiter | None = None,
     ) -> None:
         self._group_of = group_of
         self._silent = {node: SilentGroups(workload.threads // len(nodes)) for node in nodes}
         self.workload = workload
         self.nodes = tuple(nodes)
         self._clock = clock
-        self._ending = threading.Event()
+        self._waiter = (waiter or Waiter()).detached()
+        """Is cancelled when the load ends."""
         self._workers = [
             Worker(
                 node,
@@ -85,10 +88,10 @@ class Load:
         self._pace = Pace(workload.seed, workload.threads, rate, clock.now_ns())
         self._running: dict[int, threading.Thread] = {}
         self._timeout_s = timeout_s
-        self.first_write = threading.Event()
-        """Set when a write has been acknowledged."""
-        self.failure: CapsizeError | None = None
-        """Set if the workload itself broke."""
+        self.has_written = False
+        """Whether a write has been acknowledged."""
+        self.failure: Exception | None = None
+        """Set if the workload or a client's thread broke."""
 
     @property
     def _join_s(self) -> float:
@@ -98,48 +101,46 @@ class Load:
     def start(self) -> None:
         """Start all client threads."""
         for thread in range(len(self._workers)):
-            self._launch(thread)
-        threading.Thread(target=self._replace_stuck, args=(self._ending,), name="load", daemon=True).start()
+            self._launch(thread, self._waiter)
+        threading.Thread(target=self._replace_stuck, args=(self._waiter,), name="load", daemon=True).start()
 
     def resume(self) -> None:
         """Start again after `stop`, with the same clients."""
-        self._ending = threading.Event()
+        self._waiter = self._waiter.detached()
         self.start()
 
-    def _replace_stuck(self, ending: threading.Event) -> None:
+    def _replace_stuck(self, waiter: Waiter) -> None:
         """Abandon clients that do not return, and start new threads for them."""
-        while not ending.wait(POLL_S):
+        for _ in waiter.ticks(POLL_S):
             for thread, worker in enumerate(self._workers):
                 if worker.abandon_if_stuck():
                     log.info("client %d on %s did not come back: abandoned", thread, worker.node)
-                    self._launch(thread)
+                    self._launch(thread, waiter)
 
     def end(self) -> None:
         """Start no more operations; returns at once."""
-        self._ending.set()
+        self._waiter.cancel()
 
     def stop(self) -> None:
         """Start no more operations, and wait until each is completed or abandoned."""
         self.end()
-        deadline_ns = self._clock.now_ns() + int(self._join_s * 1e9)
-        usual_ns = self._clock.now_ns() + int(self._timeout_s * 1e9)
-        for number, thread in list(self._running.items()):
-            worker = self._workers[number]
-            if worker.timeout_s > self._timeout_s:  # no fault is left that delays answers
-                thread.join(max(0.0, (usual_ns - self._clock.now_ns()) / 1e9))
-                if worker.abandon():
-                    continue
-            thread.join(max(0.0, (deadline_ns - self._clock.now_ns()) / 1e9))
+        waiter, running, join_s = self._waiter.detached(), dict(self._running), self._join_s
+        waiter.join(running.values(), self._timeout_s, "open requests")
+        for number, worker in enumerate(self._workers):
+            if worker.timeout_s > self._timeout_s and worker.abandon():  # no fault is left that delays answers
+                running.pop(number, None)
+        waiter.join(running.values(), join_s - self._timeout_s, "open requests")
+        self._running.clear()
         for worker in self._workers:
             worker.timeout_s = self._timeout_s
-            worker.abandon_if_stuck()
+            worker.take_back()
 
     def read_finally(
         self,
         keys: Iterable[Value],
         *,
         timeout_s: float,
-        interrupted: threading.Event,
+        waiter: Waiter,
         on_poll: Callable[[str], object] = lambda missing: None,
         patient: bool = True,
         first_within_s: float = 0.0,
@@ -158,7 +159,7 @@ class Load:
             requests,
             self._workers,
             self._clock,
-            interrupted,
+            waiter,
             timeout_s=timeout_s,
             first_within_s=first_within_s,
             one_refusal=not patient,
@@ -171,11 +172,12 @@ class Load:
 
     def close(self) -> None:
         """Disconnect every client. Those that do not return in time are left behind."""
-        self._ending.set()
+        self._waiter.cancel()
         close_clients(self._workers)
 
-    def _launch(self, number: int) -> None:
-        thread = threading.Thread(target=self._ask, args=(number,), name=f"client-{number}", daemon=True)
+    def _launch(self, number: int, waiter: Waiter) -> None:
+        arguments = (number, self._workers[number].epoch, waiter)
+        thread = threading.Thread(target=self._run_client, args=arguments, name=f"client-{number}", daemon=True)
         self._running[number] = thread
         thread.start()
 
@@ -193,9 +195,15 @@ class Load:
             log.exception("the workload %s broke", self.workload.name)
             self.failure = CapsizeError(f"the workload {self.workload.name} broke: {in_words(error)}")
 
-    def _ask(self, number: int) -> None:
+    def _run_client(self, number: int, epoch: int, waiter: Waiter) -> None:
+        try:
+            self._ask(number, epoch, waiter)
+        except Exception as error:  # a bug of capsize; without its clients, the run would test less than it says
+            self.failure = error
+
+    def _ask(self, number: int, epoch: int, waiter: Waiter) -> None:
         worker, requests = self._workers[number], self._requests[number]
-        epoch, failures = worker.epoch, 0
+        failures = 0
         while worker.epoch == epoch:
             missed = self._pace.skip(number) if failures else 0
             now_ns = self._clock.now_ns()
@@ -204,8 +212,8 @@ class Load:
             else:
                 due_ns = self._pace.next_ns(number, now_ns)
             if due_ns > now_ns:
-                self._ending.wait((due_ns - now_ns) / 1e9)
-            if self._ending.is_set():
+                waiter.sleep((due_ns - now_ns) / 1e9, IDLE)
+            if waiter.is_cancelled:
                 return
             request = None
             with self._guarding_workload():
@@ -216,7 +224,7 @@ class Load:
             if route is not None and not self._silent[worker.node].admit(number, route):
                 continue
             try:
-                outcome = worker.perform(request)
+                outcome = worker.perform(request, epoch=epoch)
             except StoreError:  # the recorder keeps it, and the runner ends the run
                 return
             if route is not None:
@@ -226,5 +234,5 @@ class Load:
             with self._guarding_workload():
                 self.workload.on_answer(number, request, outcome, thaw(worker.reply.result) if worker.reply else None)
             failures = 0 if outcome == "ok" else failures + 1
-            if outcome == "ok" and not self.first_write.is_set() and request.f not in worker.reads:
-                self.first_write.set()
+            if outcome == "ok" and request.f not in worker.reads:
+                self.has_written = True

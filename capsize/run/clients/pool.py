@@ -8,7 +8,7 @@ import threading
 
 from capsize.cluster.client import BoundedClient, Client, GuardedClient
 from capsize.cluster.cluster import Cluster
-from capsize.errors import CapsizeError, DefiniteError, StoreError
+from capsize.errors import DefiniteError, StoreError
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply, thaw
 from capsize.history.recorder import Recorder
@@ -16,14 +16,22 @@ from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
+from capsize.waiter import Waiter
 
 
 class ClientPool:
     """Makes clients that share one sequence of process ids and one of requests, and closes them all."""
 
     def __init__(
-        self, plan: RunPlan, cluster: Cluster, recorder: Recorder, clock: MonotonicClock, group_of: GroupOf
+        self,
+        plan: RunPlan,
+        cluster: Cluster,
+        recorder: Recorder,
+        clock: MonotonicClock,
+        group_of: GroupOf,
+        waiter: Waiter | None = None,
     ) -> None:
+        self._waiter = waiter
         self.group_of = group_of
         self.workload = plan.workload
         self.streams = RequestStreams(plan.workload, [node.name for node in cluster.client_nodes], recorder.keys)
@@ -55,6 +63,7 @@ class ClientPool:
             requests=self.streams.threads,
             election_s=plan.system.election_s,
             group_of=self.group_of if self._cluster.groups.are_named else None,
+            waiter=self._waiter,
         )
         self.loads.append(load)
         return load
@@ -112,7 +121,7 @@ class ClientPool:
         )
 
     @property
-    def failure(self) -> CapsizeError | None:
+    def failure(self) -> Exception | None:
         """Why a load cannot continue, if one cannot."""
         return next((load.failure for load in self.loads if load.failure is not None), None)
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import logging
 import threading
-import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -19,6 +18,7 @@ from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome, Reply, freeze
 from capsize.history.recorder import Recorder
 from capsize.run.machine_watch import note_error
+from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
 
@@ -29,7 +29,8 @@ MakeClient = Callable[[str, int], Client]
 class Worker:
     """A client with its node, its process id and its connection.
 
-    `processes` yields process ids that are unique in this history.
+    `processes` yields process ids that are unique in this history. No id ever has two open operations, whatever
+    threads call `perform`: one that finds the worker busy abandons the earlier call, and gets a new id and connection.
     """
 
     def __init__(
@@ -68,7 +69,7 @@ class Worker:
         self.timeout_s = timeout_s
         self._clock = clock
         self._client: Client | None = None
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._epoch = 0
         self._current: Invocation | None = None
         """The operation that runs now."""
@@ -94,12 +95,16 @@ class Worker:
         """Grows each time the worker's thread is abandoned; a thread of an older epoch must end."""
         return self._epoch
 
-    def perform(self, op: Invocation, *, final: bool = False) -> Outcome | None:
-        """Run `op` and record its outcome; return it, or None if this thread was abandoned meanwhile."""
+    def perform(self, op: Invocation, *, final: bool = False, epoch: int | None = None) -> Outcome | None:
+        """Run `op` and record its outcome; return it, or None if this thread was abandoned meanwhile.
+
+        A thread that passes the `epoch` in which it got the worker sends nothing after `take_back`.
+        """
         with self._lock:
-            if self._is_retired:
+            if self._is_retired or epoch not in (None, self._epoch):
                 return None
-            epoch, process = self._epoch, self.process
+            self.abandon()
+            epoch, process, client = self._epoch, self.process, self._client
             self._recorder.invoke(process, op, self.node, final=final)
             self._current, self._busy_since_ns = op, self._clock.now_ns()
             self.outcome = self.raised = None
@@ -107,7 +112,6 @@ class Worker:
         reply, result, error, asked = None, None, None, False
         meta: Mapping[str, Any] | None = None
         raised: BaseException | None = None
-        client = self._client
         try:
             if client is None:
                 client = self._newest_client = self._make(self.node, process)
@@ -185,6 +189,12 @@ class Worker:
             self.process = next(self._processes)
             return True
 
+    def take_back(self) -> None:
+        """Take the worker from its thread, which may be asking, or still be choosing its next request."""
+        with self._lock:
+            if not self.abandon():
+                self._epoch += 1
+
     def retire(self) -> None:
         """Abandon the operation that runs, and begin no other. `close` then also ends the client that still waits."""
         self._is_retired = True
@@ -203,9 +213,7 @@ def close_clients(workers: Sequence[Worker]) -> None:
     closing = [threading.Thread(target=worker.close, daemon=True) for worker in workers]
     for thread in closing:
         thread.start()
-    deadline = time.monotonic() + GRACE_S
-    for thread in closing:
-        thread.join(max(0.0, deadline - time.monotonic()))
+    Waiter().join(closing, GRACE_S, IDLE)
 
 
 def _never_arrived(error: DefiniteError) -> bool:

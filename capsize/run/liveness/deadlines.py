@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import threading
-from collections.abc import Collection, Sequence
+import contextlib
+from collections.abc import Collection, Generator, Sequence
 from dataclasses import dataclass
 
 from capsize.checker.cluster.crashed import crashed_nodes
@@ -52,34 +52,30 @@ class Deadlines:
         group: str | None = None,
     ) -> None:
         self._recorder, self._clock, self._nodes, self._limits, self._writes = recorder, clock, nodes, limits, writes
-        self._lock = threading.Lock()
-        self._timeline, self._lines_read = Timeline(group=group), 0
-        self._majorities = Majorities(self._timeline, nodes, limits)
+        self._group = group
+        self._majorities, self._line_count = Majorities(Timeline(group=group), nodes, limits), 0
 
     def period(self) -> Period | None:
         """Return the period that lasts until now; None if no majority is known to work."""
-        with self._lock:
-            self._read()
+        with self._current():
             return self._majorities.until(self._clock.now_ns())
 
     def excused(self) -> set[str]:
         """Return the nodes that certainly owe no service, such as those that capsize has damaged."""
-        with self._lock:
-            self._read()
+        with self._current():
             return {node for node, excuse in self._majorities.roster.excused().items() if excuse.is_certain}
 
     def crashed(self) -> set[str]:
         """Return the nodes whose server has crashed by its own bug."""
-        with self._lock:
-            self._read()
-            return set(crashed_nodes(self._timeline)) if self._timeline.lines("crash") else set()
+        with self._current() as timeline:
+            return set(crashed_nodes(timeline)) if timeline.lines("crash") else set()
 
     def able(self, connected: Sequence[str]) -> tuple[str, ...]:
         """Return those of the connected nodes that owe service; none if they lack a majority of the votes.
 
-        The pace of faults asks this often, so it reads no new lines: it is up to date once service is overdue.
+        The pace of faults asks this often, so it uses the last roster: it is up to date once service is overdue.
         """
-        with self._lock:
+        with self._recorder.live.timeline(self._group):
             roster = self._majorities.roster
             if not roster.is_majority(connected, self._clock.now_ns()):
                 return ()
@@ -87,48 +83,46 @@ class Deadlines:
             return tuple(node for node in connected if node not in excused)
 
     def refresh(self) -> None:
-        """Read the new lines now."""
-        with self._lock:
-            self._read()
+        """Bring `able` up to date."""
+        with self._current():
+            pass
 
     def may_be_majority(self, nodes: Collection[str]) -> bool:
         """Return whether these nodes may have a majority of the votes now."""
-        with self._lock:
-            self._read()
+        with self._current():
             now_ns = self._clock.now_ns()
             return self._majorities.roster.may_be_majority(nodes, now_ns, now_ns)
 
     def has_begun(self, phase: str) -> bool:
         """Return whether the run has recorded this phase."""
-        with self._lock:
-            self._read()
-            return phase in self._timeline.phases
+        with self._current() as timeline:
+            return phase in timeline.phases
 
     def polled(self) -> set[str]:
         """Return the nodes that have ever given a status."""
-        with self._lock:
-            self._read()
-            return {status.node for status in self._timeline.statuses}
+        with self._current() as timeline:
+            return {status.node for status in timeline.statuses}
 
     def had_leader(self) -> bool:
         """Return whether a node has ever reported that it leads."""
-        with self._lock:
-            self._read()
-            return any(leader.node for leader in self._timeline.leaders)
+        with self._current() as timeline:
+            return any(leader.node for leader in timeline.leaders)
 
     def of(self, nodes: Collection[str], since_ns: int, limit_s: float) -> Deadline:
         """Return the deadline of nodes that owe service from `since_ns` on. It may move while they are watched."""
-        with self._lock:
-            self._read()
+        with self._current() as timeline:
             served_ns, majorities = dict(self._writes.served_ns), self._majorities
-            vitals = Vitals(self._timeline, since_ns, self._clock.now_ns())
+            vitals = Vitals(timeline, since_ns, self._clock.now_ns())
             recovered_ns = majorities.recovered_ns(nodes, since_ns, served_ns)
             first_ns = max(recovered_ns, since_ns + ns(max(limit_s, self._limits.usual_s * vitals.slowdown)))
             proof_ns = max(first_ns, deadline_ns(majorities, vitals, nodes, since_ns, limit_s, served_ns))
         return Deadline(first_ns + MARGIN_NS, proof_ns + MARGIN_NS, first_ns + ns(MORE_LIMITS * limit_s))
 
-    def _read(self) -> None:
-        lines = self._recorder.nemesis_lines[self._lines_read :]
-        self._lines_read += len(lines)
-        if any([self._timeline.add(line) for line in lines]):  # noqa: C419 (it must add all)
-            self._majorities = Majorities(self._timeline, self._nodes, self._limits)
+    @contextlib.contextmanager
+    def _current(self) -> Generator[Timeline, None, None]:
+        """Yield the live timeline, with `_majorities` up to date."""
+        with self._recorder.live.timeline(self._group) as timeline:
+            if timeline.line_count != self._line_count:
+                self._majorities = Majorities(timeline, self._nodes, self._limits)
+                self._line_count = timeline.line_count
+            yield timeline

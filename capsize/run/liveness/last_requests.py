@@ -7,7 +7,6 @@ and `catch-up`.
 from __future__ import annotations
 
 import contextlib
-import threading
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
@@ -26,6 +25,7 @@ from capsize.run.liveness.attempts import Attempts
 from capsize.run.liveness.deadlines import MARGIN_NS, Deadline
 from capsize.run.liveness.write_probes import Failure, Probes
 from capsize.run.teardown import is_running
+from capsize.waiter import Waiter
 
 POLL_S = 0.03
 RETRY_S = 0.2
@@ -39,8 +39,8 @@ SWEEP_TIMEOUTS = 10
 class LastRequests:
     """Create it when all faults are healed. `has_stalled`: a stall is proved, so nothing lengthens the waits."""
 
-    def __init__(self, probes: Probes, interrupted: threading.Event, *, has_stalled: bool) -> None:
-        self._probes, self._clock, self._interrupted = probes, probes.clock, interrupted
+    def __init__(self, probes: Probes, waiter: Waiter, *, has_stalled: bool) -> None:
+        self._probes, self._clock, self._waiter = probes, probes.clock, waiter
         self._healed_ns = probes.clock.now_ns()
         self._node_s = probes.limits.after_heal_s(of_cluster=False)
         self._cluster_s = probes.limits.after_heal_s(of_cluster=not has_stalled)
@@ -86,7 +86,7 @@ class LastRequests:
                 task.result() for task in [in_background("group", partial(last._send, only_failing)) for last in batch]
             ]
             self.has_failed |= any(last.has_failed for last in batch)
-            if not all(caught_up) or self.has_failed or self._interrupted.is_set():
+            if not all(caught_up) or self.has_failed or self._waiter.is_cancelled:
                 return all(caught_up)
         return self._send(only_failing)
 
@@ -105,13 +105,13 @@ class LastRequests:
         if writes and self._insist({Duty(): writes}, since_ns):
             self._record_unserved(Duty(), since_ns, writes)
             return
-        self._wait(lambda: not any(each.is_asking for each in writes))
+        self._wait(lambda: not any(each.is_asking for each in writes), "the last writes")
         # The limits do not know of these restarts, so a node that does not serve yet may still be starting.
         self._excused.update(each.node for each in writes if not each.is_served)
         self._ask_for_duties(lambda duty: not duty.is_read)
 
     def _of_group(self, probes: Probes) -> LastRequests:
-        last = LastRequests(probes, self._interrupted, has_stalled=self._has_stalled)
+        last = LastRequests(probes, self._waiter, has_stalled=self._has_stalled)
         last._healed_ns = self._healed_ns
         return last
 
@@ -139,7 +139,8 @@ class LastRequests:
             self._record_unserved(duty, self._healed_ns, of_nodes[duty])
             self._excused.update(duty.own_nodes)
         self._ask_for_duties(is_wanted)
-        return caught_up.result()
+        with self._waiter.measure("a node to catch up"):
+            return caught_up.result()
 
     def _is_failing_change(self, duty: Duty) -> bool:
         probes = self._probes
@@ -158,10 +159,10 @@ class LastRequests:
             return Deadline(end_ns, end_ns, end_ns)
         return self._probes.deadlines.of(nodes, since_ns, limit_s)
 
-    def _wait(self, is_done: Callable[[], bool]) -> None:
+    def _wait(self, is_done: Callable[[], bool], reason: str) -> None:
         """Poll until it is done or the run is interrupted, and measure the machine if that takes long."""
         slow_ns = self._now_ns() + ns(SLOW_S)
-        while not is_done() and not self._interrupted.wait(POLL_S):
+        while not is_done() and self._waiter.sleep(POLL_S, reason):
             if self._now_ns() >= slow_ns:
                 self._probes.measure(self._probes.nodes)
 
@@ -172,7 +173,7 @@ class LastRequests:
         owed = probes.duties.owed(self._healed_ns, by_hand=probes.deadlines.has_begun("by-hand"))
         owed = [duty for duty in owed if duty.node not in self._excused and is_wanted(duty)]
         left = self._sweep(owed)
-        while left and (since_ns := self._now_ns()) < end_ns and not self._interrupted.is_set():
+        while left and (since_ns := self._now_ns()) < end_ns and not self._waiter.is_cancelled:
             batch = left[:1]
             if left[0].node is not None:  # nodes often fail in the same way
                 batch = [duty for duty in left if replace(duty, node=left[0].node) == left[0]]
@@ -207,7 +208,7 @@ class LastRequests:
             """Return whether a new client should go on. If not, the remaining duties of this node are left."""
             with probes.client(node, probes.timeout_s) as client:
                 for duty in duties:
-                    if self._now_ns() >= end_ns or self._interrupted.is_set():
+                    if self._now_ns() >= end_ns or self._waiter.is_cancelled:
                         break
                     if duty in cleared:
                         continue
@@ -241,7 +242,7 @@ class LastRequests:
             in_background("duties", partial(sweep, number, node, chain(own, _drain(shared) if node in serving else ())))
             for number, (node, own) in enumerate(shares if owed else ())
         ]
-        self._wait(lambda: all(task.done() for task in tasks))
+        self._wait(lambda: all(task.done() for task in tasks), "the duties")
         return [duty for duty in owed if duty not in cleared]
 
     def _serving(self) -> list[str]:
@@ -287,7 +288,7 @@ class LastRequests:
                     self._write_control(duty, since_ns)
             return not left
 
-        self._wait(advance)
+        self._wait(advance, "the last writes" if Duty() in attempts else "a duty that failed")
         self.has_failed |= bool(unserved)
         for duty in unserved:
             probes.try_new_process(duty, [each.node for each in attempts[duty]])
@@ -337,7 +338,7 @@ class LastRequests:
             if is_slow:
                 probes.measure(probes.nodes)
                 probes.write_beside([leader])
-            if self._interrupted.wait(RETRY_S if is_slow else POLL_S):
+            if not self._waiter.sleep(RETRY_S if is_slow else POLL_S, "a node to catch up"):
                 return True
         now_ns = self._now_ns()
         lagging = {
@@ -355,7 +356,9 @@ class LastRequests:
             if leader is not None and (status := statuses[leader]) is not None:
                 word = "commit_index" if status.applied_index is None else "applied_index"
                 return leader, word, getattr(status, word)
-            if not self._probes.deadlines.had_leader() or self._now_ns() >= end_ns or self._interrupted.wait(RETRY_S):
+            if not self._probes.deadlines.had_leader() or self._now_ns() >= end_ns:
+                return None
+            if not self._waiter.sleep(RETRY_S, "a leader"):
                 return None
 
     def _needs_no_status(self, node: str) -> bool:

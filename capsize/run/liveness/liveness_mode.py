@@ -26,6 +26,7 @@ from capsize.run.liveness.deadlines import Deadline
 from capsize.run.liveness.group_probes import GroupProbes
 from capsize.run.liveness.write_probes import Probes
 from capsize.text.joining import joined
+from capsize.waiter import IDLE, Waiter
 
 logger = logging.getLogger(__name__)
 
@@ -91,7 +92,7 @@ class LivenessMode:
         """For each group, when the run last stopped waiting for its service. None is owed from earlier."""
         self._connected: tuple[Sequence[Sequence[str]], int] = ((), 0)
         """The sets of connected nodes that may be a majority, and since when."""
-        self._ending = threading.Event()
+        self._waiter = Waiter()
         self._thread = threading.Thread(target=self._watch, name="liveness-mode", daemon=True)
 
     def start(self) -> None:
@@ -102,7 +103,7 @@ class LivenessMode:
 
     def stop(self) -> None:
         """Start no more probes, and end the experiment that is under way. The schedule stays as it is."""
-        self._ending.set()
+        self._waiter.cancel()
         if self._thread.ident is not None:
             self._thread.join()
         if clients := self._groups.whole.clients:
@@ -192,7 +193,7 @@ class LivenessMode:
     # -- the experiment ----------------------------------------------------------------------------------------------
     def _watch(self) -> None:
         try:
-            while not self.has_stalled and not self._ending.wait(POLL_S):
+            while not self.has_stalled and self._waiter.sleep(POLL_S, IDLE):
                 self._check_for_stall()
         except Exception:  # a bug here must not hold the faults for ever; the checker then finds the gap left open
             logger.exception("liveness mode broke")

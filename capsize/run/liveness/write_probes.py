@@ -10,7 +10,6 @@ import contextlib
 import itertools
 import logging
 import threading
-import time
 from collections.abc import Callable, Collection, Generator, Sequence
 from concurrent.futures import Future, wait
 from functools import partial
@@ -39,6 +38,7 @@ from capsize.run.liveness.deadlines import Deadlines
 from capsize.run.liveness.duties import Duties
 from capsize.run.liveness.probe_choice import ProbeChoice, ProbeRequest, Record
 from capsize.run.liveness.probe_client import ProbeClient, Sent
+from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
 
@@ -142,7 +142,8 @@ class Probes:
         """The probes of all groups share them: no two clients may have the same process."""
         self._tasks: dict[str, Future[Any]] = {}
         self._recording = threading.Lock()
-        self._is_closed = False
+        self._waiter = Waiter()
+        """Is cancelled by `close`."""
         if group is None:
             recorder.listeners.append(self.count)
             recorder.nemesis(limits_line.LINE, limits.to_json() | _roles(cluster))
@@ -179,14 +180,14 @@ class Probes:
     def close(self) -> None:
         """Record nothing more, and disconnect the probes that still wait: they may end after the history is closed."""
         with self._recording:
-            self._is_closed = True
+            self._waiter.cancel()
         clients, self._clients = self._clients, set()
         wait([in_background("probe-close", client.close) for client in list(clients)], GRACE_S)
 
     def record(self, word: str, value: dict[str, Any]) -> None:
         """Write a line into the history, unless it is closed."""
         with self._recording, contextlib.suppress(StoreError):  # kept in the recorder
-            if not self._is_closed:
+            if not self._waiter.is_cancelled:
                 self._recorder.nemesis(word, value if self.group is None else {**value, "group": self.group})
 
     def begin(self, name: str, task: Callable[[], object]) -> None:
@@ -309,7 +310,7 @@ class Probes:
 
         def write(node: str) -> None:
             if self.probe(Duty(), node) is not None:
-                time.sleep(RETRY_S)
+                self._waiter.sleep(RETRY_S, IDLE)
 
         for node in self.limits.with_clients(nodes) or self.limits.with_clients(self.nodes):
             self.begin(f"write-{node}", partial(write, node))
@@ -363,4 +364,4 @@ class Probes:
         except CapsizeError as error:  # without these figures, a stall proves nothing
             log.debug("the machine was not measured: %s", error)
         self.record(vitals.LINE, value)
-        time.sleep(VITALS_PAUSE_S)
+        self._waiter.sleep(VITALS_PAUSE_S, IDLE)

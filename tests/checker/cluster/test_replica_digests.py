@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Mapping
 from types import SimpleNamespace
 from typing import Any, cast
@@ -10,6 +9,7 @@ from typing import Any, cast
 import nemesis_lines
 import pytest
 from mentions import mentions_only
+from virtual_time import VirtualWaiter
 
 from capsize.checker.budget import Budget
 from capsize.checker.cluster.replica_digests import ReplicaDigests, outvoted
@@ -125,25 +125,12 @@ def test_a_node_that_capsize_damaged_may_stay_behind(word: str, valid: object) -
     assert ("unchecked" in verdict.figures) == (valid is True)
 
 
-class Clock:
-    """Stands in for the module `time` and for the event `interrupted`: time passes only by waiting."""
-
-    now_s = 0.0
-
-    def monotonic(self) -> float:
-        return self.now_s
-
-    def wait(self, seconds: float) -> bool:
-        self.now_s += seconds
-        return False
-
-
 def recorded(
     replica: Callable[[str, int | None], tuple[int, str]],
     *,
     within_s: float = 0.5,
     recovery_s: float = 0.0,
-    clock: Clock | None = None,
+    clock: VirtualWaiter | None = None,
 ) -> list[Mapping[str, Any]]:
     def at_once(action: Callable[[Any], Any]) -> dict[str, Any]:
         answers: dict[str, Any] = {}
@@ -170,13 +157,8 @@ def recorded(
             system=system, system_of=lambda node: system, at_once=at_once, nodes=(), groups=KnownGroups(())
         ),
     )
-    clock = clock or Clock()
-    interrupted = cast(threading.Event, clock)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(teardown, "time", clock)
-        compare_replicas(
-            cluster, cast(Recorder, recorder), interrupted=interrupted, within_s=within_s, recovery_s=recovery_s
-        )
+    waiter = clock or VirtualWaiter()
+    compare_replicas(cluster, cast(Recorder, recorder), waiter=waiter, within_s=within_s, recovery_s=recovery_s)
     return lines
 
 
@@ -212,9 +194,9 @@ def test_a_replica_that_refuses_a_later_index_is_recorded_where_it_stands(monkey
             raise LookupError("required revision is a future revision")
         return (9, "x") if name == "n1" else (7, "x")
 
-    clock = Clock()
+    clock = VirtualWaiter()
     (line,) = recorded(replica, within_s=0.5, recovery_s=1.5, clock=clock)
-    assert clock.now_s >= 1.5  # a replica that stands still has the whole recovery timeout
+    assert clock.now_s() >= 1.5  # a replica that stands still has the whole recovery timeout
     assert line["farthest"] == 9
     assert line["behind"]["n2"]["at"] == 7
     assert line["behind"]["n2"]["still_s"] >= 1.0
@@ -222,31 +204,31 @@ def test_a_replica_that_refuses_a_later_index_is_recorded_where_it_stands(monkey
 
 def test_a_replica_that_catches_up_late_is_not_behind(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(teardown, "STILL_S", 0.1)
-    clock = Clock()
+    clock = VirtualWaiter()
 
     def replica(name: str, at: int | None) -> tuple[int, str]:
-        return (9, "x") if name == "n1" or clock.now_s > 0.8 else (7, "y")
+        return (9, "x") if name == "n1" or clock.now_s() > 0.8 else (7, "y")
 
     lines = recorded(replica, within_s=0.4, recovery_s=3600.0, clock=clock)
     assert lines == [{"states": {"n1": [9, "x"], "n2": [9, "x"]}}]
 
 
 def test_a_difference_at_the_deadline_is_asked_for_once_more() -> None:
-    clock = Clock()
+    clock = VirtualWaiter()
 
     def replica(name: str, at: int | None) -> tuple[int, str]:
-        if name == "n1" or clock.now_s > 0.7:
+        if name == "n1" or clock.now_s() > 0.7:
             return 9, "x"
-        return (9, "half applied") if clock.now_s > 0.5 else (7, "y")
+        return (9, "half applied") if clock.now_s() > 0.5 else (7, "y")
 
     assert recorded(replica, clock=clock) == [{"states": {"n1": [9, "x"], "n2": [9, "x"]}}]
 
 
 def test_a_stuck_replica_that_misses_the_last_poll_is_still_behind() -> None:
-    clock = Clock()
+    clock = VirtualWaiter()
 
     def replica(name: str, at: int | None) -> tuple[int, str]:
-        if name == "n2" and clock.now_s > 0.5:
+        if name == "n2" and clock.now_s() > 0.5:
             raise LookupError("busy")
         return (9, "x") if name == "n1" else (7, "y")
 

@@ -16,6 +16,7 @@ from capsize.history.operation import Reply
 from capsize.history.recorder import Recorder
 from capsize.run.clients import final_reads
 from capsize.run.clients.load import Load
+from capsize.waiter import Waiter
 from capsize.workloads.register import Registers
 
 PROGRAM = """
@@ -44,7 +45,7 @@ def count_missing(tmp_path, monkeypatch):
             timeout_s=5.0,
             processes=itertools.count(),
         )
-        return load.read_finally([1, 2], timeout_s=60.0, interrupted=threading.Event())
+        return load.read_finally([1, 2], timeout_s=60.0, waiter=Waiter())
 
     yield count_missing
     recorder.close()

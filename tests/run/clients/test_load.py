@@ -24,6 +24,7 @@ from capsize.history.operation import Invocation, Reply, Value
 from capsize.history.recorder import Recorder
 from capsize.run.clients.load import Load
 from capsize.run.clients.worker import Worker
+from capsize.waiter import Waiter
 from capsize.workloads import Workload
 
 WRITE, READ = Invocation("write", 1, 5), Invocation("read", 1)
@@ -264,7 +265,7 @@ def test_a_workload_that_breaks_ends_the_load_with_its_own_words(tmp_path: Path)
 def test_final_reads_go_on_with_a_new_client_when_one_never_lets_go(tmp_path: Path) -> None:
     clients: list[Client] = [Blocks(TimeoutError("no answer")), *(Scripted(None, Reply(1)) for _ in range(3))]
     load = load_of(tmp_path, Finite(1, 1), lambda node, process: clients.pop(0))
-    assert load.read_finally([1, 2, 3], timeout_s=20.0, interrupted=threading.Event()) == 0
+    assert load.read_finally([1, 2, 3], timeout_s=20.0, waiter=Waiter()) == 0
 
 
 def test_a_final_reader_may_end_at_any_moment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -278,7 +279,7 @@ def test_a_final_reader_may_end_at_any_moment(tmp_path: Path, monkeypatch: pytes
 
     load = load_of(tmp_path, Finite(1, 1), lambda node, process: Scripted(None, Reply(1)))
     monkeypatch.setattr(threading, "Thread", EndsAfterEachLook)
-    assert load.read_finally([1], timeout_s=20.0, interrupted=threading.Event()) == 0
+    assert load.read_finally([1], timeout_s=20.0, waiter=Waiter()) == 0
 
 
 def test_the_first_of_three_clients_waits_longer_than_an_election(tmp_path: Path) -> None:
@@ -291,7 +292,7 @@ def test_the_first_of_three_clients_waits_longer_than_an_election(tmp_path: Path
         processes=itertools.count(), election_s=3.0,
     )  # fmt: skip
     load.start()
-    assert load.first_write.wait(60)
+    assert wait_until(lambda: load.has_written, 60)
     assert wait_until(lambda: len(made) == 3 and all("timeout_s" in vars(client) for client in made.values()), 60)
     load.stop()
     assert [made[process].timeout_s for process in range(3)] == [4.0, 1.0, 1.0]

@@ -2,7 +2,6 @@
 
 import itertools
 import json
-import threading
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -11,6 +10,7 @@ import pytest
 from by_hand import ByHand, load_lasts_until
 from fake_cluster import FakeClient, FakeSystem, World, cluster_of
 from retry import expect_verdict
+from virtual_time import VirtualWaiter
 
 from capsize.checker.liveness import limits
 from capsize.cluster.system import GroupStatus, NodeStatus
@@ -235,10 +235,9 @@ def test_only_the_replicas_of_the_main_group_are_compared(cluster, recorder, mon
     states = {"n1": (5, "a"), "n2": (4, "b"), "n3": (0, "none")}
     monkeypatch.setattr(Sharded, "replica", lambda self, node, at: states[node.name])
     monkeypatch.setattr(teardown, "detect_starvation", lambda *_: None)
-    monkeypatch.setattr(teardown, "time", SimpleNamespace(monotonic=itertools.count().__next__))
     cluster.system.voters["g0"].remove("n3")
     cluster.polls(60)
-    teardown.compare_replicas(cluster, recorder, interrupted=threading.Event(), within_s=2)
+    teardown.compare_replicas(cluster, recorder, waiter=VirtualWaiter(), within_s=2)
     compared = recorder.nemesis_lines[-1]["value"]
     assert (list(compared["states"]), list(compared["behind"])) == (["n1", "n2"], ["n2"])
 
