@@ -67,39 +67,44 @@ class StatusPoller:
         self._answers: dict[str, NodeStatus] = {}
         """The statuses of the nodes that answered their last poll."""
         self._lock = threading.Lock()
-        self._crash_watch = threading.Thread(target=self._watch_processes, name="crash-watch", daemon=True)
+        self._crash_watch: threading.Thread | None = None
 
     def start(self) -> None:
-        """Start polling."""
+        """Start polling; also after `stop`."""
+        waiter = self._waiter = Waiter()
+        self._answers.clear()
+        self._times = dict.fromkeys(self._times, 0)
+        self._crash_watch = threading.Thread(target=self._watch_processes, args=(waiter,), name="crashes", daemon=True)
         self._crash_watch.start()
         for node in self._cluster.nodes:
-            threading.Thread(target=self._poll, args=(node.name,), name=f"poll-{node.name}", daemon=True).start()
+            threading.Thread(target=self._poll, args=(node.name, waiter), name=f"poll-{node.name}", daemon=True).start()
 
     def stop(self) -> None:
         """Stop polling, and record the last answer of every node. Answers that are under way are dropped."""
         if self._waiter.is_cancelled:
             return
         self._waiter.cancel()
-        self._waiter.detached().join([self._crash_watch], STOP_TIMEOUT_S, IDLE)
+        if self._crash_watch is not None:
+            self._waiter.detached().join([self._crash_watch], STOP_TIMEOUT_S, IDLE)
         with self._lock, contextlib.suppress(StoreError):  # kept in the recorder
             for replica, poll in list(self._last.items()):
                 if self._times[replica] > MAX_SEEN:
                     self._record(replica, poll, {})
 
-    def _poll(self, name: str) -> None:
+    def _poll(self, name: str, waiter: Waiter) -> None:
         others = [node.name for node in self._cluster.nodes if node.name != name]
-        for _ in self._waiter.ticks(POLL_S):
+        for _ in waiter.ticks(POLL_S):
             try:
                 polls = self._cluster.polls(without=others)
                 with self._lock:
-                    if not self._waiter.is_cancelled:
+                    if not waiter.is_cancelled:
                         self.hear(polls)
                         self._active.admin.elections.note(*self.current)  # for the trigger `leader`
             except Exception as error:  # faults may keep the cluster from answering; polling continues
                 log.debug("the poll of %s failed: %s", name, error)
 
-    def _watch_processes(self) -> None:
-        for _ in self._waiter.ticks(CRASH_POLL_S):
+    def _watch_processes(self, waiter: Waiter) -> None:
+        for _ in waiter.ticks(CRASH_POLL_S):
             try:
                 self.detect_crashes()
             except Exception as error:  # a host may be lost; the others are still watched

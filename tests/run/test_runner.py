@@ -459,7 +459,7 @@ def test_a_full_disk_ends_the_run_with_one_line_and_keeps_what_was_recorded(
     with pytest.raises(StoreError, match=r"disk is full; capsize check .* checks what was recorded"):
         execute(tmp_path, world, time_limit_s=3_600.0, faults=("halves",))  # only the failure can end it
     assert world.destroyed
-    assert wait_until(lambda: all(thread.name != "status-poller" for thread in threading.enumerate()), 60)
+    assert wait_until(lambda: all(not thread.name.startswith("poll-") for thread in threading.enumerate()), 60)
     (folder,) = (tmp_path / "store" / "register").glob("2*")
     assert check_stored_run(folder).valid == "unknown"
 

@@ -122,14 +122,13 @@ class OneLearner(System):
 
 @pytest.fixture
 def system(monkeypatch: pytest.MonkeyPatch) -> OneLearner:
-    system = OneLearner()
-
     def on_pause(seconds: float) -> None:
         system.now_s += 5 * seconds
 
     waiter = VirtualWaiter(on_pause)
     monkeypatch.setattr(waiter, "now_s", lambda: system.now_s)
     monkeypatch.setattr(cluster_admin, "Waiter", lambda: waiter)
+    system = OneLearner()
     return system
 
 
