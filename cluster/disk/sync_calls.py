@@ -34,6 +34,10 @@ CONTINUE = 1
 CALL = struct.Struct("=QIIiIQ6Q")
 """struct seccomp_notif: id, pid, flags, system call, architecture, instruction pointer, arguments."""
 ANSWER = struct.Struct("=QqiI")
+OTHER_LISTENER = (
+    "a parent process already intercepts system calls, and Linux allows only one to do so "
+    "(on WSL2, set networkingMode=nat in .wslconfig)"
+)
 
 
 class Program(ctypes.Structure):
@@ -95,7 +99,7 @@ def why_not() -> str:
         try:
             os.close(install())
         except OSError as error:
-            problems.append(error.strerror or str(error))
+            problems.append(OTHER_LISTENER if error.errno == errno.EBUSY else error.strerror or str(error))
 
     thread = threading.Thread(target=attempt)
     thread.start()

@@ -7,6 +7,6 @@ vdso        gives a new program the functions of `clock_functions.s`, which add 
 calls       intercepts the system calls that start a program or wait until a time
 deadlines   ends such waits when the node's clock says so     timer_files  the same for a timerfd
 standstill  stops all threads for a skip                      tracee       one thread under ptrace
-programs    what a program is written in
+programs    what a program is written in                           shells       keeps their `exec` from failing
 faketime    libfaketime: for `time-rate`, and where `vdso_clock` cannot work
 """

@@ -4,7 +4,8 @@ If the node's clock is ahead, the kernel would wait too long: the wait is interr
 after a timeout. If it is behind, the kernel would not wait at all: the call is held back instead.
 
 As with libfaketime, a change of the wall clock does not move a wait that has begun. Otherwise the heal of a jump would
-leave threads asleep for a day.
+leave threads asleep for a day. For the same reason, a deadline that a thread may have computed just before the clock
+was set back counts by the earlier clock.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import threading
 import time
 from typing import TYPE_CHECKING, NamedTuple
 
-from capsize.cluster.agent.clocks.calls import ABSOLUTE, FUTEX, FUTEX_REALTIME, NANOSLEEP, Call
+from capsize.cluster.agent.clocks.calls import ABSOLUTE, FUTEX, FUTEX_REALTIME, NANOSLEEP, X86_64, Call
 from capsize.cluster.agent.clocks.offsets import MONOTONIC, REALTIME, STEADY_CLOCKS, WALL_CLOCKS, SharedOffsets
 from capsize.cluster.agent.clocks.tracee import (
     CALL_LENGTH,
@@ -32,8 +33,13 @@ from capsize.cluster.agent.host import read_text
 if TYPE_CHECKING:
     from _thread import LockType
 
-HELD_FUTEX_S = 0.005
-"""A held wait for a futex cannot be woken, so it returns after this time. Programs must expect that, and wait again."""
+FIRST_HOLD_S, HELD_FUTEX_S = 0.0005, 0.005
+"""A held wait for a futex cannot be woken, so it returns after this time. Programs must expect that, and wait again.
+
+A busy thread is mostly woken soon, so the first hold is shorter.
+"""
+MAX_DELAY_NS = 30 * 10**9
+"""How long a fault or a busy machine may hold up a thread between its reading of the clock and its wait."""
 
 
 class Wait(NamedTuple):
@@ -47,6 +53,8 @@ class Wait(NamedTuple):
     given: tuple[int, int] | None = None
     """The address and the value of the program's deadline; None if it gave a duration."""
     held_until_s: float | None = None
+    is_adopted: bool = False
+    """Whether a skip found the thread in this wait. Its later calls are not intercepted either."""
 
     @property
     def result(self) -> int:
@@ -55,6 +63,8 @@ class Wait(NamedTuple):
     def is_in(self, registers: Registers) -> bool:
         """Return whether an interrupted thread was waiting in such a call."""
         is_same = (registers.after_call, registers.arguments) == (self.call.instruction, self.call.arguments)
+        if self.is_adopted and RESTARTED not in (registers.orig_rax, registers.rax):
+            return False
         return is_same and registers.rax in (RESTART_BLOCK, RESTART_WITHOUT_HANDLER, RESTARTED)
 
 
@@ -68,6 +78,9 @@ class Deadlines:
         self._offsets = offsets
         self._tracing = tracing
         self._ending: dict[int, Wait] = {}
+        self._step_back = offsets.last_step_back
+        self._waited_since: set[int] = set()
+        """The threads that have had a deadline by the wall clock since that step."""
 
     def begin(self, call: Call) -> None:
         """Note the deadline of a call, and answer it unless it must be held back."""
@@ -83,10 +96,19 @@ class Deadlines:
         if before is not None and before.kernel_knows_ns is None and wait.given and before.given == wait.given:
             # The kernel repeats a sleep that a pause has interrupted. The wall clock may have changed since.
             wait = wait._replace(deadline_ns=before.deadline_ns, kernel_knows_ns=None)
+            if call.number == FUTEX and wait.held_until_s is not None:
+                wait = wait._replace(held_until_s=time.monotonic() + HELD_FUTEX_S)
         self.waits[call.thread] = wait
         self.next_due_s = min(self.next_due_s, self._due_s(wait))
         if wait.held_until_s is None:
             call.proceed()
+
+    def adopt_sleep(self, thread: int, registers: Registers, left_ns: int) -> None:
+        """During a skip, take over a `nanosleep` that was not intercepted, and has at most `left_ns` to go."""
+        call = Call(-1, 0, thread, NANOSLEEP, X86_64, registers.after_call, registers.arguments)
+        deadline_ns = time.monotonic_ns() + self._offsets.current.skipped_ns + left_ns
+        self._ending.pop(thread, None)
+        self.waits[thread] = Wait(call, deadline_ns, None, is_adopted=True)
 
     def _wait_of(self, call: Call) -> Wait | None:
         arguments = call.arguments
@@ -104,12 +126,28 @@ class Deadlines:
             return Wait(call, time.monotonic_ns() + offsets.skipped_ns + given_ns, offsets.skipped_ns)
         machine_ns = time.clock_gettime_ns(clock)
         ahead_ns = offsets.of(clock, machine_ns)
+        if clock in WALL_CLOCKS and self._predates_step_back(call.thread, given_ns - machine_ns - offsets.skipped_ns):
+            ahead_ns = max(ahead_ns, offsets.skipped_ns + self._step_back.wall_ns)
         left_ns = math.ceil((given_ns - machine_ns - ahead_ns) / (offsets.rate if clock in WALL_CLOCKS else 1.0))
         deadline_ns = time.monotonic_ns() + offsets.skipped_ns + left_ns
         wait = Wait(call, deadline_ns, None if ahead_ns else offsets.skipped_ns, (address, given_ns))
         if ahead_ns >= 0:
             return wait
-        return wait._replace(held_until_s=time.monotonic() + (HELD_FUTEX_S if call.number == FUTEX else math.inf))
+        return wait._replace(held_until_s=time.monotonic() + (FIRST_HOLD_S if call.number == FUTEX else math.inf))
+
+    def _predates_step_back(self, thread: int, distance_ns: int) -> bool:
+        """Return whether a deadline, this far from the unshifted time, may come from the clock before its last step.
+
+        Only a thread's first wait after the step can, and none that is shorter than half of the step.
+        """
+        step = self._offsets.last_step_back
+        if step is not self._step_back:
+            self._step_back, self._waited_since = step, set()
+        delay_ns = min(step.length_ns // 2, MAX_DELAY_NS)
+        if thread in self._waited_since or time.monotonic_ns() - step.at_ns > delay_ns:
+            return False
+        self._waited_since.add(thread)
+        return distance_ns >= step.wall_ns - delay_ns
 
     def _is_over(self, wait: Wait) -> bool:
         return wait.deadline_ns <= time.monotonic_ns() + self._offsets.current.skipped_ns
@@ -130,8 +168,11 @@ class Deadlines:
                 self.next_due_s = min(self.next_due_s, due_s)
                 continue
             del self.waits[thread]
-            if wait.held_until_s is not None:
-                wait.call.end(wait.result if self._is_over(wait) else 0)
+            if wait.held_until_s is not None and self._is_over(wait):
+                wait.call.end(wait.result)
+            elif wait.held_until_s is not None:
+                self._ending[thread] = wait  # it will come again, and keeps its deadline
+                wait.call.end(0)
             elif _may_be_in(wait.call):
                 self._ending[thread] = wait
                 overslept.append(wait)

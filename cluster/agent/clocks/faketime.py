@@ -80,7 +80,9 @@ class FaketimeClock:
         why = why_not_preloaded(argv[0], env.get("PATH", os.environ.get("PATH", "")))
         if why:
             raise RequestError(f"cannot set the clock of this program: {why}")
-        return self.variables()
+        # GCC's AddressSanitizer exits unless it is the first library. libfaketime replaces none of its allocator.
+        options = env.get("ASAN_OPTIONS", os.environ.get("ASAN_OPTIONS", ""))
+        return {**self.variables(), "ASAN_OPTIONS": f"verify_asan_link_order=0:{options}"}
 
     def variables(self) -> dict[str, str]:
         """Return the variables that load and configure the library."""

@@ -44,6 +44,15 @@ class Offsets(NamedTuple):
         return self.skipped_ns + self.wall_ns + drifted_ns
 
 
+class StepBack(NamedTuple):
+    """The wall clock was set back by `length_ns` at `at_ns` of the machine's monotonic clock."""
+
+    at_ns: int
+    length_ns: int
+    wall_ns: int
+    """How far it had been ahead, without the skips."""
+
+
 class SharedOffsets:
     """The writer's end of the page. It is System V shared memory, which a process in any root folder can attach."""
 
@@ -59,6 +68,7 @@ class SharedOffsets:
         self._words = (ctypes.c_int64 * 12).from_address(address)
         self._lock = threading.Lock()
         self.current = Offsets()
+        self.last_step_back = StepBack(0, 0, 0)
         self._publish(self.current)
 
     @property
@@ -69,7 +79,10 @@ class SharedOffsets:
         """Put the wall clock `offset_s` ahead of the other nodes', and let it run at `rate` from now on."""
         with self._lock:
             skipped_ns, drift = self.current.skipped_ns, round((rate - 1.0) * (1 << DRIFT_BITS))
-            self._publish(Offsets(skipped_ns, round(offset_s * 1e9), time.time_ns() + skipped_ns, drift))
+            old_ns, new_ns = self.offset_ns(REALTIME) - skipped_ns, round(offset_s * 1e9)
+            if new_ns < old_ns:
+                self.last_step_back = StepBack(time.monotonic_ns(), old_ns - new_ns, old_ns)
+            self._publish(Offsets(skipped_ns, new_ns, time.time_ns() + skipped_ns, drift))
 
     def skip(self, length_ns: int) -> None:
         """Move all clocks forward. The wall clock does not drift in this time."""

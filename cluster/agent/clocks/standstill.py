@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import math
 import os
 from typing import TYPE_CHECKING
 
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
 
     from capsize.cluster.agent.clocks.deadlines import Deadlines
 
-POLL = 7
+POLL, EPOLL_WAIT, EPOLL_PWAIT, EPOLL_PWAIT2 = 7, 232, 281, 441
 REMAINING_TIMES = {23: (4, 1000), 270: (4, 1), 271: (2, 1)}
 """select, pselect6 and ppoll -> the argument in which the kernel keeps the time that is left, and its unit in ns."""
 MAX_ROUNDS = 100
@@ -81,7 +82,7 @@ class Standstill:
             with contextlib.suppress(OSError):  # another fault has killed it
                 registers = tracee.registers()
                 if not deadlines.knows(tracee.thread, registers):
-                    _shorten(tracee, registers, length_ns)
+                    _shorten(tracee, registers, length_ns, deadlines)
 
     def release(self) -> None:
         for tracee in self._tracees.values():
@@ -89,10 +90,10 @@ class Standstill:
         self._copies.close()
 
 
-def _shorten(tracee: Tracee, registers: Registers, length_ns: int) -> None:
+def _shorten(tracee: Tracee, registers: Registers, length_ns: int, deadlines: Deadlines) -> None:
     """Shorten a wait for a duration. If the kernel hides what is left of it, the program must compute that again.
 
-    The stop itself has that effect on `epoll_wait`.
+    The stop itself has that effect on `epoll_wait`, but some programs then repeat their whole wait.
     """
     number, arguments = registers.orig_rax, registers.arguments
     if registers.rax == RESTART_WITHOUT_HANDLER and number in REMAINING_TIMES:
@@ -101,10 +102,16 @@ def _shorten(tracee: Tracee, registers: Registers, length_ns: int) -> None:
             seconds, units = TIME.unpack(read_memory(tracee.thread, address, TIME.size))
             seconds, nanoseconds = divmod(max(0, seconds * 10**9 + units * unit_ns - length_ns), 10**9)
             write_memory(tracee.thread, address, TIME.pack(seconds, nanoseconds // unit_ns))
+    elif registers.rax == -errno.EINTR and number in (EPOLL_WAIT, EPOLL_PWAIT, EPOLL_PWAIT2):
+        if _epoll_timeout_ns(tracee.thread, number, arguments[3]) <= length_ns:
+            tracee.end_call(0)
     elif registers.rax != RESTART_BLOCK:
         return
     elif number == NANOSLEEP or (number == RESTARTED and arguments[0] and not arguments[1]):
-        if read_time_ns(tracee.thread, arguments[0]) <= length_ns:  # a program may take an interruption for its end
+        left_ns = read_time_ns(tracee.thread, arguments[0]) - length_ns
+        if left_ns > 0:  # a program may take an interruption for its end
+            deadlines.adopt_sleep(tracee.thread, registers, left_ns)
+        else:
             tracee.end_call(0)
     elif number == POLL:
         timeout_ms = arguments[2] & 0xFFFFFFFF
@@ -112,6 +119,12 @@ def _shorten(tracee: Tracee, registers: Registers, length_ns: int) -> None:
             tracee.end_call(0 if timeout_ms * 10**6 <= length_ns else -errno.EINTR)
     elif number in (FUTEX, RESTARTED):
         tracee.end_call(-errno.EINTR)
+
+
+def _epoll_timeout_ns(thread: int, number: int, timeout: int) -> float:
+    if number == EPOLL_PWAIT2:
+        return read_time_ns(thread, timeout) if timeout else math.inf
+    return math.inf if timeout & 1 << 31 else (timeout & 0xFFFFFFFF) * 10**6
 
 
 def _threads(pid: int) -> list[int]:

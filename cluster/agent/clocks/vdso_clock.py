@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from capsize.cluster.agent.clocks import calls, timer_files, vdso
+from capsize.cluster.agent.clocks import calls, shells, timer_files, vdso
 from capsize.cluster.agent.clocks.deadlines import Deadlines
 from capsize.cluster.agent.clocks.offsets import REALTIME, SharedOffsets
 from capsize.cluster.agent.clocks.tracee import AT_EXEC, TRACE_EXEC, Tracee
@@ -199,6 +199,7 @@ class VdsoClock:
                 if tracee.status == AT_EXEC:
                     tracee.run_to_system_call()
                     vdso.install(tracee, self.offsets.id)
+                    shells.restart_after_jobs(tracee)
             except (ProcessLookupError, FileNotFoundError):  # it was killed
                 return
             except OSError as error:

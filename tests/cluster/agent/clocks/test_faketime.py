@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 import struct
+import subprocess
 import time
 from pathlib import Path
 from types import SimpleNamespace
@@ -122,3 +123,22 @@ def test_a_change_of_the_rate_is_no_step_back_though_the_process_began_later_tha
         before = as_read()
         clock.set(0.0, rate)
         assert as_read() >= before
+
+
+@pytest.mark.slow
+@pytest.mark.program("gcc")
+@pytest.mark.skipif(not FaketimeClock("/nowhere").find(), reason="libfaketime is not installed")
+def test_a_build_with_address_sanitizer_gets_the_clock_and_still_reports(tmp_path: Path) -> None:
+    source = "#include <stdlib.h>\n#include <time.h>\nint main(void) { char *p = malloc(1); free(p);"
+    source += f"return time(0) > {int(time.time()) + 80_000} ? *p : 0; }}"
+    built = str(tmp_path / "built")
+    subprocess.run(["gcc", "-w", "-fsanitize=address", "-xc", "-", "-o", built], input=source, text=True, check=True)
+    clock = FaketimeClock(str(tmp_path))
+    clock.prepare(monotonic=False)
+    clock.set(86_400)
+    env = clock.environment([built], {"ASAN_OPTIONS": "exitcode=42"})
+    with subprocess.Popen([built], env=env, stderr=subprocess.PIPE, text=True) as process:
+        clock.started_as(process.pid)
+        assert "heap-use-after-free" in process.communicate(timeout=60)[1]
+    clock.sweep()
+    assert process.returncode == 42

@@ -169,6 +169,59 @@ def test_a_node_that_was_down_starts_with_its_clocks_even_behind_a_script_with_a
     ] * 2
 
 
+@pytest.mark.program("dash")
+def test_a_job_that_ends_does_not_fail_the_exec_of_a_shell(node):
+    script = "for i in 1 2 3 4 5 6 7 8 9 10; do dash -c ': & exec /bin/echo started' & wait; done"
+    start(node, "dash", "-c", script)
+    assert node.lines(10) == [["started"]] * 10
+
+
+WAITS_AFTER_SIGNAL = """
+import ctypes, signal, time
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+library, semaphore = ctypes.CDLL(None), ctypes.create_string_buffer(64)
+deadline = (ctypes.c_long * 2)(int(time.time()), 0)
+print("computed", flush=True)
+signal.sigwait([signal.SIGUSR1])
+library.sem_timedwait(semaphore, deadline)
+print("woke", flush=True)
+deadline[0] += 1
+library.sem_timedwait(semaphore, deadline)
+print("early", flush=True)
+"""
+
+
+@pytest.mark.parametrize(("before_s", "after_s"), [(DAY_S, 0), (0, -DAY_S)])
+def test_only_the_first_deadline_after_a_step_back_counts_by_the_earlier_clock(node, before_s, after_s):
+    node.agent.clock.set(before_s)
+    start(node, sys.executable, "-c", WAITS_AFTER_SIGNAL)
+    node.lines(1)
+    node.agent.clock.set(after_s)
+    node.agent.process.signal("SIGUSR1")
+    node.lines(2)
+    node.skip(HOUR_S)
+    node.agent.read_clock(watch_s=0.2)
+    assert node.lines(2) == [["computed"], ["woke"]]
+
+
+def test_a_skip_ends_an_epoll_that_would_repeat_its_whole_wait(node):
+    script = "import ctypes; c = ctypes.CDLL(None); files = c.epoll_create1(0); print('waits', flush=True)\n"
+    script += "while c.epoll_wait(files, bytes(16), 1, 3600_000) < 0: pass\nprint('fired')"
+    pid = start(node, sys.executable, "-c", script)
+    node.lines(1)
+    wait_until_idle(pid)
+    node.skip(HOUR_S / 2)
+    wait_until_idle(pid)
+    assert len(node.lines(1)) == 1
+    node.skip(HOUR_S)
+    assert node.lines(2)[1] == ["fired"]
+
+
+def test_another_listener_for_system_calls_is_named_as_the_reason():
+    script = "from capsize.cluster.disk import sync_calls as s; s.install(); print(s.why_not())"
+    assert "already intercepts" in subprocess.check_output([sys.executable, "-c", script], text=True)
+
+
 def test_a_thread_that_executes_a_program_passes_the_clocks_on(node):
     node.agent.clock.set(DAY_S)
     script = "import os, threading; threading.Thread(target=os.execvp, args=('date', ['date', '+%s'])).start()"

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/select.h>
+#include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
@@ -25,6 +26,12 @@ static struct timespec spec(double seconds) {
 static void by_nanosleep(double seconds) {
     struct timespec length = spec(seconds);
     nanosleep(&length, NULL);
+}
+
+/* As in musl. glibc calls clock_nanosleep instead. */
+static void by_plain_nanosleep(double seconds) {
+    struct timespec length = spec(seconds);
+    syscall(SYS_nanosleep, &length, NULL);
 }
 
 static void by_deadline(clockid_t clock, double seconds) {
@@ -87,7 +94,7 @@ static void by_timerfd_deadline(double seconds) { by_timer_file(TFD_TIMER_ABSTIM
 #define WAY(name) {#name, by_##name}
 static struct way { const char *name; void (*wait)(double); } ways[] = {
     WAY(nanosleep), WAY(wall_deadline), WAY(steady_deadline), WAY(wall_condition), WAY(steady_condition),
-    WAY(semaphore), WAY(select), WAY(poll), WAY(epoll), WAY(timerfd), WAY(timerfd_deadline),
+    WAY(semaphore), WAY(select), WAY(poll), WAY(epoll), WAY(timerfd), WAY(timerfd_deadline), WAY(plain_nanosleep),
 };
 static double lengths[] = {3600, 0.05};
 
