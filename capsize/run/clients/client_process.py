@@ -2,7 +2,7 @@
 
 New clients in capsize's process still share the adapter, its class and its modules: a cached token or leader, a pool of
 connections, a running client program. The new process loads the adapter again. It gets only the plain data that the
-adapter had when the cluster started, such as a password or a path, and asks capsize for the nodes' addresses.
+adapter and the nodes had when the cluster started, such as a password or a path, and asks capsize for addresses.
 """
 
 from __future__ import annotations
@@ -34,6 +34,8 @@ from capsize.workloads.framework import loading
 
 NODE_METHODS = ("listen", "reach", "run", "process")
 """What a client in the new process can ask of a node."""
+NODE_STATE = ("wipes", "skips", "_skipped_s")
+"""The attributes of a node that faults change. The new process gets their current values."""
 MAX_DEPTH = 6
 
 
@@ -111,12 +113,17 @@ class ClientProcesses:
     def __init__(self, config: RunConfig, threads: int, cluster: Cluster) -> None:
         self._config, self._threads, self._cluster = config, threads, cluster
         self._adapter = Attributes.of(cluster.system)
+        self._nodes = {node.name: Attributes.of(node) for node in cluster.nodes}
 
     def client(self, node: str, process: int) -> Client:
         """Return an unopened client of the node."""
-        nodes = {each.name: Attributes.of(each) for each in self._cluster.nodes}
+        nodes = {each.name: self._attributes_of(each) for each in self._cluster.nodes}
         order = ClientOrder(self._config, self._threads, self._adapter, nodes, node, process, Client.timeout_s)
         return ProcessClient(order, {each.name: each for each in self._cluster.nodes})
+
+    def _attributes_of(self, node: Node) -> Attributes:
+        current = {name: value for name, value in Attributes.of(node).values.items() if name in NODE_STATE}
+        return Attributes(self._nodes[node.name].values | current)
 
 
 class ProcessClient(Client):

@@ -35,6 +35,8 @@ class Remembers(Client):
             raise DefiniteError("no")
         if op.f == "break":
             return self.node.agent
+        if op.f == "node":
+            return Reply([getattr(self.node, "token", None), self.node.wipes])
         caches = IN_MODULE, self.in_class, self.system.tokens
         seen = [len(cache) for cache in caches]
         for cache in caches:
@@ -96,9 +98,11 @@ def test_the_new_process_has_what_the_start_made_and_nothing_of_earlier_clients(
     system.password = "made by the set-up"
     processes = ClientProcesses(config, 2, SimpleNamespace(system=system, nodes=system.nodes))
     system.client(system.nodes[0], 0).invoke(Invocation("read"))
+    system.nodes[1].token, system.nodes[1].wipes = "stale", 1
     client = BoundedClient(processes.client("n2", 1), 30)
     try:
         client.open()
+        assert thaw(client.invoke(Invocation("node")).result) == [None, 1]
         answer = thaw(client.invoke(Invocation("read")).result)
         assert answer == [[0, 0, 0], "made by the set-up", list(system.nodes[1].reach("client")), ["n1", "n2"]]
         with pytest.raises(DefiniteError, match="no"):
