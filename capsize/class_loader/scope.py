@@ -57,7 +57,7 @@ class Scope:
                 module.__file__ = str(file)
                 try:
                     with self._without_namesakes(file.parent):
-                        exec(compile(source, str(file), "exec", dont_inherit=True), vars(module))
+                        _execute(compile(source, str(file), "exec", dont_inherit=True), module, file)
                 except BaseException:
                     del sys.modules[name]
                     raise
@@ -124,6 +124,37 @@ class Scope:
                 if name not in ours or name not in sys.modules:
                     _remove_package(name)
                     sys.modules.update(modules)
+
+
+def _execute(code: CodeType, module: ModuleType, file: Path) -> None:
+    """Run a file. If a library lacks what it imports, and a neighbour has the library's name, try the neighbour."""
+    try:
+        exec(code, vars(module))
+    except (ImportError, AttributeError) as error:
+        library = error.name if isinstance(error, ImportError) else getattr(error.obj, "__name__", None)
+        name = str(library).partition(".")[0]
+        spec = PathFinder.find_spec(name, [str(file.parent)])
+        loaded = getattr(sys.modules.get(name), "__file__", None)
+        if name not in sys.modules or spec is None or spec.origin in (None, str(file), loaded):
+            raise
+        with _first_in_path(file.parent, name):
+            exec(code, vars(module))
+
+
+@contextmanager
+def _first_in_path(folder: Path, library: str) -> Generator[None]:
+    """Let the modules of a folder hide this library, and all that are not loaded yet. Later imports get libraries."""
+    hidden = _remove_package(library)
+    before = set(sys.modules)
+    sys.path.insert(0, str(folder))
+    try:
+        yield
+    finally:
+        sys.path.remove(str(folder))
+        for name in set(sys.modules) - before:
+            if "." not in name and PathFinder.find_spec(name, [str(folder)]) is not None:
+                _remove_package(name)
+        sys.modules.update(hidden)
 
 
 class _UncachedLoader(SourceFileLoader):

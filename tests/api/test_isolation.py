@@ -97,6 +97,25 @@ def test_a_neighbour_hides_no_library():
     assert is_valid(model)
 
 
+@pytest.mark.parametrize("imports", ["from trace import LIMIT", "import trace; LIMIT = trace.LIMIT"])
+def test_a_neighbour_is_meant_if_the_library_of_its_name_lacks_the_import(imports):
+    model = project("a", "", imports=imports)
+    Path("a/trace.py").write_text("LIMIT = 2")
+    assert is_valid(model)
+    assert hasattr(importlib.import_module("trace"), "Trace")
+
+
+def test_a_module_that_the_program_has_imported_is_not_loaded_again(monkeypatch):
+    project(".", "CALLS = []", imports="from seat_rules import CALLS; CALLS.append(1)", limit="2")
+    monkeypatch.syspath_prepend(".")
+    own = importlib.import_module("seat_spec")
+    try:
+        assert is_valid("seat_spec:Seats")
+        assert (sys.modules["seat_spec"], own.CALLS) == (own, [1])
+    finally:
+        del sys.modules["seat_spec"], sys.modules["seat_rules"]
+
+
 def test_the_rounding_of_a_module_holds_in_every_thread_and_only_for_its_class():
     rules = "import decimal; decimal.getcontext().rounding = decimal.ROUND_UP"
     model = project("a", rules, "import decimal, seat_rules", "int(decimal.Decimal('1.1').to_integral())")
