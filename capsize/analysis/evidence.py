@@ -204,8 +204,8 @@ class Evidence:
         ]
 
     def log_files(self) -> list[NodeLog]:
-        """Return the logs of all nodes, whose lines have times of the run."""
-        return open_logs(self.folder, self.run, self.history)
+        """Return all files that were collected from the nodes. A sanitizer may write to `NAME.PID`."""
+        return open_logs(self.folder, self.run, self.history, any_name=True)
 
     def logs(self) -> Iterator[str]:
         """Yield the lines that the system wrote on all nodes."""

@@ -4,8 +4,8 @@
     memory-error         a server used memory that was freed, out of bounds or not initialised
     undefined-behavior   a server did something else that its language forbids
 
-These tools report only what happened, so one report is proof. Reports from the same functions are one anomaly.
-Some reports are only notes:
+One report is enough, because these tools report only what they saw. But ThreadSanitizer and MemorySanitizer see only
+instrumented code, and the anomaly says so. Reports from the same functions are one anomaly. Some reports are notes:
 
 - Leaks are listed when a process exits, which capsize has asked it to do, and a server need not free anything then.
 - An inverted order of locks is a deadlock only if nothing else keeps the threads apart.
@@ -33,6 +33,13 @@ NAME = "self-reports"
 DATA_RACE, MEMORY_ERROR, UNDEFINED_BEHAVIOR = ANOMALIES = ("data-race", "memory-error", "undefined-behavior")
 ENDS_PROCESS = re.compile(r"[A-Z]{3,4}$|stack-overflow|.*(?:out of memory|allocation size|rss limit|failed to alloc)")
 ONLY_A_NOTE = re.compile(r"detected memory leaks|thread leak|lock-order-inversion|signal")
+CAVEATS = {
+    "ThreadSanitizer": (
+        "The report may be false if the threads synchronise with a fence, or in a library that was built without "
+        "-fsanitize=thread. Then rebuild that library, or set TSAN_OPTIONS=suppressions=FILE."
+    ),
+    "MemorySanitizer": "The report may be false if a library was built without -fsanitize=memory.",
+}
 MAX_FRAMES = 3
 MAX_NOTES = 3
 MAX_NOTE = 300
@@ -59,7 +66,7 @@ def check_self_reports(reports: Iterable[LoggedReport], uncaught: Iterable[Uncau
     notes = [f"{joined(sorted(set(nodes)))} {text}" for text, nodes in noted.items()][:MAX_NOTES]
     notes += _describe_survived([each for each in uncaught if _has_survived(each, timeline, roster, history)])
     figures = {"notes": [visible(note, MAX_NOTE) for note in notes]} if notes else {}
-    anomalies = tuple(_anomaly(name, signature, logged) for (name, signature), logged in alike.items())
+    anomalies = tuple(_anomaly(name, signature, logged, timeline) for (name, signature), logged in alike.items())
     return Verdict(NAME, safety_verdict(NAME, anomalies).axes if anomalies else {}, anomalies, figures)
 
 
@@ -93,21 +100,40 @@ def _anomaly_name(report: Report) -> str:
 
 def _signature(report: Report) -> str:
     """Return what reports of one bug have in common. Lines are no part of it: they change when the file is edited."""
-    frames = [stack.own_frames[0] for stack in report.stacks]
+    file = report.stacks[0].own_frames[0].place.rpartition("/")[2].partition(".")[0]
     if report.tool == UNDEFINED:  # the same with and without a stack
-        file = frames[0].place.rpartition("/")[2].partition(".")[0]
         return " ".join([file, *re.findall(r"\b[a-z]{3,}\b", report.error.partition(":")[0])[:3]])
-    accesses = frames[:2] if _anomaly_name(report) == DATA_RACE else frames[:1]
-    return " ".join(sorted({frame.name or report.error for frame in accesses}))
+    names = {stack.name or report.error for stack in _accesses(report) if stack.name or not stack.is_in_lambda}
+    return " ".join(sorted(names)) or f"{file} lambda"
 
 
-def _anomaly(name: str, signature: str, reports: Sequence[LoggedReport]) -> Anomaly:
+def _former_signature(report: Report) -> str:
+    """Return the signature of release 0.8, in which all lambdas were alike."""
+    if report.tool == UNDEFINED:
+        return _signature(report)
+    return " ".join(sorted({stack.own_frames[0].name or report.error for stack in _accesses(report)}))
+
+
+def _accesses(report: Report) -> Sequence[Stack]:
+    return report.stacks[:2] if _anomaly_name(report) == DATA_RACE else report.stacks[:1]
+
+
+def _has_ended_process(logged: LoggedReport, timeline: Timeline) -> bool:
+    """Return whether the node crashed with this report. Runs before 0.8 recorded another line of a memory error."""
+    crashes = [line.value for line in timeline.lines("crash") if line.value.get("node") == logged.node]
+    is_fatal = _anomaly_name(logged.report) == MEMORY_ERROR
+    return any(is_fatal or crash.get("last_words") == str(logged.report) for crash in crashes)
+
+
+def _anomaly(name: str, signature: str, reports: Sequence[LoggedReport], timeline: Timeline) -> Anomaly:
     node, time_ns, report = reports[0]
     nodes = sorted({logged.node for logged in reports})
     error = f"{report.error} in {report.stacks[0].own_frames[0]}"
     if name == DATA_RACE:
         error = " and ".join(dict.fromkeys(str(stack.own_frames[0]) for stack in report.stacks[:2]))
     because = (f"{report.tool} reported this on {node}.", *map(_describe_stack, report.stacks))
+    if report.tool in CAVEATS:
+        because = (*because, CAVEATS[report.tool])
     details: dict[str, object] = {
         "signature": signature,
         "error": error,
@@ -116,6 +142,10 @@ def _anomaly(name: str, signature: str, reports: Sequence[LoggedReport]) -> Anom
         "reports": sorted({str(logged.report) for logged in reports}),
         "last_lines": "\n".join(report.lines),
     }
+    if former := {_former_signature(logged.report) for logged in reports} - {signature}:
+        details["former_signatures"] = sorted(former)
+    if any(_has_ended_process(logged, timeline) for logged in reports):
+        details["ended_process"] = True
     events: tuple[dict[str, object], ...] = ()
     if time_ns is not None:
         details["at_s"] = round(time_ns / 1e9, 3)

@@ -225,20 +225,24 @@ class NodeLog:
         return sizes, times
 
 
-def open_logs(folder: Path, run: Mapping[str, Any], history: History) -> list[NodeLog]:
-    """Return the logs in the store folder `folder` that are not empty, by node. `run` is the content of run.json."""
+def open_logs(folder: Path, run: Mapping[str, Any], history: History, *, any_name: bool = False) -> list[NodeLog]:
+    """Return the logs in the store folder `folder` that are not empty, by node. `run` is the content of run.json.
+
+    With `any_name`, every collected file counts, also in a subfolder.
+    """
     origin_ns = integer(run.get("origin_ns"))
     offset_ns = wall_offset_ns(run)
     clock_faults = [fault for fault in Timeline.of(history).intended() if fault.facts.layer == "clock"]
     logs: list[NodeLog] = []
-    for path in sorted(folder.glob("nodes/*/*"), key=lambda path: (len(path.parent.name), path)):
-        node = path.parent.name
+    paths = folder.glob("nodes/*/**/*" if any_name else "nodes/*/*")
+    nodes = {path: path.relative_to(folder).parts[1] for path in paths}
+    for path, node in sorted(nodes.items(), key=lambda item: (len(item[1]), item[0])):
         start_wall_ns = None
         is_shifted = any(node in fault.targets or not fault.targets for fault in clock_faults)
         if origin_ns is not None and offset_ns is not None and not is_shifted:
             start_wall_ns = origin_ns + offset_ns
         with suppress(OSError):
-            is_log = path.suffix == ".log" or Path(f"{path}{TIMES_SUFFIX}").exists()
+            is_log = any_name or path.suffix == ".log" or Path(f"{path}{TIMES_SUFFIX}").exists()
             if is_log and path.is_file() and path.resolve().is_relative_to(folder.resolve()):
                 logs.append(NodeLog(node, path, RunClock(history.last_ns, origin_ns, start_wall_ns, skips(history))))
     return [log for log in logs if log.size]

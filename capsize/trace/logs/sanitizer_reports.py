@@ -1,7 +1,8 @@
 """Parse the reports of Go's race detector and of the sanitizers of GCC, Clang and Rust.
 
 A report must have the tool's own form: its first line stands alone, and a stack follows. So the same words inside
-another line are no report. Only UndefinedBehaviorSanitizer prints no stack by default.
+another line are no report. Only UndefinedBehaviorSanitizer prints no stack by default, so its line must have one of its
+own messages.
 """
 
 from __future__ import annotations
@@ -18,13 +19,34 @@ GO = "Go's race detector"
 UNDEFINED = "UndefinedBehaviorSanitizer"
 
 _SANITIZER = re.compile(r"(?:==[^=\s]*\d+==)?(?:ERROR|WARNING): (?P<tool>\w+Sanitizer): (?P<error>.+)")
-_UNDEFINED = re.compile(r"(?P<source>[\w./+@~-]+\.(?!go:)\w+:\d+)(?::\d+)?: runtime error: (?P<error>.+)")
+_UNDEFINED_ERRORS = (
+    r".*(?:null pointer of|an object of|representable values of|out of bounds for|valid value for|-bit) type '",
+    r".* misaligned address 0x|assumption of \d+ byte alignment|implicit conversion from type '",
+    r".* through pointer to incorrect function type |control flow integrity check for type ",
+    r".* cannot be represented in type ",
+    r"(?(column)division by zero$|(?!))",  # without a column, it may be the text of an exception
+    r"shift exponent -?\d|left shift of negative value",
+    r"null pointer (?:passed as argument \d|returned from function declared)",
+    r"applying (?:non-)?zero offset |.* 0x[0-9a-f]+ overflowed to 0x",
+    r"execution reached (?:an unreachable program point|the end of a value-returning function)",
+    r"variable length array bound evaluates |passing zero to \w+\(\)",
+    r"invalid ObjC cast|assumption is violated during execution",
+)
+_UNDEFINED = re.compile(
+    r"(?P<source>(?:[\w./+@~][\w./+@~ ()-]*/|\.{0,2}/[\w./+@~ ()-]* )?[\w./+@~-]+\.(?!go:)\w+:\d+)(?P<column>:\d+)?"
+    rf": runtime error: (?={'|'.join(_UNDEFINED_ERRORS)})(?P<error>.+)"
+)
 _AFTER_ERROR = re.compile(r" on (?:unknown )?address| on 0x| \(pid=| \(pc |: |\W*0x| in thread ")
 _END = re.compile(r"={18}$|SUMMARY: \w+Sanitizer: ")
 _FRAME = re.compile(
-    r" +#\d+ +(?:0x[0-9a-f]+ +)?(?:in )?(?P<function>.*?) ?(?P<source>\S+:\d+|<null>)?"
-    r" ?(?P<module>\(\S+\+0x[0-9a-f]+\))?(?: \(BuildId: \w+\))?"
+    r" +#\d+ +(?:0x[0-9a-f]+ +)?(?:in )?(?P<function>.*?) ?(?P<source>(?:(?<= )\.{0,2}/.*|\S+):\d+|<null>)?"
+    r" ?(?P<module>\([^()]+\+0x[0-9a-f]+\))?(?: \(BuildId: \w+\))?"
 )
+_WITH_FOLDER = re.compile(r"(?P<function>(?!operator )\w+|.*[)>](?: const)?) (?!const$)(?P<folder>[\w./ -]+)")
+"""A function, and the words of a relative path before its last space."""
+_LAMBDA_OWNER = re.compile(r"(\w+)\([^()]*\)(?: const)?::<lambda")
+_UNNAMED = ("operator()", "_FUN")
+"""GCC gives all lambdas these names."""
 _GO_FUNCTION = re.compile(r" {2}(?P<function>\S.*)\(\)")
 _GO_SOURCE = re.compile(r" {6}(?P<source>\S.*:\d+)(?: \+0x[0-9a-f]+)?")
 _ACTION = re.compile(
@@ -89,6 +111,20 @@ class Stack:
         """The frames of the user's code; without any, those of its dependencies, or else all."""
         nearest = min(frame.origin for frame in self.frames)
         return [frame for frame in self.frames if frame.origin == nearest]
+
+    @property
+    def is_in_lambda(self) -> bool:
+        """Whether the innermost of its own frames has the name that all lambdas have."""
+        return self.own_frames[0].function in _UNNAMED
+
+    @property
+    def name(self) -> str | None:
+        """The innermost of its own functions; for a lambda, the function that defines it, or else its caller."""
+        if not self.is_in_lambda:
+            return self.own_frames[0].name
+        owners = [owner for frame in self.frames for owner in _LAMBDA_OWNER.findall(frame.function or "")]
+        callers = [frame.name for frame in self.own_frames if frame.function not in _UNNAMED]
+        return next(iter([*owners, *callers]), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,6 +207,8 @@ def _go_frame(function: str, source: str) -> Frame:
 def _native_frame(match: re.Match[str]) -> Frame:
     function = None if match["function"] in ("", "<null>") else match["function"]
     source = None if match["source"] in (None, "<null>") else re.sub(r"(:\d+):\d+$", r"\1", match["source"])
+    if function and source and not source.startswith("/") and (split := _WITH_FOLDER.fullmatch(function)):
+        function, source = split["function"], f"{split['folder']} {source}"
     place = source or (match["module"] or "").strip("()")
     if _C_LIBRARY.search(f"{source} {match['module']}") or (function or "").startswith(("__", "_start", "operator ")):
         return Frame(function, place, Origin.RUNTIME)

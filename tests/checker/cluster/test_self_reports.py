@@ -210,3 +210,62 @@ def test_the_reports_of_the_installed_compiler_are_understood(tmp_path, sanitize
     (report,) = filter(None, (parse_report(lines[at:]) for at in range(len(lines))))
     frame = report.stacks[0].own_frames[0]
     assert (frame.name, "memory.c:" in frame.place) == (function, True)
+
+
+@pytest.mark.parametrize("file", ["race.log.4711", "reports/race.4711"])
+def test_a_report_counts_in_any_collected_file(tmp_path, file):
+    path = tmp_path / "nodes" / "n1" / file
+    path.parent.mkdir(parents=True)
+    path.write_text(output("go-race"))
+    assert [anomaly.details["nodes"] for anomaly in checked(tmp_path, "").anomalies] == [["n1"]]
+
+
+@pytest.mark.parametrize(
+    ("line", "is_report"),
+    [
+        ("session.cc:120: runtime error: not the leader", False),
+        ("session.cc:120:7: runtime error: unknown type 'vote'", False),
+        ("eval.cc:120: runtime error: division by zero", False),
+        ("eval.cc:120:7: runtime error: division by zero", True),
+        ("/src/my raft/the log.c:3:5: runtime error: load of null pointer of type 'int'", True),
+        ("my raft/log.c:3: runtime error: index 4 out of bounds for type 'int [4]'", True),
+    ],
+)
+def test_undefined_behavior_needs_a_message_of_the_sanitizer(line, is_report):
+    assert (parse_report([line]) is not None) is is_report
+
+
+def race_in(*frames):
+    stack = "".join(f"    #{number} {frame}:1 (my server+0x11f1)\n" for number, frame in enumerate(frames))
+    return (
+        f"WARNING: ThreadSanitizer: data race (pid=1)\n  Read of size 4 at 0x6c by main thread:\n{stack}"
+        "  Previous write of size 4 at 0x6c by thread T1:\n    #0 operator() raft.cc:2 (server+0x1209)\n"
+    )
+
+
+@pytest.mark.parametrize("path", ["/src/my raft/log.c", "my own raft/log.c", "../my raft/log.c"])
+def test_a_space_in_a_path_does_not_change_the_name(tmp_path, path):
+    assert names(checked(tmp_path, race_in(f"append {path}"))) == ["data-race-append"]
+
+
+def test_races_in_lambdas_are_named_after_the_functions_around_them(tmp_path):
+    callers = [["twice<elect()::<lambda()> > raft.cc"], ["Log::replicate(int) const raft.cc"], []]
+    verdict = checked(tmp_path, "".join(race_in("operator() raft.cc", *each) for each in callers))
+    assert names(verdict) == ["data-race-elect", "data-race-replicate", "data-race-raft-lambda"]
+    assert not Ignored.of(verdict, ["data-race-operator"]).left
+
+
+@pytest.mark.parametrize(("sample", "has_caveat"), [("thread-race", True), ("go-race", False)])
+def test_thread_sanitizer_sees_only_instrumented_libraries(tmp_path, sample, has_caveat):
+    (anomaly,) = checked(tmp_path, output(sample)).anomalies
+    assert ("suppressions" in anomaly.because[-1]) is has_caveat
+
+
+def test_ignoring_crashes_covers_only_a_report_that_ended_the_process(tmp_path):
+    def left(log, *lines):
+        return Ignored.of(checked(tmp_path, log, *lines), ["crashed"]).left
+
+    assert left(output("address"), crash(output("address"))) == ()
+    assert left(output("address"), crash("==7==ABORTING")) == ()
+    assert left(output("address")) == ("memory-error",)
+    assert left(output("go-race"), crash("panic: no log")) == ("data-race",)
