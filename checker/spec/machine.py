@@ -87,7 +87,7 @@ class Machine:
 
     def moves(self, state: State, request: Request, actual: Any) -> list[tuple[Step, State]]:
         """Return the successors, each with the step that leads there."""
-        return self._matching(state, self.branches(state, request), actual)
+        return self.matching(state, self.branches(state, request), actual)
 
     def branches(self, state: State, request: Request) -> Iterator[Branch]:
         """Call the method once for each meaning of its arguments, and for each sequence of choices."""
@@ -110,7 +110,8 @@ class Machine:
             return step, state
         return step, self._save(self._instance_after(state, branch, step), step)
 
-    def _matching(self, state: State, branches: Iterable[Branch], actual: Any) -> list[tuple[Step, State]]:
+    def matching(self, state: State, branches: Iterable[Branch], actual: Any) -> list[tuple[Step, State]]:
+        """Return the steps and the states of those branches that give the answer `actual`."""
         moves: list[tuple[Step, State] | None] = []
         for branch in branches:
             ways = [branch.bindings]

@@ -167,7 +167,7 @@ class OrdinaryMachine(Machine):
     def moves(self, state: State, request: Request, actual: Any) -> list[tuple[Step, State]]:
         """Return the successors. If stand-ins lead to none, try the values of the answer as the unknown ids."""
         branches = list(self.branches(state, request))
-        moves = self._matching(state, branches, actual)
+        moves = self.matching(state, branches, actual)
         if request.method.is_query and self._spare is None:
             self._keep_if_unchanged(state, branches[-1])
         if moves or actual is ANY:
@@ -176,7 +176,7 @@ class OrdinaryMachine(Machine):
             old = {each: value for each, value in bindings.items() if each in state.ledger.unknown}
             if (ledger := state.ledger.with_values(old)) is not None:
                 with suppress(SpecError):  # the class need not cope with a value that is no id
-                    moves += self._matching(state, self._branches(state, request, bindings, ledger), actual)
+                    moves += self.matching(state, self._branches(state, request, bindings, ledger), actual)
         return moves
 
     def _guesses(self, request: Request, branches: Sequence[Branch], actual: Any) -> Iterator[Bindings]:

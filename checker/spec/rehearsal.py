@@ -53,6 +53,9 @@ class Rehearsal:
 
     def __init__(self, definition: Definition, *, has_text_ids: bool) -> None:
         self.accumulating: set[str] = set()
+        self.ending: set[tuple[str, str]] = set()
+        """The commands that end the life of an id, such as `finish`, each with the argument that names it."""
+        self._chosen_ids: defaultdict[str, set[Any]] = defaultdict(set)
         self.time = TimeUse()
         self._time_steps = time_steps(definition)
         self.has_text_ids = has_text_ids
@@ -175,7 +178,9 @@ class Rehearsal:
                 if self._rng.random() >= LOST_SHARE:
                     self._learn(request.method.name, self._with_ids(branch.answer, shown), seen)
                 move = self._machine.move(state, branch, shown)
-                return state if move is None else move[1]
+                after = state if move is None else move[1]
+                self._note_ids(request, branch.answer, state, after)
+                return after
         return state
 
     def _run_twice(self, state: State, request: Request) -> list[Branch]:
@@ -256,11 +261,31 @@ class Rehearsal:
     def _found(self, source: str, f: str, answer: Any) -> list[Any]:
         return [value for name, path in self._places_of(source) if name == f for value in values_at(answer, path)]
 
-    def _refusals_of(self, source: str) -> set[str]:
-        """Return the texts, such as "sold out", that stand where other answers have an id or a number."""
+    def _refusals_of(self, source: str) -> set[Any]:
+        """Return the constants, such as "sold out" or 0, that stand where other answers have an id or a number."""
         values = {value for f, answer in self._answers for value in self._found(source, f, answer)}
+        if not values:  # a method without a body; protobuf fills the fields of a refusal with these
+            return {0, ""}
         texts = {value for value in values if isinstance(value, str)}
-        return set() if texts == values else texts
+        refusals: set[Any] = set() if texts == values else texts
+        if any(isinstance(value, Id) for value in values):
+            refusals |= {value for value in values if not isinstance(value, Id)} - self._chosen_ids[source]
+        return refusals
+
+    def _note_ids(self, request: Request, answer: Any, before: State, after: State) -> None:
+        """Note the ids that the client has chosen itself, and the commands after which the state lacks an id."""
+        method = request.method
+        constants = {value for _, value in method.constants}
+        for name, value in request.arguments.items():
+            if name not in method.arguments or not can_be_id(value):
+                continue
+            if str(value) in self._ids:
+                if repr(value) in repr(before.snapshot) and repr(value) not in repr(after.snapshot):
+                    self.ending.add((method.name, name))
+            elif value not in constants and not method.arguments[name].sources():
+                for source in self._sources:
+                    if value in self._found(source, method.name, answer):
+                        self._chosen_ids[source].add(value)
 
     def _check_sources(self) -> None:
         methods = self._definition.methods

@@ -1,0 +1,156 @@
+"""The cases of a class, and the scripts with which each case meets each event."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable
+from dataclasses import replace
+
+from capsize.checker.cases.dry_run import DryRun, Position
+from capsize.checker.cases.script import MAX_WAIT_S, SPANNED, STALE, Action, AwaitTimer, Event, Script, Send
+from capsize.checker.cases.search import Search
+from capsize.checker.cases.tracing import Case
+from capsize.checker.spec.definition import Definition
+from capsize.checker.spec.rehearsal import rehearse
+from capsize.checker.spec.timers import Delay
+from capsize.class_loader.scope import once_per_call
+
+MAX_SCRIPTS = 12
+"""For one case, from different states."""
+MAX_PAIR_TRIES = 4
+"""How often two cases are tried, with different states and arguments, to see whether their order matters."""
+PAIR_BUDGET = 1_000_000
+"""In the units of `Machine.cost`. After it, only cases that have no rival yet are tried."""
+
+
+class Exploration:
+    """The cases of a class, by names such as "renew#2", and their scripts."""
+
+    def __init__(self, definition: Definition, skipped: frozenset[str]) -> None:
+        self._dry_run = DryRun(definition, skipped)
+        search = Search(self._dry_run)
+        search.run()
+        self.names = _name_cases(search.cases, list(definition.methods))
+        self.timer_setups: dict[tuple[str, Delay], tuple[Action, ...]] = {}
+        """For each timer, by its method and its length, the shortest actions that start it."""
+        self._singles: list[Script] = []
+        self._pairs: list[Script] = []
+        self._deadlines: dict[Hashable, Script] = {}
+        self._counts, self._pair_tries, self._has_rival = Counter[Case](), Counter[Hashable](), set[Case]()
+        self._pair_limit = self._dry_run.cost + PAIR_BUDGET
+        for position in sorted(search.states, key=lambda position: len(position.actions)):
+            successors = search.states[position]
+            for after in {each.variant: each for each in successors}.values():
+                self._add_scripts(position, after)
+                if after.cases[-1].changes:
+                    self._add_pairs(position, after, successors)
+        for position, action in search.last_places:
+            self._add_pair(position, action, action)
+
+    def scripts(self, event: Event) -> dict[str, Script]:
+        """Return the scripts for an event by names such as "renew#2.1", each case's shortest first."""
+        numbers = Counter[Case]()
+        named: dict[str, Script] = {}
+        for script in sorted(self._scripts(event), key=lambda script: len(script.setup)):
+            numbers[script.case] += 1
+            named[f"{self.names[script.case]}.{numbers[script.case]}"] = script
+        return named
+
+    def _scripts(self, event: Event) -> list[Script]:
+        if event in SPANNED:
+            return self._singles
+        if event is Event.COLLISION:
+            return self._pairs
+        if event is Event.DEADLINE:
+            return list(self._deadlines.values())
+        requests = [script for script in self._singles if not script.case.is_timer]
+        if event in STALE:  # without a rival, the node misses the last request of the setup
+            return self._pairs + [each for each in requests if each.setup and isinstance(each.setup[-1], Send)]
+        return [script for script in requests if script.case.changes]
+
+    def _script(self, position: Position, case: Case, action: Action) -> Script:
+        is_empty = position.state.snapshot == self._dry_run.start.state.snapshot
+        return Script(
+            case, position.actions, action, timer=position.next_timer, is_emptied=is_empty and bool(position.actions)
+        )
+
+    def _add_scripts(self, position: Position, after: Position) -> None:
+        script = self._script(position, after.cases[-1], after.actions[-1])
+        for timer in after.timers:
+            self.timer_setups.setdefault((timer.method, timer.delay), after.actions)
+        if self._counts[script.case] < MAX_SCRIPTS:
+            self._counts[script.case] += 1
+            self._singles.append(replace(script, follow_up=self._follow_up(after)))
+        if script.timer is not None and script.timer.seconds <= MAX_WAIT_S and isinstance(script.action, Send):
+            self._deadlines.setdefault((after.variant, script.timer), script)
+        if isinstance(script.action, AwaitTimer) and self._counts[script.case] < MAX_SCRIPTS:  # and just after it
+            for following in self._dry_run.successors(after):
+                if isinstance(action := following.actions[-1], Send) and following.cases[-1] in self.names:
+                    late = self._script(position, following.cases[-1], action)
+                    self._deadlines.setdefault((following.variant, script.timer), late)
+
+    def _follow_up(self, position: Position) -> Send | None:
+        for _ in range(MAX_PAIR_TRIES):
+            after = self._dry_run.random_successor(position)
+            if after is not None and after.cases[-1].changes and isinstance(after.actions[-1], Send):
+                return after.actions[-1]
+        return None
+
+    def _add_pairs(self, position: Position, first: Position, successors: list[Position]) -> None:
+        """Add the requests that give another answer, or lead to another state, if `first` comes before them."""
+        for second in successors:
+            pair = first.variant, second.cases[-1], position.next_timer
+            is_wanted = self._dry_run.cost < self._pair_limit or second.cases[-1] not in self._has_rival
+            if is_wanted and self._pair_tries[pair] < MAX_PAIR_TRIES:
+                is_found = self._add_pair(position, first.actions[-1], second.actions[-1])
+                self._pair_tries[pair] += MAX_PAIR_TRIES // 2 if is_found else 1
+
+    def _add_pair(self, position: Position, rival: Action, action: Action) -> bool:
+        if not isinstance(rival, Send) or not isinstance(action, Send):
+            return False
+        cases = [case for case in self._cases_if_order_matters(position, rival, action) if case in self.names]
+        self._has_rival.update(cases)
+        self._pairs += [replace(self._script(position, case, action), rival=rival) for case in cases]
+        return bool(cases)
+
+    def _cases_if_order_matters(self, position: Position, rival: Send, action: Send) -> list[Case]:
+        """Return the cases of `action` before and after its rival; none if both orders come to the same."""
+        play = self._dry_run.play
+        of_rival, of_action = (self._dry_run.arguments(position, each) for each in (rival, action))
+        rival_first, action_first = play(position, rival, of_rival), play(position, action, of_action)
+        if rival_first is None or action_first is None:
+            return []
+        action_last, rival_last = play(rival_first, action, of_action), play(action_first, rival, of_rival)
+        if action_last is None or rival_last is None:
+            return []
+        if action_first.answer == action_last.answer and action_last.state == rival_last.state:
+            is_lost_update = action_first.cases[-1].changes and action_last.state != rival_first.state
+            if not is_lost_update:  # two increments commute, but a race may still lose one
+                return []
+        return list(dict.fromkeys([action_first.cases[-1], action_last.cases[-1]]))
+
+
+def _name_cases(cases: set[Case], methods: list[str]) -> dict[Case, str]:
+    """Number the cases of each method in the order of their lines. Timers come last."""
+
+    def order(case: Case) -> tuple[object, ...]:
+        place = len(methods) if case.is_timer else methods.index(case.method)
+        return place, case.method, sorted(case.lines), case.changes
+
+    names: dict[Case, str] = {}
+    numbers = Counter[str]()
+    for case in sorted(cases, key=order):
+        numbers[case.method] += 1
+        names[case] = f"{case.method}#{numbers[case.method]}"
+    return names
+
+
+def explore(definition: Definition, skipped: frozenset[str] = frozenset()) -> Exploration:
+    """Return the cases and scripts of a class, without the operations in `skipped`. Raises SpecError."""
+    return once_per_call(_explore, (definition, skipped))
+
+
+def _explore(given: tuple[Definition, frozenset[str]]) -> Exploration:
+    definition, skipped = given
+    with rehearse(definition).shared.watched():
+        return Exploration(definition, skipped)

@@ -1,0 +1,128 @@
+"""A script: a few requests that bring a new object to one case, so that the case can meet an event."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any
+
+from capsize.checker.cases.tracing import Case
+from capsize.checker.spec.arguments import Arguments, Supply
+from capsize.checker.spec.definition import Method
+from capsize.checker.spec.text import brief
+from capsize.checker.spec.timers import Delay
+
+MAX_WAIT_S = 10.0
+"""A script waits for a timer of up to this length."""
+
+
+class Event(StrEnum):
+    """What a case can meet. The values are names for --aim."""
+
+    LEADER_CHANGE = "leader-change"
+    RESTART = "restart"
+    SNAPSHOT_RESTART = "snapshot-restart"
+    INSTALLED_SNAPSHOT = "installed-snapshot"
+    UPGRADE = "upgrade"
+    DEPOSED_LEADER = "deposed-leader"
+    LAGGING_FOLLOWER = "lagging-follower"
+    COLLISION = "collision"
+    DEADLINE = "deadline"
+    LOST_ANSWER = "lost-answer"
+
+
+SPANNED = (Event.LEADER_CHANGE, Event.RESTART, Event.SNAPSHOT_RESTART, Event.INSTALLED_SNAPSHOT, Event.UPGRADE)
+"""A script reaches its state before such an event, and continues afterwards."""
+STALE = (Event.DEPOSED_LEADER, Event.LAGGING_FOLLOWER)
+"""A script changes the state elsewhere, and then asks such a node."""
+
+
+@dataclass(frozen=True, slots=True)
+class Earlier:
+    """An argument from the object's earlier answers: a value of `seen(source)`. The newest has the age 0."""
+
+    source: str
+    age: int
+
+    def __str__(self) -> str:
+        return f"<an older {self.source}>" if self.age else f"<the last {self.source}>"
+
+
+@dataclass(frozen=True, slots=True)
+class Unique:
+    """An argument that is generated anew for each request."""
+
+    def __str__(self) -> str:
+        return "<unique>"
+
+
+@dataclass(frozen=True, slots=True)
+class Send:
+    """A request. Each argument is a JSON value, `Earlier` or `Unique`."""
+
+    method: Method
+    arguments: Mapping[str, Any]
+    starts: tuple[Delay, ...] = ()
+    """The timers that it starts or renews."""
+
+    def resolve(self, supply: Supply) -> Arguments | None:
+        """Return the arguments for one object; None if its answers lack a value."""
+        resolved = Arguments(self.arguments)
+        for name, value in self.arguments.items():
+            if isinstance(value, Unique):
+                resolved[name] = self.method.arguments[name].generate(supply)
+            elif isinstance(value, Earlier):
+                values = supply.seen.get(value.source, ())
+                if value.age >= len(values):
+                    return None
+                resolved[name] = values[-1 - value.age]
+        return resolved
+
+    def __str__(self) -> str:
+        texts = (
+            f"{name}={value if isinstance(value, Earlier | Unique) else brief(value)}"
+            for name, value in self.arguments.items()
+        )
+        return f"{self.method.name}({', '.join(texts)})"
+
+
+@dataclass(frozen=True, slots=True)
+class AwaitTimer:
+    """A pause until the object's shortest timer has run. `starts` are the timers that this one starts."""
+
+    delay: Delay
+    starts: tuple[Delay, ...] = ()
+
+    def __str__(self) -> str:
+        return f"wait {self.delay.seconds:g} s"
+
+
+Action = Send | AwaitTimer
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Script:
+    """`setup` brings a new object into a state in which `action` takes `case`. The event comes between the two."""
+
+    case: Case
+    setup: tuple[Action, ...]
+    action: Action
+    rival: Send | None = None
+    """A command that changes what `action` does. It is sent at the same instant, or earlier to another node."""
+    follow_up: Send | None = None
+    """A further command, for state that no query shows."""
+    timer: Delay | None = None
+    """The shortest timer that is pending after the setup."""
+    is_emptied: bool = False
+    """Whether the setup has changed the object, and has then returned it to its first state."""
+
+    def __str__(self) -> str:
+        parts: list[tuple[str, int]] = []
+        for text in map(str, self.setup):
+            if parts and parts[-1][0] == text:
+                parts[-1] = text, parts[-1][1] + 1
+            else:
+                parts.append((text, 1))
+        setup = [text if times == 1 else f"{times} × {text}" for text, times in parts]
+        return "; ".join([*setup, str(self.action) if self.rival is None else f"{self.rival} against {self.action}"])
