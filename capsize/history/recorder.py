@@ -10,12 +10,13 @@ import errno
 import os
 import threading
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NoReturn
 
 from capsize.errors import StoreError
 from capsize.history.clock import Clock
+from capsize.history.cluster.script_lines import SCRIPTS
 from capsize.history.extras import dump_json
 from capsize.history.live import LiveView
 from capsize.history.operation import NEMESIS, Invocation, Outcome, Value, keys_of
@@ -38,6 +39,7 @@ class Recorder:
         self.nemesis_lines: list[Mapping[str, Any]] = []
         """All lines so far that are not operations."""
         self.live = LiveView(path, self.nemesis_lines)
+        self._scripted: set[str] = set()
         self._clock = clock
         self._lock = threading.Lock()
         self._index = 0
@@ -56,7 +58,8 @@ class Recorder:
         with self._lock:
             self._event(event)
             for key in keys_of(op):
-                self.keys.setdefault(repr(key), key)
+                if (text := repr(key)) not in self._scripted:
+                    self.keys.setdefault(text, key)
 
     def complete(
         self,
@@ -90,6 +93,11 @@ class Recorder:
         with self._lock:
             self._event(event)
             self.nemesis_lines.append(event)
+
+    def scripts(self, first_key: int, names: Sequence[str]) -> None:
+        """Record that the keys from `first_key` on belong to these scripts. `keys` leaves them out."""
+        self._scripted.update(map(repr, range(first_key, first_key + len(names))))
+        self.nemesis(SCRIPTS, {"first_key": first_key, "names": list(names)})
 
     def phase(self, name: str, **more: Any) -> None:
         """Record that a phase of the run begins."""

@@ -17,7 +17,7 @@ from capsize.history.previous import CHANGES, previous_of
 
 FIRST = 1
 """The version of a file that states none, and of every file that uses nothing below."""
-NEWEST = {"finding.json": 3, "history.jsonl": 5, "run.json": 2, "trial.json": 3}
+NEWEST = {"finding.json": 3, "history.jsonl": 6, "run.json": 2, "trial.json": 3}
 """By the name of a file, the latest version that this capsize reads, unless that is the first."""
 
 SIMULATED_RUN = 2
@@ -33,6 +33,7 @@ NEMESIS_LINES = {
     "key-group": 3,
     "state-step": 4,
     "copy-lacks": 4,
+    "scripts": 6,
     "skip-time": 5,
     "state-check": 5,
 }

@@ -44,7 +44,7 @@ class Search:
 
     def run(self) -> None:
         """Search. Raises SpecError if a generator of arguments raises an exception."""
-        for part in (self._search_breadth_first, self._walk, self._repeat_actions):
+        for part in (self._search_breadth_first, self._repeat_actions, self._walk):
             self._limit = self._dry_run.cost + BUDGET
             part()
 
@@ -104,7 +104,7 @@ class Search:
     def _replay(self, actions: Iterable[Action]) -> Position | None:
         position = self._dry_run.start
         for action in actions:
-            if not self._has_budget or (after := self._dry_run.play(position, action)) is None:
+            if self._dry_run.cost > self._limit + BUDGET or (after := self._dry_run.play(position, action)) is None:
                 return None
             position = after
         return position

@@ -26,6 +26,7 @@ from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.liveness.limits import LAST_TRY_S, Limits
 from capsize.checker.liveness.limits import LINE as LIMITS
 from capsize.checker.models.model import Model, typed
+from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import Line, RecordedFault, Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
@@ -235,7 +236,9 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     answered: dict[str, set[Any]] = defaultdict(set)
     refused: dict[str, set[Any]] = defaultdict(set)
     served: dict[str, int] = {}
-    everything = set(map(typed, _before_survival(history).keys()))
+    everything = set(map(typed, _before_survival(history).keys())) - set(
+        map(typed, scripted_objects(Timeline.of(history)))
+    )
     if "txn" in history.words:  # a transaction has no key of its own; its final reads name their keys
         everything.discard(None)
     asked: set[tuple[str, Any]] = set()

@@ -12,6 +12,7 @@ from collections import Counter, deque
 from dataclasses import dataclass, field
 from typing import Any
 
+from capsize.checker.spec.timers import Delay
 from capsize.history.operation import Invocation
 
 COMMAND_SHARE = 0.6
@@ -58,6 +59,10 @@ class ServerObject:
     races: int = 0
     timers: Counter[str] = field(default_factory=Counter[str])
     """By the command that may have added them."""
+    due_s: dict[Delay, float] = field(default_factory=dict[Delay, float])
+    """For an object of a script: about when its latest timer of each length is due."""
+    recent: list[Any] = field(default_factory=list[Any])
+    """The arguments and the new ids of its last command."""
     _texts: set[tuple[str, str]] = field(default_factory=set[tuple[str, str]])
 
     def remember(self, source: str, value: Any) -> None:
@@ -69,6 +74,13 @@ class ServerObject:
         if isinstance(value, str) and values and type(values[0]) is int and re.fullmatch(r"-?[1-9][0-9]{0,30}", value):
             value = int(value)
         values.append(value)
+
+    def reorder(self, value: Any, *, is_alive: bool) -> None:
+        """Make a value of `seen` the newest or the oldest one. Random requests mostly take the newest few."""
+        for values in self.seen.values():
+            if value in values:
+                values.remove(value)
+                values.insert(len(values) if is_alive else 0, value)
 
     def note_command(self, op: Invocation, *, is_unknown: bool, accumulates: bool, may_repeat: bool) -> None:
         """Count a command that took effect, or may have."""

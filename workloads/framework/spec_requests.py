@@ -30,6 +30,8 @@ LASTING_COMMANDS, LASTING_UNKNOWN = 200, 6
 """Among independent objects, even the lasting one is replaced after this many commands or unknown outcomes."""
 MAX_STATE_QUERIES, MAX_FINAL_READS = 64, 4
 """The most combinations of arguments for one query about one object."""
+SCRIPT_KEYS = 1_000_000
+"""The keys of scripts start here."""
 SPARE_KEYS = 1 << 30
 """The keys of probes start here."""
 
@@ -70,6 +72,7 @@ class SpecRequests(Workload):
         self._live = [ServerObject(key, is_lasting=key == 0) for key in range(live)]
         self._old: list[ServerObject] = []
         self._objects: dict[Value, ServerObject] = {each.key: each for each in self._live}
+        self._keys, self._script_keys = itertools.count(live), itertools.count(SCRIPT_KEYS)
         self._troubled: set[int] = set()
         """The nodes whose last request did not succeed."""
         self.is_winding_down = False
@@ -108,20 +111,35 @@ class SpecRequests(Workload):
                     accumulates=op.f in self._rehearsal.accumulating,
                     may_repeat=op.f not in self._unrepeatable,
                 )
-            for source, value in self._rehearsal.seen_in(op.f, result, typed=target.seen):
-                # The model skips local queries, so it would not know an id that only such a query has shown.
-                if not self.definition.methods[op.f].is_local or source.partition(".")[0] == op.f:
-                    target.remember(source, value)
+            self._note_values(target, op, result)
             self._note_effect(target, op, result)
             if target in self._live and self._is_worn(target):
                 self._replace(target)
+
+    def _note_values(self, target: ServerObject, op: Invocation, result: Any) -> None:
+        """Collect the values for `seen`. In the random load, the ids that are alive come first."""
+        method, arguments = self.definition.methods[op.f], dict(thaw(op.value))
+        shown: list[Any] = []
+        for source, value in self._rehearsal.seen_in(op.f, result, typed=target.seen):
+            # The model skips local queries, so it would not know an id that only such a query has shown.
+            if not method.is_local or source.partition(".")[0] == op.f:
+                target.remember(source, value)
+                shown.append(value)
+        if not method.is_query:
+            target.recent = [*arguments.values(), *shown]
+        if target in self._live:  # a script counts on the order in which the values first came
+            for value in shown:
+                target.reorder(value, is_alive=True)
+            for name, value in arguments.items():
+                if (op.f, name) in self._rehearsal.ending:
+                    target.reorder(value, is_alive=False)
 
     def _note_effect(self, target: ServerObject, op: Invocation, result: Any) -> None:
         """Take a request that took effect, or may have."""
 
     def _replace(self, target: ServerObject) -> None:
         """Put a new object in place of a live one."""
-        new = ServerObject(len(self._objects), target.is_lasting)
+        new = ServerObject(next(self._keys), target.is_lasting)
         self._objects[new.key] = self._live[self._live.index(target)] = new
         self._old.append(target)
 
@@ -152,7 +170,7 @@ class SpecRequests(Workload):
     def new_object(self) -> int:
         """Return the key of an object that has had no command, and that the load does not use."""
         with self._lock:
-            new = ServerObject(len(self._objects))
+            new = ServerObject(next(self._keys))
             self._objects[new.key] = new
             return new.key
 

@@ -12,7 +12,8 @@ from capsize.checker.spec.model import model_of
 from capsize.checker.spec.timers import WATCH
 from capsize.history.operation import Invocation, Outcome, Value, thaw
 from capsize.workloads.framework.spec_objects import ServerObject
-from capsize.workloads.framework.spec_requests import OLD_SHARE, SpecRequests
+from capsize.workloads.framework.spec_requests import OLD_SHARE
+from capsize.workloads.framework.spec_scripts import SpecScripts
 from capsize.workloads.framework.spec_timers import MAX_SHORT_S, Look, TimerLoad
 from capsize.workloads.framework.spec_watchers import Watchers
 from capsize.workloads.framework.workload import LIVE_KEYS
@@ -21,7 +22,7 @@ WATCH_SHARE = 0.5
 """The share of watches among the requests of a client that only reads; half of that if no client does."""
 
 
-class SpecWorkload(SpecRequests):
+class SpecWorkload(SpecScripts):
     """`workload_of` makes the subclass for one class."""
 
     idle_s = 0.3

@@ -16,7 +16,11 @@ from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
+from capsize.run.scripts.clients import ScriptClients
+from capsize.run.scripts.player import Player
+from capsize.run.scripts.routing import Routing
 from capsize.waiter import Waiter
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 
 class ClientPool:
@@ -47,6 +51,20 @@ class ClientPool:
         """The recorded probes that wait for an answer; None once they have been ended."""
         self._lock = threading.Lock()
         self._workers: list[Worker] = []
+        self.player = self._new_player(plan.workload) if isinstance(plan.workload, SpecWorkload) else None
+        """Sends the scripts of a class."""
+
+    def _new_player(self, workload: SpecWorkload) -> Player:
+        config, nodes = self._plan.config, [node.name for node in self._cluster.client_nodes]
+        clients = ScriptClients(
+            nodes,
+            workload.script_clients,
+            self.connect,
+            lambda node, make: self.new_probe_client(node, config.timeout_s, make),
+        )
+        routing = Routing(nodes, workload.definition)
+        self._recorder.listeners.append(routing.note)
+        return Player(workload, clients, routing, self._recorder, self._waiter or Waiter(), config.recovery_timeout_s)
 
     def new_load(self, rate: float | None = None) -> Load:
         """Return a new load, not yet started; it continues the requests of the one before."""
@@ -130,6 +148,8 @@ class ClientPool:
         for load in self.loads:
             load.close()
         close_clients(self._workers)
+        if self.player is not None:
+            self.player.clients.close()
 
     def connect(self, node: str, process: int) -> Client:
         """Return an unopened client of the adapter."""

@@ -1,0 +1,122 @@
+"""The clients of the scripts: a few for each node, which any thread may borrow."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, NamedTuple
+
+from capsize.cluster.client import Client
+from capsize.errors import DefiniteError, NotLeader, StoreError
+from capsize.history.operation import Invocation, Outcome, Reply, thaw
+from capsize.run.clients.worker import MakeClient, Worker, close_clients
+from capsize.waiter import IDLE, Waiter
+
+POLL_S = 0.005
+TOGETHER_S = 0.2
+"""One of two simultaneous requests waits this long for the other, whose client may have to connect."""
+
+NewWorker = Callable[[str, MakeClient], Worker]
+
+
+class Answer(NamedTuple):
+    """The outcome of a request. `is_refused`: the node itself said no, and not because another node leads."""
+
+    outcome: Outcome
+    result: Any = None
+    node: str | None = None
+    was_sent: bool = False
+    is_refused: bool = False
+
+
+NOT_SENT = Answer("fail")
+
+
+class ScriptClients:
+    """Sends and records requests. Safe from any thread."""
+
+    def __init__(self, nodes: Sequence[str], per_node: int, connect: MakeClient, new_worker: NewWorker) -> None:
+        self.per_node = per_node
+        self.start_s = 0.0
+        """How long the last client program took to start. One that is not reused starts again after each failure."""
+        self._connect, self._new_worker = connect, new_worker
+        self._idle: dict[str, list[_Lane]] = {node: [] for node in nodes}
+        self._busy: dict[str, set[_Lane]] = {node: set() for node in nodes}
+        self._lock = threading.Lock()
+
+    def perform(self, op: Invocation, node: str, waiter: Waiter, together: threading.Barrier | None = None) -> Answer:
+        """Send one request as soon as a client is free. With `together`, it leaves at the same instant as another."""
+        while (lane := self._borrow(node, waiter)) is None:
+            if not waiter.sleep(POLL_S, IDLE):
+                return NOT_SENT
+        try:
+            lane.together, worker = together, lane.worker
+            outcome = worker.perform(op)
+            self.start_s = worker.open_ns / 1e9
+            is_refused = isinstance(worker.raised, DefiniteError) and not isinstance(worker.raised, NotLeader)
+            result = thaw(worker.reply.result) if worker.reply else None
+            return Answer(outcome or "info", result, node, worker.was_sent, is_refused and worker.was_sent)
+        finally:
+            with self._lock:
+                if lane in self._busy[node]:
+                    self._busy[node].remove(lane)
+                    self._idle[node].append(lane)
+
+    def disconnect(self, node: str | None = None) -> None:
+        """Close the idle clients of a node that has restarted, or of all nodes. New ones connect when needed."""
+        with self._lock:
+            nodes = [each for each in self._idle if node in (None, each)]
+            lanes = [lane for each in nodes for lane in self._idle[each]]
+            self._idle.update({each: [] for each in nodes})
+        close_clients([lane.worker for lane in lanes])
+
+    def close(self) -> None:
+        """Give the open requests an unknown outcome, and disconnect."""
+        with self._lock:
+            for node, lanes in self._busy.items():
+                while lanes:
+                    lane = lanes.pop()
+                    with contextlib.suppress(StoreError):  # the recorder keeps it
+                        lane.worker.retire()
+                    self._idle[node].append(lane)
+        self.disconnect()
+
+    def _borrow(self, node: str, waiter: Waiter) -> _Lane | None:
+        with self._lock:
+            if waiter.is_cancelled or len(self._busy[node]) >= self.per_node:
+                return None
+            idle = self._idle[node]
+            lane = idle.pop() if idle else _Lane(self._connect, partial(self._new_worker, node))
+            self._busy[node].add(lane)
+            return lane
+
+
+class _Lane:
+    """A worker whose next request can wait for another one."""
+
+    def __init__(self, connect: MakeClient, new_worker: Callable[[MakeClient], Worker]) -> None:
+        self.together: threading.Barrier | None = None
+        self.worker = new_worker(lambda node, process: _SimultaneousClient(connect(node, process), self))
+
+
+class _SimultaneousClient(Client):
+    """Waits at the last moment, when the request is recorded and the connection is open."""
+
+    def __init__(self, client: Client, lane: _Lane) -> None:
+        self.start_s, self.keeps_s = client.start_s, client.keeps_s
+        self._client, self._lane = client, lane
+
+    def open(self) -> None:
+        self._client.timeout_s = self.timeout_s
+        self._client.open()
+
+    def invoke(self, op: Invocation) -> Reply:
+        if (barrier := self._lane.together) is not None:
+            with contextlib.suppress(threading.BrokenBarrierError):
+                barrier.wait(TOGETHER_S)
+        return self._client.invoke(op)
+
+    def close(self) -> None:
+        self._client.close()

@@ -1,0 +1,116 @@
+"""Sends the requests of scripts. Each is an ordinary operation of the history."""
+
+from __future__ import annotations
+
+import heapq
+import threading
+from collections.abc import Callable, Collection, Generator, Iterable, Sequence
+from dataclasses import dataclass
+
+from capsize.checker.cases.script import Action, AwaitTimer, Send
+from capsize.history.operation import Invocation
+from capsize.history.recorder import Recorder
+from capsize.run.clients.pace import IDLE_PER_START
+from capsize.run.scripts.clients import NOT_SENT, Answer, ScriptClients
+from capsize.run.scripts.routing import Routing
+from capsize.waiter import Waiter
+from capsize.workloads.framework.spec_objects import ServerObject
+from capsize.workloads.framework.spec_workload import SpecWorkload
+
+RETRY_S, MAX_RETRY_S = 0.15, 1.0
+"""While no node serves, each is tried once in this time; less often if each try starts a program."""
+POLL_S = 0.02
+USUAL_LATE_S = 0.6
+"""A setup expects a timer to have run this long after it was due. If it has not, the script just takes another case."""
+
+Play = Generator[float, None, object]
+"""A script under way. It yields the times, on the waiter's clock, at which it wants to continue."""
+
+
+@dataclass(frozen=True)
+class Player:
+    """Safe from any thread. `send` waits `timeout_s` for a node that serves. `pace` is called before each request."""
+
+    workload: SpecWorkload
+    clients: ScriptClients
+    routing: Routing
+    recorder: Recorder
+    waiter: Waiter
+    timeout_s: float
+    pace: Callable[[], object] = bool
+
+    def new_objects(self, names: Sequence[str]) -> list[ServerObject]:
+        """Return an unused object for each name of a script. A class with one state has only the object 0."""
+        targets = self.workload.script_objects(len(names))
+        if targets and not self.workload.definition.one_state:
+            self.recorder.scripts(targets[0].key, names)
+        return targets
+
+    def send_to(self, op: Invocation, node: str, together: threading.Barrier | None = None) -> Answer:
+        """Send a request to one node, once. The caller of two requests that go `together` paces them."""
+        if together is None:
+            self.pace()
+        answer = self.clients.perform(op, node, self.waiter, together)
+        self.workload.on_answer(-1, op, answer.outcome, answer.result)
+        return answer
+
+    def send(self, op: Invocation, *, prefer: Collection[str] = (), without: str | None = None) -> Answer:
+        """Send a request to a node that serves. If it certainly failed, try another node, as a new operation."""
+        answer, refusals, end_s = NOT_SENT, 0, self.waiter.now_s() + self.timeout_s
+        while self.waiter.now_s() < end_s and not self.waiter.is_cancelled:
+            pause_s = min(MAX_RETRY_S, max(RETRY_S, IDLE_PER_START * self.clients.start_s))
+            node = self.routing.choose(op, self.waiter.now_s(), pause_s, prefer=prefer, without=without)
+            if node is None:
+                self.waiter.sleep(POLL_S, "a node that serves")
+                continue
+            answer = self.send_to(op, node)
+            refusals += answer.is_refused
+            if answer.outcome != "fail" or refusals >= len(self.routing.nodes):
+                break
+            op = self.workload.recordable_repetition(op)
+        return answer
+
+    def act(
+        self, target: ServerObject, action: Send, *, prefer: Collection[str] = (), without: str | None = None
+    ) -> Answer:
+        """Send a request of a script, and note when its timers are due."""
+        op = self.workload.script_request(target, action)
+        answer = NOT_SENT if op is None else self.send(op, prefer=prefer, without=without)
+        self._note_timers(target, action)
+        return answer
+
+    def observe(self, target: ServerObject, *, prefer: Collection[str] = ()) -> bool:
+        """Query what the last commands may have changed; return whether any query was answered."""
+        return "ok" in [self.send(op, prefer=prefer).outcome for op in self.workload.observations(target)]
+
+    def perform(
+        self, target: ServerObject, actions: Iterable[Action], *, prefer: Collection[str] = ()
+    ) -> Generator[float, None, bool]:
+        """Take actions in turn; return whether all were answered. After a lost answer, query the object, and stop."""
+        for action in actions:
+            if isinstance(action, AwaitTimer):
+                late_s = USUAL_LATE_S if action.delay.late is None else min(USUAL_LATE_S, action.delay.late)
+                yield target.due_s.get(action.delay, 0.0) + late_s
+                self._note_timers(target, action)
+            elif (outcome := self.act(target, action, prefer=prefer).outcome) != "ok":
+                if outcome == "info":
+                    self.observe(target)
+                return False
+        return True
+
+    def run(self, plays: Iterable[Play]) -> None:
+        """Begin the scripts in their order, in this thread. While one waits for a timer, the others go on."""
+        waiting: list[tuple[float, int, Play]] = []
+        fresh = list(enumerate(plays))[::-1]
+        while (waiting or fresh) and not self.waiter.is_cancelled:
+            if fresh and not (waiting and waiting[0][0] <= self.waiter.now_s()):
+                number, play = fresh.pop()
+            else:
+                at_s, number, play = heapq.heappop(waiting)
+                if not self.waiter.sleep(at_s - self.waiter.now_s(), "the timer of a script"):
+                    return
+            if (next_s := next(play, None)) is not None:
+                heapq.heappush(waiting, (next_s, number, play))
+
+    def _note_timers(self, target: ServerObject, action: Action) -> None:
+        target.due_s.update({delay: self.waiter.now_s() + delay.seconds for delay in action.starts})

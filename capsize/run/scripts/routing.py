@@ -1,0 +1,58 @@
+"""Which nodes serve, as the answers to all clients show. Scripts ask those, and try the others only now and then."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from collections.abc import Collection, Sequence
+
+from capsize.checker.spec.definition import Definition
+from capsize.history.operation import Invocation, Outcome
+
+
+class Routing:
+    """Tells commands from queries, because followers may serve only the latter. Safe from any thread."""
+
+    def __init__(self, nodes: Sequence[str], definition: Definition) -> None:
+        self.nodes = tuple(nodes)
+        self.avoided: Collection[str] = ()
+        """The nodes that a fault holds. They are tried only if no other node serves."""
+        self._is_query = {name: each.is_query for name, each in definition.methods.items() if not each.is_local}
+        self._serving: dict[bool, set[str]] = {False: set(), True: set()}
+        self._tried_s = dict.fromkeys(nodes, float("-inf"))
+        self._turns = itertools.count()
+        self._lock = threading.Lock()
+
+    def note(self, op: Invocation, node: str, outcome: Outcome, error: str, not_leader: bool) -> None:
+        """Take a completed request, as a listener of the recorder."""
+        if (is_query := self._is_query.get(op.f)) is None:
+            return
+        with self._lock:
+            if outcome == "ok":
+                self._serving[is_query].add(node)
+                self._serving[True].add(node)
+            else:
+                self._serving[is_query].discard(node)
+                if not_leader:
+                    self._serving[False].discard(node)
+
+    def serving(self, *, is_query: bool = False) -> list[str]:
+        """Return the nodes whose last request of this kind succeeded."""
+        with self._lock:
+            return [node for node in self.nodes if node in self._serving[is_query] and node not in self.avoided]
+
+    def choose(
+        self, op: Invocation, now_s: float, pause_s: float, *, prefer: Collection[str], without: str | None
+    ) -> str | None:
+        """Return a node for a request; None if none serves, and all were tried within `pause_s`."""
+        serving = [node for node in self.serving(is_query=self._is_query.get(op.f, True)) if node != without]
+        if nodes := [node for node in serving if node in prefer] or serving:
+            return nodes[next(self._turns) % len(nodes)]
+        with self._lock:
+            others = [node for node in self.nodes if node != without]
+            candidates = [node for node in others if node not in self.avoided] or others
+            node = min(candidates, key=self._tried_s.__getitem__, default=None)
+            if node is None or now_s < self._tried_s[node] + pause_s:
+                return None
+            self._tried_s[node] = now_s
+            return node

@@ -1,0 +1,128 @@
+"""When the events of a run happened, and to which nodes. The scripts wait for the same evidence that later counts."""
+
+from __future__ import annotations
+
+import bisect
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import NamedTuple
+
+from capsize.checker.cases.script import Event
+from capsize.checker.survival.stages import RESTARTS, STEP, Step
+from capsize.history.cluster.node_status import Status, integer
+from capsize.history.cluster.timeline import RecordedFault, Timeline, names
+
+POLL_LAG_NS = 300_000_000
+"""A poll shows a change about this late."""
+STILL_STALE_NS = 300_000_000
+"""A node that was away counts as behind for this long after its fault is over."""
+
+
+class Occurrence(NamedTuple):
+    """An event. It meets a request through one of `nodes` after `end_ns`, if the state dates from before `start_ns`.
+
+    For a stale node, both the change and the request lie between the two times.
+    """
+
+    event: Event
+    nodes: tuple[str, ...]
+    start_ns: int
+    end_ns: int
+
+
+def spanned_events(timeline: Timeline, since_ns: int = 0) -> list[Occurrence]:
+    """Return the changes of leader, restarts, installed snapshots and upgrades that began after `since_ns`."""
+    faults = [each for each in list(timeline.faults.values()) if each.landed and each.start_ns >= since_ns]
+    statuses = timeline.statuses[bisect.bisect_left(timeline.statuses, since_ns, key=lambda each: each.time_ns) :]
+    found = [*_leader_changes(timeline), *_restarts(faults), *_idle_steps(timeline), *_installations(faults, statuses)]
+    snapshots = sorted(_snapshots(timeline, faults, statuses))
+    for restart in [each for each in found if each.event is Event.RESTART]:
+        latest = {node: start_ns for start_ns, end_ns, node in snapshots if end_ns <= restart.start_ns}
+        for node in latest.keys() & restart.nodes:
+            found.append(Occurrence(Event.SNAPSHOT_RESTART, (node,), latest[node], restart.end_ns))
+    return sorted(each for each in found if each.start_ns >= since_ns)
+
+
+def stale_node(fault: RecordedFault) -> tuple[Event, str] | None:
+    """Return the node that a fault keeps from learning of changes, and its role; None if there is none."""
+    if not fault.landed or fault.facts.state is None or not fault.targets:
+        return None
+    leader = fault.detail("intend").get("leader")
+    if leader in fault.targets and fault.facts.state != "down":
+        return Event.DEPOSED_LEADER, str(leader)
+    return Event.LAGGING_FOLLOWER, fault.targets[0]
+
+
+def stale_periods(timeline: Timeline) -> Iterator[tuple[Occurrence, int]]:
+    """Yield the times in which a node was behind, each with the time from which it could answer."""
+    for fault in timeline.faults.values():
+        if (stale := stale_node(fault)) is not None and fault.over_ns is not None:
+            period = Occurrence(stale[0], (stale[1],), fault.start_ns, fault.over_ns + STILL_STALE_NS)
+            is_silent = fault.facts.state in ("down", "paused")
+            yield period, (fault.time_ns("heal") or fault.over_ns) if is_silent else fault.start_ns
+
+
+def _leader_changes(timeline: Timeline) -> Iterator[Occurrence]:
+    last, gone_ns = None, None
+    for leader in timeline.leaders:
+        gone_ns = gone_ns or leader.time_ns
+        if leader.node is not None:
+            if last not in (None, leader.node):
+                yield Occurrence(Event.LEADER_CHANGE, (leader.node,), gone_ns - POLL_LAG_NS, gone_ns)
+            last, gone_ns = leader.node, None
+
+
+def _restarts(faults: list[RecordedFault]) -> Iterator[Occurrence]:
+    for fault in faults:
+        if fault.facts.kills and (healed_ns := fault.time_ns("heal")) is not None:
+            event = Event.UPGRADE if fault.facts.layer == "release" else Event.RESTART
+            yield Occurrence(event, fault.targets, fault.start_ns, healed_ns)
+
+
+def _idle_steps(timeline: Timeline) -> Iterator[Occurrence]:
+    """Yield the steps after the load. The line of each is written when it is over."""
+    events = dict.fromkeys(RESTARTS, Event.RESTART) | {
+        Step.LEADER_CHANGE: Event.LEADER_CHANGE,
+        Step.UPGRADE: Event.UPGRADE,
+    }
+    for before, line in pairwise(timeline.lines(STEP)):
+        if (step := line.value.get("step")) in events and "skipped" not in line.value:
+            yield Occurrence(events[Step(step)], names(line.value.get("nodes")), before.time_ns, line.time_ns)
+
+
+def _snapshots(
+    timeline: Timeline, faults: list[RecordedFault], statuses: list[Status]
+) -> Iterator[tuple[int, int, str]]:
+    """Yield for each snapshot the time whose state it contains, the time by which it was written, and its node."""
+    for fault in faults:
+        if fault.facts.snapshots:
+            yield from ((fault.start_ns, fault.start_ns, node) for node in fault.targets)
+    for before, line in pairwise(timeline.lines(STEP)):
+        if line.value.get("step") == Step.SNAPSHOT:
+            yield from ((before.time_ns, line.time_ns, node) for node in names(line.value.get("nodes")))
+    of_leaders = [each for each in statuses if each.role == "leader" and _index(each)]
+    bases: dict[str, int] = {}
+    for status in statuses:
+        base = integer(status.line.get("base_index")) or 0
+        if base > bases.get(status.node, 0) and (covered := bisect.bisect_right(of_leaders, base, key=_index)):
+            bases[status.node] = base
+            yield of_leaders[covered - 1].call_ns, status.time_ns, status.node
+
+
+def _installations(faults: list[RecordedFault], statuses: list[Status]) -> Iterator[Occurrence]:
+    """Yield the returns of nodes that lacked entries which the leader's log no longer had."""
+    of_leaders = [each for each in statuses if each.role == "leader" and _index(each)]
+    for fault in faults:
+        began_ns, healed_ns = fault.time_ns("probe"), fault.time_ns("heal")
+        if (stale := stale_node(fault)) is None or began_ns is None or healed_ns is None:
+            continue
+        node = stale[1]
+        during = [each for each in of_leaders if began_ns < each.call_ns < healed_ns and each.node != node]
+        if during and (base := integer(during[-1].line.get("base_index")) or 0) > _index(during[0]):
+            own = (each for each in statuses if each.node == node and began_ns < each.time_ns < healed_ns)
+            if all(_index(each) < base for each in own):  # some partitions leave it a way to the leader
+                yield Occurrence(Event.INSTALLED_SNAPSHOT, (node,), fault.start_ns, healed_ns)
+
+
+def _index(status: Status) -> int:
+    return max(integer(status.line.get(name)) or 0 for name in ("last_index", "commit_index", "applied_index"))

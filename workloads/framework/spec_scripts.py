@@ -1,0 +1,91 @@
+"""The objects and the requests of a class's scripts. `capsize/run/scripts/` decides when and where they are sent."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Generator
+from functools import cached_property
+from random import Random
+from typing import Any
+
+from capsize.checker.cases.exploration import Exploration, explore
+from capsize.checker.cases.script import Send
+from capsize.checker.spec.arguments import Supply
+from capsize.history.operation import Invocation
+from capsize.seed import stream
+from capsize.workloads.framework.spec_objects import ServerObject
+from capsize.workloads.framework.spec_requests import SpecRequests
+
+MAX_OBSERVATIONS = 3
+"""Of more kinds of queries, a script sends a sample."""
+SAME_COMMAND_SHARE = 0.5
+BORROWER = -2
+"""The thread under which a script's commands to a shared object count as open."""
+
+
+class SpecScripts(SpecRequests):
+    """Safe from any thread."""
+
+    @cached_property
+    def exploration(self) -> Exploration:
+        """The cases of the class, and their scripts."""
+        return explore(self.definition, self.skipped_operations)
+
+    @property
+    def has_scripts(self) -> bool:
+        """Whether scripts can have objects of their own, and the class says what their commands do."""
+        return not self.definition.one_state and any(case.changes for case in self.exploration.names)
+
+    @property
+    def script_clients(self) -> int:
+        """The number of clients that the scripts have on each node. A collision needs two."""
+        return max(2, min(3, self.clients_per_node))
+
+    def script_objects(self, count: int) -> list[ServerObject]:
+        """Return unused objects with consecutive keys; with one state, always the only object."""
+        with self._lock:
+            if self.definition.one_state:
+                return self._live * count
+            targets = [ServerObject(next(self._script_keys)) for _ in range(count)]
+            self._objects.update((target.key, target) for target in targets)
+            return targets
+
+    def script_request(self, target: ServerObject, action: Send) -> Invocation | None:
+        """Return the request for an action; None if it needs a value that no answer has had."""
+        with self._lock:
+            arguments: Any = action.resolve(Supply(self._rng_of(target), self._numbers, target.seen))
+        return None if arguments is None else Invocation(action.method.name, target.key, arguments)
+
+    def observations(self, target: ServerObject) -> list[Invocation]:
+        """Return queries that the class judges, if possible with the values of the object's last command."""
+        with self._lock:
+            rng = self._rng_of(target)
+            methods = [method for method in self._load_queries if method.has_body] or self._load_queries
+            chosen = rng.sample(methods, min(MAX_OBSERVATIONS, len(methods)))
+            return [op for method in chosen if (op := self._generate([method], target, rng, like=target.recent))]
+
+    @contextlib.contextmanager
+    def rival_commands(self, rng: Random) -> Generator[tuple[ServerObject, Invocation, Invocation] | None]:
+        """Lend an object of the random load, with two commands that share their arguments; None if it can take none.
+
+        This serves classes without scripts. The limits of the random load apply, so the history stays decidable.
+        """
+        with self._lock:
+            target, has_model = rng.choice(self._live), self.definition.has_model
+            first = second = None
+            if not has_model or (not target.open and rng.random() < target.command_share(is_troubled=False)):
+                first = self._generate(self._commands, target, rng, target.accumulating_weight())
+            if first is not None:
+                target.open[BORROWER] = target.open[BORROWER - 1] = first.f in self._rehearsal.accumulating
+                methods = [self.definition.methods[first.f]] if rng.random() < SAME_COMMAND_SHARE else self._commands
+                arguments: Any = first.value
+                second = self._generate(methods, target, rng, target.accumulating_weight(), list(arguments.values()))
+        try:
+            yield None if first is None or second is None else (target, first, second)
+        finally:
+            with self._lock:
+                for thread in () if first is None else (BORROWER, BORROWER - 1):
+                    target.open.pop(thread, None)
+
+    def _rng_of(self, target: ServerObject) -> Random:
+        return stream(self.seed, "script", target.key, target.answers)
