@@ -133,6 +133,8 @@ def _check_completeness(evidence: Evidence) -> list[Verdict]:
         because = ["the nodes' logs and traces were not collected, because capsize ended before"]
     else:
         because = [str(problem) for problem in not_collected or ()]
+    if evidence.history.truncated and (error := evidence.history_error):
+        because.append(f"only the history before this line was checked: {error}")
     because += map(str, evidence.run.get("internal_errors", ()))
     for node, names in evidence.missing_traces().items():
         because.append(f"{node}: its trace ({', '.join(names)}) is missing: Raft's rules were checked without it")
@@ -213,6 +215,8 @@ CHECKERS: Mapping[str, Row] = {
     "applied-checks": Row(simulated=list_checks),
 }
 """No checker depends on another. Their order is that of the reasons in a verdict."""
+OF_SOUND_PART = (WORKLOAD, "polled-state", "evidence")
+"""The checks of a history that breaks off. The others would miss faults and requests that the nodes' files show."""
 
 
 def _without_nodes(verdict: Verdict) -> Verdict:
@@ -231,9 +235,10 @@ def run_checkers(evidence: Evidence) -> CheckResults:
     """
     history = evidence.history  # here, so that an unreadable history is an error and not a broken checker
     results: dict[str, Sequence[Verdict]] = {}
-    for name, row in CHECKERS.items():
+    is_whole = isinstance(evidence, SimulatedEvidence) or not history.truncated or evidence.history_error is None
+    for name in CHECKERS if is_whole else OF_SOUND_PART:
         try:
-            results[name] = row.check(evidence)
+            results[name] = CHECKERS[name].check(evidence)
         except StoreError:
             raise
         except Exception as error:

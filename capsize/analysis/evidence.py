@@ -20,12 +20,12 @@ from capsize.cluster.loading.find import installed_systems, load
 from capsize.cluster.loading.typed_values import WrongValueError
 from capsize.cluster.system import System
 from capsize.config import RunConfig
-from capsize.errors import StoreError
-from capsize.history import load_history
+from capsize.errors import HistoryError, StoreError
 from capsize.history.cluster.clock_changes import skips_in
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats.blocks import parse_json
+from capsize.history.formats.jsonl import load_sound_part
 from capsize.history.store import HISTORY, RAFT_LOG, RUN
 from capsize.trace.clocks.log_time import logged_at_ns
 from capsize.trace.clocks.offsets import ClockOffset, on_one_clock, one_way_delays
@@ -99,11 +99,20 @@ class Evidence:
 
     @cached_property
     def history(self) -> History:
-        """The history, without an incomplete last line. Raises StoreError or HistoryError if it cannot be read."""
+        """The sound part of the history. Raises StoreError or HistoryError if it cannot be read."""
+        return self._sound_part[0]
+
+    @property
+    def history_error(self) -> HistoryError | None:
+        """Why `history` lacks the rest of the file; None if it lacks at most an incomplete last line."""
+        return self._sound_part[1]
+
+    @cached_property
+    def _sound_part(self) -> tuple[History, HistoryError | None]:
         path = self.folder / HISTORY
         if not path.exists():
             raise StoreError(f"{path}: there is no history, because the run ended before its load began")
-        return load_history(path, strict=False)
+        return load_sound_part(path)
 
     @property
     def timeline(self) -> Timeline:

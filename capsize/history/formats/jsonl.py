@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -51,6 +52,28 @@ def load_history(path: str | Path, *, strict: bool = True) -> History:
 
 read_jsonl = load_history
 """The name that this module had for it first; programs import it."""
+
+
+def load_sound_part(path: Path) -> tuple[History, HistoryError | None]:
+    """Return a run's history before the first event that breaks the rules of histories, and the error of that event.
+
+    Any prefix of a history is a history. Raises HistoryError if the file itself is damaged: a line is no JSON.
+    """
+    try:
+        return load_history(path, strict=False), None
+    except HistoryError as error:
+        header, *lines = path.read_bytes().splitlines(keepends=True) or [b""]
+        if not lines:
+            raise
+        _check_header(path, header)
+        search, pairing = _Salvage(str(path)), Pairing(str(path))
+        numbers, events = _parse_block(pairing, 2, b"".join(line for line in lines if line.endswith(b"\n")))
+        add_events(search, numbers, events)
+        sound = bisect_left(numbers, min((line for line, _ in search.problems), default=0))
+        if not sound:
+            raise
+        add_events(pairing, numbers[:sound], events[:sound])
+        return pairing.finish(History, truncated=True), error
 
 
 class GrowingHistory:

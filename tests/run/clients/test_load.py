@@ -296,3 +296,42 @@ def test_the_first_of_three_clients_waits_longer_than_an_election(tmp_path: Path
     assert wait_until(lambda: len(made) == 3 and all("timeout_s" in vars(client) for client in made.values()), 60)
     load.stop()
     assert [made[process].timeout_s for process in range(3)] == [4.0, 1.0, 1.0]
+
+
+def test_two_threads_at_one_worker_never_share_a_process_id(tmp_path: Path) -> None:
+    asked, answer = threading.Event(), threading.Event()
+
+    class SlowWrites(Client):
+        def invoke(self, op: Invocation) -> Reply:
+            if op == WRITE:
+                asked.set()
+                answer.wait(60)
+            return Reply(1)
+
+    bench = Bench(tmp_path, SlowWrites)
+    first = threading.Thread(target=bench.worker.perform, args=(WRITE,))
+    first.start()
+    assert asked.wait(60)
+    assert bench.worker.perform(READ) == "ok"
+    answer.set()
+    first.join(60)
+    assert [(op.process, op.outcome) for op in load_history(bench.path)] == [(3, "info"), (13, "ok")]
+
+
+def test_a_request_that_is_chosen_after_the_load_has_stopped_is_not_sent(tmp_path: Path, monkeypatch) -> None:
+    choosing, stopped = list[threading.Thread](), threading.Event()
+
+    class Hesitant(Finite):
+        def requests(self, thread: int) -> Iterator[Invocation]:
+            choosing.append(threading.current_thread())
+            stopped.wait(60)
+            yield WRITE
+
+    monkeypatch.setattr("capsize.run.clients.load.GRACE_S", 0.0)
+    load = load_of(tmp_path, Hesitant(1, 1), lambda node, process: Scripted(None, Reply(1)))
+    load.start()
+    assert wait_until(lambda: choosing, 60)
+    load.stop()
+    stopped.set()
+    choosing[0].join(60)
+    assert len(load_history(tmp_path / "history.jsonl")) == 0
