@@ -36,6 +36,7 @@ from capsize.cluster.trace_times import remove_skips
 from capsize.cluster.upgrade import Installation, share_state
 from capsize.errors import AdapterError, CapsizeError, NotReady, UsageError, in_words
 from capsize.trace.logs.last_error import from_last_error, last_error
+from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")
@@ -256,14 +257,16 @@ class Cluster:
         with configuring_nodes():
             return self.system_of(node).command(node)
 
-    def wait_ready(self, timeout_s: float = 30.0, *, write: Callable[[Client], object] | None = None) -> float:
+    def wait_ready(
+        self, timeout_s: float = 30.0, *, write: Callable[[Client], object] | None = None, waiter: Waiter | None = None
+    ) -> float:
         """Wait until there is a leader, a write succeeds, and all nodes take part; return the seconds it took.
 
         `write` is tried on one node after the other. By default it sends the change or the query of `probe_requests`.
         A system without `status` is ready without a known leader.
-        Raises AdapterError with the last problem and the state of every process.
+        Raises AdapterError with the last problem and the state of every process, also if `waiter` is cancelled.
         """
-        began = time.monotonic()
+        began, waiter = time.monotonic(), waiter or Waiter()
         timeout_s = max(timeout_s, self.system.start_timeout_s, 2 * self.system.election_s)
         deadline = began + timeout_s
         has_status = "status" in self.system.capabilities()
@@ -300,7 +303,8 @@ class Cluster:
             polls += 1
             if polls % PROCESSES_EVERY == 0:
                 self._raise_if_all_dead()
-            time.sleep(0.05)  # each poll takes CPU time from nodes that start on this machine
+            if not waiter.sleep(0.05, "the first leader"):  # each poll takes CPU time from the nodes
+                break
         if problem := self.backend.address_problem():
             last += f" ({problem})"
         raise NotReady(

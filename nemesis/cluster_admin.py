@@ -272,6 +272,8 @@ class ClusterAdmin:
         try:
             self._through_others(name, ask, votes, within_s)
         except Exception:
+            if self._waiter.is_cancelled:  # the system did not get its time
+                refusals.clear()
             if refusals:
                 self.refused_additions[name] = in_words(refusals[-1][1])
             if refusals and refusals[-1][0] - refusals[0][0] >= MIN_REFUSED_S:
@@ -294,9 +296,9 @@ class ClusterAdmin:
                     return
                 except Exception as error:  # a client call: another node, or a later attempt, may succeed
                     last = error
-                    if self._waiter.now_s() >= deadline:
+                    if self._waiter.now_s() >= deadline or self._waiter.is_cancelled:
                         raise
-            if self._waiter.now_s() >= deadline:
+            if self._waiter.now_s() >= deadline or self._waiter.is_cancelled:
                 raise last or CapsizeError("no node responds")
             self._waiter.sleep(AGAIN_S, "a change of members")
 

@@ -104,13 +104,19 @@ class Nemesis:
         """The kinds of queued faults and long outages that have not had their turn."""
         return {step.kind for step in self.schedule.steps if step.queue or step.fault.is_outage} - self._shared.had_turn
 
-    def stop(self, *, timeout_s: float = 30.0) -> None:
-        """Start no further fault, wait until the active ones have healed, and undo what is left."""
-        for waiter in (self._waiter, *self._by_hand):
-            waiter.cancel()
+    def stop(self, *, timeout_s: float = 30.0, waiter: Waiter | None = None) -> None:
+        """Start no further fault, wait until the active ones have healed, and undo what is left.
+
+        Cancelling `waiter` ends that wait early.
+        """
+        waiter = waiter or self._active.waiter
+        began_s = waiter.now_s()
+        for of_faults in (self._waiter, *self._by_hand):
+            of_faults.cancel()
         self.clock.release()
-        self._active.waiter.join([self._timeline], timeout_s, "the last heal")  # it may still add a thread
-        self._active.waiter.join(list(self._threads), timeout_s, "the last heal")
+        waiter.join([self._timeline], timeout_s, "the last heal")  # it may still add a thread
+        waiter.join(list(self._threads), timeout_s, "the last heal")
+        waited_s = min(timeout_s, waiter.now_s() - began_s)
         late = {thread: step for thread, step in list(self._threads.items()) if thread.is_alive()}
         had_no_leader = bool(late) and self._active.has_no_leader()
         errors = self._active.heal_all()
@@ -118,7 +124,7 @@ class Nemesis:
         blames_system = had_no_leader or bool(self._active.notes(MembershipNotes).refused)
         for thread, step in late.items():
             if not (step.fault.claims == "members" and blames_system):
-                self.report(f"the fault {thread.name} was not healed within {timeout_s:.0f} s")
+                self.report(f"the fault {thread.name} was not healed within {waited_s:.0f} s")
         for name, error in errors.items():
             self.report(f"{name} was not healed: {error}")
 

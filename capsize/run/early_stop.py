@@ -11,7 +11,7 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from capsize.checker.budget import Budget
@@ -155,12 +155,19 @@ class EarlyStop:
             at_s = int(event["time_ns"]) / 1e9
             self.anomaly = FirstAnomaly(at_s, at_s, int(event["index"]), len(history), found.name, found.because[0])
 
+    def _is_explained(self, checker: PrefixChecker) -> bool:
+        """Return whether the whole history is legal after all: a prefix lacks some lines, such as those of leaders."""
+        return checker.checker.check(replace(self._live.history(), truncated=True), BUDGET).valid is True
+
     def _check(self, events: Sequence[Mapping[str, Any]]) -> None:
-        for checker in self._checkers:
+        for checker in list(self._checkers):
             for event in events:
                 checker.event(event)
             checker.check_now(self._rest)
             if checker.verdict is not None and checker.event_at is not None:
+                if self._is_explained(checker):
+                    self._checkers.remove(checker)
+                    continue
                 last, because = checker.event_at, checker.verdict.axes[Axis.SAFETY].because
                 seen_ns = max(int(event.get("time_ns", 0)) for event in events) if events else int(last["time_ns"])
                 self.anomaly = FirstAnomaly(

@@ -30,7 +30,7 @@ FIRST_WRITE_S = 10.0
 LAST_START_S = 3.0
 """In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
 ENDING_S = 3.0
-"""With --stop-at-anomaly, the final reads get this time beyond an election: they tell lost writes from stale reads."""
+"""After an early stop, the final reads get this time beyond an election: they tell lost writes from stale reads."""
 RUNS_PER_COLLECTION = 10
 """A run leaves garbage cycles, perhaps with an adapter's open files. Python's own full collection never becomes due,
 because each check resets its counters (`gc_pause.py`)."""
@@ -144,11 +144,18 @@ def _faults_left(session: ClusterSession) -> str:
     return f"{count(len(kinds), 'more fault')}: {', '.join(kinds)}" if kinds else "faults that are late"
 
 
+def _stops_at_anomaly(session: ClusterSession) -> bool:
+    """Return whether the first anomaly ends the load. It does unasked if the user left the run's length open."""
+    config = session.config
+    is_default = config.is_open_ended and not config.ignores_anomalies and session.plan.workload.model is not None
+    return config.stop_at_anomaly or is_default
+
+
 def _follow_schedule(session: ClusterSession) -> None:
     """Run load and faults until the time is over, a signal comes, or the run cannot continue."""
     limit_s, nemesis, clock = session.config.time_limit_s, session.nemesis, session.watch
     early_stop = None
-    if session.config.stop_at_anomaly:
+    if _stops_at_anomaly(session):
         early_stop = EarlyStop(session.recorder.live, session.plan.workload.judges())
     workload = session.plan.workload
     if "delete" in workload.optional and can_delete(session.cluster):
@@ -191,7 +198,7 @@ def _follow_schedule(session: ClusterSession) -> None:
             session.quiesce()
         if early_stop is not None:
             early_stop.stop()
-            if problem := early_stop.warning():
+            if session.config.stop_at_anomaly and (problem := early_stop.warning()):
                 session.log(warning(problem))
         if "stopped" in session.record.metadata:  # a cluster that the bug has broken could take minutes more
             ending_s = ENDING_S + session.plan.system.election_s + workload.settles_s

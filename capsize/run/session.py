@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import logging
+import math
 import shlex
 from collections.abc import Generator, Mapping
 from concurrent.futures import Future, wait
@@ -38,7 +39,7 @@ from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.warm_up import warm_up_programs
 from capsize.run.final_members import ask_members
-from capsize.run.interrupts import Interruption
+from capsize.run.interrupts import Interrupted, Interruption
 from capsize.run.library_process import LibrarySimulation
 from capsize.run.liveness.group_probes import GroupProbes
 from capsize.run.liveness.liveness_mode import LivenessMode
@@ -74,6 +75,8 @@ logger = logging.getLogger(__name__)
 
 READY_S = 30.0
 """A cluster that is not ready after this time gets a warning with the reason."""
+HEAL_AFTER_SIGNAL_S = 8.0
+"""How long a run that ends early waits for its faults to heal. It cannot be valid, however long it waits."""
 SHOW_REMOVAL_AFTER_S = 1.0
 """A removal that takes longer is shown."""
 
@@ -109,6 +112,8 @@ class ClusterSession:
         self.interruption = interruption or Interruption()
         self.waiter = self.interruption.waiter
         """Every wait of the run uses this waiter, or one derived from it. It is cancelled when the run ends early."""
+        self._heal_waiter = self.waiter.detached()
+        """Is cancelled `HEAL_AFTER_SIGNAL_S` later."""
         self.messages: list[str] = []
         """All messages so far."""
         self._listener = listener
@@ -182,17 +187,25 @@ class ClusterSession:
         """Return how long the cluster took to start. One that declares no time for that gets a generous one."""
         began, system, recovery_s = self.waiter.now_s(), self.plan.system, self.config.recovery_timeout_s
         try:
-            return self.cluster.wait_ready(max(READY_S, recovery_s))
+            return self._wait_ready_for(max(READY_S, recovery_s))
         except NotReady as error:
             left_s = round(ELECTIONS * recovery_s - (self.waiter.now_s() - began))
             if system.start_timeout_s or left_s <= 0:
                 raise
             self.log(warning(f"{error}; waiting {left_s} s more, unless start_timeout_s says how long a start takes"))
             try:
-                self.cluster.wait_ready(left_s)
+                self._wait_ready_for(left_s)
             except NotReady:
                 raise NotReady(f"{error}; nor {left_s} s later") from error
         return self.waiter.now_s() - began
+
+    def _wait_ready_for(self, timeout_s: float) -> float:
+        try:
+            return self.cluster.wait_ready(timeout_s, waiter=self.waiter)
+        except NotReady:
+            if self.interruption.by:  # a time limit, or a signal to another thread
+                raise Interrupted(self.interruption.by) from None
+            raise
 
     def _advance_plan(self, plan: RunPlan) -> None:
         for reason in plan.left_out:
@@ -218,7 +231,9 @@ class ClusterSession:
         except StoreError as error:
             self.log(warning(str(error)))
         self.interruption.gentle = True  # from now on, there is something to check
-        admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s, waiter=self.waiter.detached())
+        admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s, waiter=self._heal_waiter)
+        self._stack.callback(self._heal_waiter.cancel)
+        in_background("heal-limit", self._limit_healing)
         active = self.active = ActiveFaults(cluster.nodes, cluster.restart, admin, self.waiter.detached())
         limits = choose_limits(self.plan.system, self.config.recovery_timeout_s, self._ready_s)
         limits = replace(limits, without_clients=frozenset(active.names) - {node.name for node in cluster.client_nodes})
@@ -345,13 +360,18 @@ class ClusterSession:
             load.end()
         if self.liveness.has_stalled and not self.interruption.is_set():
             self._collect_stacks_under_faults()
-        self.nemesis.stop()
+        self.nemesis.stop(waiter=self._heal_waiter)
         record_refused_members(self.active, self.recorder)
         for problem in self.cluster.heal():
             self.nemesis.report(problem)
         for load in self.clients.loads:
             load.stop()
         self._is_quiesced = True
+
+    def _limit_healing(self) -> None:
+        self.waiter.sleep(math.inf, IDLE)
+        self._heal_waiter.sleep(HEAL_AFTER_SIGNAL_S, IDLE)
+        self._heal_waiter.cancel()
 
     def _collect_stacks_under_faults(self) -> None:
         if ended := collect_under_faults(self.cluster, self.record, self.active):

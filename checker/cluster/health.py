@@ -97,7 +97,7 @@ class Health:
             because.append(f"the run was interrupted ({interrupted.value.get('by', 'signal')})")
         if stopped := timeline.phases.get("stopped"):
             where = f"operation {stopped.value.get('operation', '?')}, at {stopped.value.get('at_s', '?')} s"
-            because.append(f"the run was stopped at its first anomaly ({where}), as --stop-at-anomaly asks")
+            because.append(f"the run was stopped at its first anomaly ({where})")
         counts = outcomes(history)
         if lack := lack_of_evidence(history, self.model):
             because.append(lack)

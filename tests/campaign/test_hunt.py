@@ -659,3 +659,17 @@ def test_a_fault_whose_heal_always_fails_is_left_out_until_it_heals(tmp_path: Pa
     add(tried, heals=True)
     add(tried, heals=False)
     assert not tried.left_out_faults
+
+
+def test_a_run_that_outlasts_the_time_limit_is_cut_short(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Stalled(Table):
+        def execute(self, trial: Trial) -> TrialResult:
+            with interruptible() as interruption:
+                if not interruption.waiter.sleep(120, "a node that never answers"):
+                    raise EndedEarly(f"interrupted by {interruption.by}")
+            return super().execute(trial)
+
+    monkeypatch.setattr("capsize.campaign.hunt.loop.OVERTIME_S", 0.1)
+    made = hunt(tmp_path, Stalled())
+    assert made.run(Limits(0.2)) == "time limit reached"
+    assert (made.runs, made.state.failed) == (0, 0)

@@ -7,6 +7,7 @@ import re
 import threading
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from fake_cluster import World
@@ -15,6 +16,7 @@ from retry import expect_verdict
 from capsize.analysis.analyze import check_stored_run
 from capsize.campaign.finding.outcome import observe
 from capsize.campaign.trial import Trial, TrialResult
+from capsize.checker.checker import safety_verdict
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.models import CasRegister, Counter
 from capsize.cli import invoke
@@ -104,6 +106,7 @@ def test_what_looks_wrong_to_the_early_stop_alone_is_never_valid(
             return self.verdict
 
     monkeypatch.setattr(early_stop, "PrefixChecker", Suspicious)
+    monkeypatch.setattr(EarlyStop, "_is_explained", lambda *_: False)
     finished = execute(tmp_path, World(), faults=(), time_limit_s=60.0, stop_at_anomaly=True)
     assert finished.verdict.valid == "unknown"
     assert finished.verdict.axes[Axis.SAFETY].valid is True
@@ -115,7 +118,7 @@ def test_after_the_anomaly_a_run_does_not_wait_for_a_broken_cluster(tmp_path, mo
     world = World()
     world.bugs = {"lossy"}
     monkeypatch.setattr(runner, "ENDING_S", 0.1)
-    monkeypatch.setattr(Ending, "_recover", lambda ending: ending._interrupted.wait(60))
+    monkeypatch.setattr(Ending, "_recover", lambda ending: ending._waiter.sleep(60, "a leader"))
     finished = execute(tmp_path, world, faults=(), time_limit_s=60.0, stop_at_anomaly=True)
     assert finished.verdict.axes[Axis.SAFETY].valid is False
     assert finished.verdict.axes[Axis.LIVENESS].valid is not False
@@ -214,3 +217,28 @@ def test_both_commands_hand_the_option_on(command: str, monkeypatch: pytest.Monk
     monkeypatch.setattr("capsize.api.run_config.run_config", run_config)
     invoke([command, "--stop-at-anomaly"])
     assert given["stop_at_anomaly"] is True
+
+
+@pytest.mark.parametrize(
+    ("settings", "stops"),
+    [({}, True), ({"time_limit_s": 60}, False), ({"faults": ("kill",)}, False), ({"ignores_anomalies": True}, False)],
+)
+def test_a_run_stops_unasked_only_if_its_length_is_left_open(settings, stops) -> None:
+    assert runner._stops_at_anomaly(Mock(config=RunConfig(seed=7, **settings))) is stops
+
+
+@pytest.mark.parametrize("is_explained", [False, True])
+def test_an_illegal_prefix_ends_the_load_unless_the_whole_history_is_legal(tmp_path: Path, is_explained: bool) -> None:
+    class KnowsLeaders(Linearizability):
+        def check(self, history, budget):
+            return safety_verdict(self.name, []) if history.faults else super().check(history, budget)
+
+    recorder = Recorder(tmp_path / "history.jsonl", MonotonicClock())
+    recorder.invoke(0, Invocation("read", 1), "n1")
+    recorder.complete(0, Invocation("read", 1), "n1", "ok", result=17)
+    if is_explained:
+        recorder.nemesis("leader", {"leader": "n2"})
+    recorder.close()
+    early_stop = EarlyStop(recorder.live, [KnowsLeaders(Counter())])
+    early_stop._check(list(map(json.loads, recorder.path.read_text().splitlines())))
+    assert (early_stop.anomaly is None) is is_explained

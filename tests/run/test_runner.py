@@ -343,7 +343,7 @@ def test_the_load_lasts_until_a_fault_has_found_its_target(tmp_path: Path) -> No
 def test_why_a_run_could_not_start_is_kept_in_its_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("capsize.run.session.READY_S", 0.0)
 
-    def fails(self: object, timeout_s: float) -> float:
+    def fails(self: object, timeout_s: float, waiter: object) -> float:
         raise AdapterError("n1 has ended: no disk")
 
     monkeypatch.setattr("capsize.cluster.cluster.Cluster.wait_ready", fails)

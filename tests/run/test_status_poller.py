@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Mapping
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
@@ -15,6 +17,7 @@ from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.run.status_poller import StatusPoller
 from capsize.run.teardown import detect_starvation
+from capsize.waiter import Waiter
 
 
 class Lines:
@@ -95,3 +98,21 @@ def test_each_observation_is_recorded_once_even_if_the_status_is_unchanged() -> 
     rounds = [(), (), (), (first,), (first,), (first, second), (first, second)]
     lines = heard(*[NodeStatus("n1", role="follower", observations=observations) for observations in rounds])
     assert [value["observations"] for _, value in lines if "observations" in value] == [[first], [second]]
+
+
+def test_a_silent_node_does_not_delay_the_polls_of_the_others(monkeypatch: pytest.MonkeyPatch) -> None:
+    silence, terms = Waiter(), itertools.count(1)
+
+    def polls(without: list[str]) -> dict[str, Poll | None]:
+        if "n1" not in without:
+            silence.sleep(120, "the end of the test")
+            return {"n1": None}
+        return {"n2": Poll(NodeStatus("n2", role="leader", term=next(terms)), 0, 0)}
+
+    monkeypatch.setattr("capsize.run.status_poller.POLL_S", 0.001)
+    cluster = SimpleNamespace(nodes=[SimpleNamespace(name="n1"), SimpleNamespace(name="n2")], polls=polls)
+    poller = StatusPoller(cast(Cluster, cluster), Mock(), cast(Recorder, Lines()), origin_ns=0)
+    poller.start()
+    assert Waiter().until(lambda: (poller.current[1] or 0) >= 5, 60, "five polls")
+    poller.stop()
+    silence.cancel()

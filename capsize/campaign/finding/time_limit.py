@@ -23,7 +23,7 @@ def time_limit(seconds: float, workers: Workers) -> Generator[Interruption, None
         interruption.gentle = True
 
         def end_runs() -> None:
-            if left.wait(max(seconds - CLEAN_UP_S, 0.9 * seconds)):
+            if left.wait(min(threading.TIMEOUT_MAX, max(seconds - CLEAN_UP_S, 0.9 * seconds))):
                 return
             interruption.end(TIME_LIMIT)
             workers.end(TIME_LIMIT)

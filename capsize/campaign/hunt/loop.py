@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.finding.rate import Tally
+from capsize.campaign.finding.time_limit import TIME_LIMIT, time_limit
 from capsize.campaign.hunt.finding import HuntFinding
 from capsize.campaign.hunt.focus import Focus
 from capsize.campaign.hunt.folder import HuntFolder
@@ -36,7 +37,7 @@ from capsize.campaign.trial import Trial, TrialResult
 from capsize.campaign.workers import InProcess, Workers
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words
-from capsize.run.interrupts import EndedEarly, Interruption, interruptible
+from capsize.run.interrupts import EndedEarly, Interruption
 from capsize.text.formatting import count
 from capsize.text.progress_lines import left_out_line
 
@@ -49,6 +50,8 @@ PAUSES_S = (5, 30, 120, 300)
 POLL_S = 0.5
 FILE_TIME_STEP_S = 2.0
 """Some file systems round the times of files by this much."""
+OVERTIME_S = 40.0
+"""Runs may go on for about this long after the time limit. The rest of a minute is for healing and checking them."""
 SAVE_EVERY_S = 1.0
 """Minimum time between two writes of hunt.json, except at the end of a generation."""
 
@@ -153,12 +156,12 @@ class Hunt:
         """
         self._save()  # so that the same command continues it if it is killed during its first run
         began_s = time.monotonic() - self.state.seconds
-        with interruptible() as interruption:
-            interruption.gentle = True
+        workers = workers or InProcess()
+        with time_limit(max(0.0, limits.seconds - self.state.seconds) + OVERTIME_S, workers) as interruption:
             try:
                 with contextlib.suppress(EndedEarly):
                     self.triage.recheck(began_s + limits.seconds)
-                return self._loop(limits, workers or InProcess(), interruption, began_s)
+                return self._loop(limits, workers, interruption, began_s)
             finally:
                 with contextlib.suppress(StoreError):
                     self._save()
@@ -167,11 +170,14 @@ class Hunt:
         announced_end = ended_workers = False
         while True:
             self.state.seconds = time.monotonic() - began_s
-            end_reason = interruption.by or self._reached_limit(limits)
+            signal = None if interruption.by == TIME_LIMIT else interruption.by
+            end_reason = signal or self._reached_limit(limits)
             if interruption.by and not ended_workers:
                 ended_workers = True
                 workers.end(interruption.by)
-            if not announced_end and (notice := self._end_notice(end_reason, limits)):
+                if not signal:
+                    self._log("ending    the last runs were cut short; they count only if they had shown a bug")
+            if not announced_end and interruption.by != TIME_LIMIT and (notice := self._end_notice(end_reason, limits)):
                 announced_end = True
                 self._log(f"ending    {notice}")
             if self._pause_s and not end_reason and not self._running:

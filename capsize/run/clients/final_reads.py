@@ -5,10 +5,10 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from capsize.cluster.client import GRACE_S
-from capsize.errors import StoreError
+from capsize.errors import NotLeader, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation
 from capsize.run.clients.worker import Worker, close_clients
@@ -17,6 +17,8 @@ from capsize.waiter import IDLE, Waiter
 RETRY_S, POLL_S = 0.1, 0.2
 REFUSED_ENOUGH = 30
 """Refusals in a row, `RETRY_S` apart, after which a node is taken not to serve a read: no election takes longer."""
+NOT_LEADER_S = REFUSED_ENOUGH * RETRY_S
+"""A node that forwards reads may answer `not_leader` for this long, until it knows the leader."""
 SILENT_S = 2.0
 """A node that gives no answer for this long gets one more client."""
 
@@ -26,6 +28,7 @@ class FinalReads:
 
     A read that a node keeps refusing is skipped if another node answers it: perhaps only the leader serves reads. With
     `one_refusal`, the first such refusal is enough for all its keys. `LastRequests` asks again where followers serve.
+    One `not_leader` is enough for a read of `leader_reads`, and for any read once the node has had `NOT_LEADER_S`.
     With `in_turns`, a read that fails is repeated after the others: their keys may be in groups that serve.
     """
 
@@ -40,7 +43,10 @@ class FinalReads:
         first_within_s: float,
         one_refusal: bool,
         in_turns: bool = False,
+        leader_reads: Collection[str] = (),
     ) -> None:
+        self._leader_reads = leader_reads
+        self._first_not_leader_ns: dict[str, int] = {}
         self._in_turns = in_turns
         self._requests, self._workers, self._clock, self._waiter = requests, workers, clock, waiter
         self._timeout_s, self._first_within_s, self._one_refusal = timeout_s, first_within_s, one_refusal
@@ -110,6 +116,8 @@ class FinalReads:
                             return
                         case _ if self._one_refusal and worker.refusals and number in self._answered:
                             left.difference_update(share)
+                        case _ if self._is_left_to_leader(worker, number):
+                            left.discard(number)
                         case _ if worker.refusals >= REFUSED_ENOUGH and number in self._answered:
                             left.discard(number)
                         case _ if self._in_turns and worker.refusals and number not in tried:
@@ -121,6 +129,14 @@ class FinalReads:
                             if self._in_turns:
                                 numbers.append(number)
                                 break
+
+    def _is_left_to_leader(self, worker: Worker, number: int) -> bool:
+        """Return whether the node has refused a read as a follower, and asking it again would not change that."""
+        if not (worker.refusals and isinstance(worker.raised, NotLeader) and number in self._answered):
+            return False
+        now_ns = self._clock.now_ns()
+        refusing_s = (now_ns - self._first_not_leader_ns.setdefault(worker.node, now_ns)) / 1e9
+        return self._requests[number].f in self._leader_reads or refusing_s >= NOT_LEADER_S
 
     def _is_over(self, node: str) -> bool:
         return self._clock.now_ns() >= self._deadline_ns or self._waiter.is_cancelled or node in self._given_up

@@ -11,6 +11,7 @@ import logging
 import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
+from capsize.checker.liveness.tally import Tally
 from capsize.cluster.client import GRACE_S
 from capsize.errors import CapsizeError, StoreError, in_words
 from capsize.history.clock import Clock
@@ -88,6 +89,8 @@ class Load:
         self._pace = Pace(workload.seed, workload.threads, rate, clock.now_ns())
         self._running: dict[int, threading.Thread] = {}
         self._timeout_s = timeout_s
+        self._read_tallies = {f: Tally(max_pause_ns=0) for f in workload.reads}
+        """By operation type, because followers may serve only some reads."""
         self.has_written = False
         """Whether a write has been acknowledged."""
         self.failure: Exception | None = None
@@ -164,6 +167,7 @@ class Load:
             first_within_s=first_within_s,
             one_refusal=not patient,
             in_turns=self._group_of is not None,
+            leader_reads=[f for f, tally in self._read_tallies.items() if tally.only_leaders_serve],
         )
         without_worker = [node for node in self.nodes if all(worker.node != node for worker in self._workers)]
         missing = reads.run(self._join_s, on_poll, dead)
@@ -233,6 +237,8 @@ class Load:
                 return
             with self._guarding_workload():
                 self.workload.on_answer(number, request, outcome, thaw(worker.reply.result) if worker.reply else None)
+            if tally := self._read_tallies.get(request.f):
+                tally.add(worker.node, outcome, call_ns, None, not_leader=False)
             failures = 0 if outcome == "ok" else failures + 1
             if outcome == "ok" and request.f not in worker.reads:
                 self.has_written = True

@@ -284,3 +284,15 @@ def test_a_member_that_is_killed_while_it_is_added_again_stays_down(system: OneL
     with contextlib.suppress(CapsizeError):  # it cannot become a voter while it is down
         readmit(system.active, system.active.node("n2"))
     assert (system.processes["n2"].starts, system.processes["n2"].alive) == (1, False)
+
+
+def test_a_refusal_does_not_count_if_the_run_ends_before_its_limit(system: OneLearner) -> None:
+    def refuse(through: str, name: str) -> Exception:
+        if system.now_s > 0.9 * system.active.admin.timeout_s:
+            system.active.admin._waiter.cancel()
+        return UNHEALTHY
+
+    system.removed("n3")
+    system.error = refuse
+    errors, lines = system.end()
+    assert (list(errors), lines) == (["n3"], {})
