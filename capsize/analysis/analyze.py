@@ -114,6 +114,7 @@ def analyze_history(
     consistency, *weaker = consistency_models
     limit = budget or Budget()
     history, verdicts = _check_history(history, consistency, limit)
+    verdicts = _with_limits_of_time(verdicts, history, consistency.model)
     own_lack = _explain_weak_history(history, consistency)
 
     def merge_with(verdicts: Sequence[Verdict]) -> Verdict:
@@ -139,6 +140,15 @@ def analyze_history(
     if not unknown:
         return verdict
     return replace(verdict, figures={**verdict.figures, "also_possible": also_possible(history, consistency, unknown)})
+
+
+def _with_limits_of_time(verdicts: list[Verdict], history: History, model: Model[Any] | None) -> list[Verdict]:
+    if not getattr(model, "is_timed", False):  # so that other checks need not import the code for classes
+        return verdicts
+    from capsize.analysis.timed_history import with_limits_of_time
+    from capsize.checker.spec.model import SpecModel
+
+    return [with_limits_of_time(each, history, model) if isinstance(model, SpecModel) else each for each in verdicts]
 
 
 def _check_history(history: History, consistency: ConsistencyModel, budget: Budget) -> tuple[History, list[Verdict]]:

@@ -38,7 +38,7 @@ from capsize.checker.linearizability import Linearizability
 from capsize.checker.liveness.progress import check_progress
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.survival.verdict import blame_steps, check_survival
-from capsize.checker.timers.evidence import lack_of_timers
+from capsize.checker.timers.coverage import lack_of_timers
 from capsize.checker.workloads.revisions import check_revisions
 from capsize.cluster.roles import client_names
 from capsize.errors import StoreError
@@ -117,7 +117,7 @@ def _check_workload(evidence: Evidence) -> list[Verdict]:
         verdicts[0] = blame_steps(verdicts[0], evidence.history, evidence.workload.query_rules, model)
     if evidence.workload is not None and (unsent := evidence.workload.explain_unsent(evidence.history)):
         verdicts.append(Verdict("operations", {}, figures={"unchecked": unsent}))
-    verdicts += [lack for verdict in verdicts if (lack := lack_of_timers(verdict)) is not None]
+    verdicts += [lack for verdict in verdicts if (lack := lack_of_timers(verdict, evidence.timeline)) is not None]
     return verdicts
 
 

@@ -93,7 +93,10 @@ def _with_assumptions(verdict: Verdict, results: CheckResults) -> Verdict:
     try:
         from capsize.checker.assumptions.fit import FIGURE
         from capsize.checker.assumptions.table import try_assumptions
+        from capsize.checker.timers.failure import NAMES
 
+        if any(anomaly.name in NAMES for anomaly in refuted[0].anomalies):  # a stale read explains any late timer
+            return verdict
         names = {anomaly.name for anomaly in verdict.anomalies}
         attempt = try_assumptions(results.history, results.model, refuted[0], anomalies=names)
     except SpecError:  # an assumption may drop the operation that created an id, which a class need not cope with

@@ -265,7 +265,7 @@ def skip_text(name: str, plan: Mapping[str, Any]) -> str:
     >>> skip_text("skip-time", {"seconds": 3597.5})
     'skip-time: all clocks +3,597.5 s'
     """
-    return f"{name}: all clocks +{JsonObject.of(plan).number('seconds') or 0:,.12g} s"
+    return f"{name}: all clocks +{round(JsonObject.of(plan).number('seconds') or 0, 2):,.12g} s"
 
 
 def _fault_text(fault: RecordedFault, suspects: Collection[str], is_timed: bool) -> str:

@@ -6,14 +6,29 @@ from capsize.checker.linearizability import NAME
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
 from capsize.text.formatting import count
+from capsize.text.joining import joined
+
+MAX_NAMED = 3
 
 
 def timer_notes(verdict: Verdict) -> list[str]:
-    """Return a note on the timers that were seen to run, and the events that arrived; none without any."""
+    """Return notes on the timers that were seen to run, the events that arrived, and the untested deadlines."""
     figures = JsonObject.of(verdict.figures.get(NAME))
     parts: list[str] = []
     if seen := figures.child("timers").whole("seen"):
         parts.append(f"{seen:,} of {count(figures.child('timers').whole('started') or 0, 'timer')} were seen to run")
     if received := figures.child("events").whole("received"):
         parts.append(f"watchers got {count(received, 'event')} in order")
-    return ["; ".join(parts)] if parts else []
+    notes = ["; ".join(parts)] if parts else []
+    untested = [
+        f"{kind.text('method')} after {kind.number('seconds'):,g} s"
+        for kind in figures.child("timers").children("kinds")
+        if kind.number("late") is not None and kind.get("tested") is False
+    ]
+    if untested:
+        more = [f"{len(untested) - MAX_NAMED} more"] if len(untested) > MAX_NAMED else []
+        notes.append(
+            f"not tested: the deadline of {joined([*untested[:MAX_NAMED], *more])}; that needs a query that shows the "
+            "timer's effect, and for a long timer a skip of time that the leader survives"
+        )
+    return notes

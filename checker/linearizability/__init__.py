@@ -167,14 +167,9 @@ def _verdict(history: History, model: Model[Any], outcomes: list[KeyOutcome]) ->
     if timed := {
         each.key: each.outcome.time for each in outcomes if isinstance(each.outcome, Legal) and each.outcome.time
     }:
-        stats["timers"] = {
-            "started": sum(each.started for each in timed.values()),
-            "seen": sum(each.seen for each in timed.values()),
-        }
-        stats["events"] = {
-            "received": sum(each.received for each in timed.values()),
-            "undelivered_keys": [key for key, each in timed.items() if each.has_undelivered],
-        }
+        from capsize.checker.timers.coverage import time_figures  # only a class has timers
+
+        stats |= time_figures(timed)
     if history.backwards:
         stats["clock_ran_back"] = history.backwards
     return Verdict(NAME, {Axis.SAFETY: Finding(validity, tuple(because))}, tuple(anomalies), stats)

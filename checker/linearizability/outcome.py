@@ -23,14 +23,36 @@ LAST_SHOWN = 8
 """This many configurations explain a "no-configuration"."""
 
 
-class TimeFigures(NamedTuple):
-    """Of a legal order: the timers that it `started`, those whose effect was `seen`, and the events `received`."""
+class TimerFigures(NamedTuple):
+    """One timer of a legal order. An answer or an event shows that it ran (`is_seen`), perhaps by its deadline."""
 
-    started: int
-    seen: int
+    method: str
+    seconds: float
+    late: float | None
+    is_seen: bool = False
+    is_in_time: bool = False
+    is_overdue: bool = False
+    """Whether it was last seen waiting after its time, so that only a disturbance makes the order legal."""
+
+
+class TimeFigures(NamedTuple):
+    """Of a legal order: the timers that it started, and the number of events that watchers `received`."""
+
+    timers: tuple[TimerFigures, ...]
     received: int
     has_undelivered: bool
     """Whether the class has emitted an event that no watcher has received yet."""
+    is_watched: bool
+
+    @property
+    def started(self) -> int:
+        """The number of timers."""
+        return len(self.timers)
+
+    @property
+    def seen(self) -> int:
+        """The number of timers that were seen to run."""
+        return sum(timer.is_seen for timer in self.timers)
 
 
 @dataclass(frozen=True, slots=True)

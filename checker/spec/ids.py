@@ -48,6 +48,8 @@ class UnknownId(Id):
 
     def as_value(self, shown: IdValue, *, within_text: bool = False) -> IdValue:
         """Return the value of this id if the server shows it so. A number may be written as a text, as keys are."""
+        if self.is_increasing and not within_text:
+            shown = unpadded(shown)
         is_number = self.is_increasing or (within_text and not self.is_text)
         if is_number and isinstance(shown, str) and re.fullmatch(r"0|-?[1-9][0-9]{0,99}", shown):
             return int(shown)
@@ -153,6 +155,15 @@ def unguarded(value: Any) -> Any:
     return str.__str__(value) if isinstance(value, str) else int(repr(value))
 
 
+def unpadded(value: IdValue) -> IdValue:
+    """Return a text of digits without its leading zeros, and any other value as it is.
+
+    >>> unpadded("0090"), unpadded("00"), unpadded("0a")
+    ('90', '0', '0a')
+    """
+    return (value.lstrip("0") or "0") if isinstance(value, str) and value.isdecimal() else value
+
+
 def can_be_id(value: object) -> TypeGuard[IdValue]:
     """Return whether a JSON value is a whole number or a text."""
     return type(value) in (int, str)
@@ -183,12 +194,15 @@ class IdTable:
         """By the text of a value, the bit for each kind and spelling."""
         self._masks: dict[tuple[str, type], int] = {}
         self._count = 0
+        self._increasing: set[str] = set()
 
     def unknown(self, kind: str, origin: Hashable, taken: int, *, is_increasing: bool) -> UnknownId:
         """Return the same id for the same origin, with the type of the ids in `taken`."""
         known_type = self.type_in(taken, kind)
         is_text = not is_increasing and (self._is_text(kind) if known_type is None else known_type is str)
         name = kind, origin, is_increasing, is_text
+        if is_increasing:
+            self._increasing.add(kind)
         if name not in self._by_origin:
             self._by_origin[name] = UnknownId(kind, len(self._unknown), is_increasing, is_text)
             self._unknown.append(self._by_origin[name])
@@ -205,7 +219,10 @@ class IdTable:
 
     def known_in(self, taken: int, value: IdValue) -> dict[str, IdValue]:
         """Return by kind the ids in `taken` that are written as `value` is: the key "7" may be the id 7."""
-        return {kind: known for (kind, known), bit in self._bits.get(str(value), {}).items() if taken & bit}
+        ids = {kind: known for (kind, known), bit in self._bits.get(str(value), {}).items() if taken & bit}
+        if self._increasing and (number := unpadded(value)) != value:
+            ids |= {kind: known for kind, known in self.known_in(taken, number).items() if kind in self._increasing}
+        return ids
 
     def type_in(self, taken: int, kind: str) -> type | None:
         """Return the type of the ids of a kind in `taken`; None if it has none."""

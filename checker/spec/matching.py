@@ -7,7 +7,7 @@ from typing import Any
 
 from capsize.checker.models.model import TooManyStates
 from capsize.checker.spec.answers import ANY, AnyOrder, Including, leaves
-from capsize.checker.spec.ids import Bindings, IdValue, TextWithIds, UnknownId, as_id
+from capsize.checker.spec.ids import Bindings, IdValue, TextWithIds, UnknownId, as_id, unpadded
 from capsize.checker.spec.ledger import Ledger
 
 MAX_WAYS = 6000
@@ -47,9 +47,9 @@ class Matcher:
 
     def _is_same_id(self, expected: Any, actual: Any) -> bool:
         """Return whether one is an id as a number, and the other the same id as a text."""
-        if {type(expected), type(actual)} != {int, str} or str(expected) != str(actual):
+        if {type(expected), type(actual)} != {int, str} or str(unpadded(expected)) != str(unpadded(actual)):
             return False
-        return bool(self._ledger.known(expected))
+        return bool(self._ledger.known(expected if isinstance(expected, str) else actual))
 
     def _match_id(self, unknown: UnknownId, value: IdValue, bound: Bindings) -> list[Bindings]:
         if unknown in bound:

@@ -50,6 +50,11 @@ class SpecModel(Model[frozenset[State]]):
         self._run: History | None = None
         self._clock: RunClock | None = None
 
+    @property
+    def longest_timer_s(self) -> float:
+        """The length of the longest timer that the rehearsal has met; 0 without any."""
+        return max((delay.seconds for delays in self._rehearsal.time.delays.values() for delay in delays), default=0.0)
+
     def unconfirmed(self) -> SpecModel:
         """Return the model for searches that decide no verdict. No ordinary instance confirms their outcomes."""
         model = copy.copy(self)
@@ -63,9 +68,10 @@ class SpecModel(Model[frozenset[State]]):
 
     def clock(self, part: History) -> RunClock:
         """Return the clock for the timers in a part of the run."""
+        commands = {name for name, method in self.definition.methods.items() if not method.is_query}
         if self._run is None:
-            return RunClock(part, self.watches)
-        self._clock = self._clock or RunClock(self._run, self.watches)
+            return RunClock(part, self.watches, commands)
+        self._clock = self._clock or RunClock(self._run, self.watches, commands)
         return self._clock
 
     def refuse_unknown(self, history: History) -> None:

@@ -5,7 +5,10 @@ The class never sees a clock. `checker/timers` decides when a timer may run, and
 
 from __future__ import annotations
 
+import gc
 import math
+from collections.abc import Hashable, Sequence
+from types import ModuleType
 from typing import Any, NamedTuple
 
 TIMERS, EVENTS = "__timers__", "__events__"
@@ -51,7 +54,8 @@ def start_timer(instance: object, method: Any, arguments: tuple[Any, ...], delay
         if isinstance(value, bool) or not isinstance(value, int | float) or not 0 <= value < math.inf:
             raise TypeError(f"{name} is {value!r}; expected a number, 0 or more")
     new, timers = Timer(_name_of(instance, method), arguments, delay), timers_of(instance)
-    position = next((position for position, timer in enumerate(timers) if timer[:2] == new[:2]), len(timers))
+    same = (position for position, timer in enumerate(timers) if _is_call(instance, timer, new.method, arguments))
+    position = next(same, len(timers))
     timers[position : position + 1] = [new]
     _store(instance, timers)
 
@@ -59,7 +63,7 @@ def start_timer(instance: object, method: Any, arguments: tuple[Any, ...], delay
 def cancel_timer(instance: object, method: Any, arguments: tuple[Any, ...]) -> None:
     """Remove the timer with this method and these arguments, if there is one. Raises TypeError."""
     name = _name_of(instance, method)
-    _store(instance, [timer for timer in timers_of(instance) if timer[:2] != (name, arguments)])
+    _store(instance, [timer for timer in timers_of(instance) if not _is_call(instance, timer, name, arguments)])
 
 
 def run_timer(instance: object, position: int) -> None:
@@ -70,11 +74,34 @@ def run_timer(instance: object, position: int) -> None:
     getattr(instance, timer.method)(*timer.arguments)
 
 
-def finish_step(instance: object, count: int) -> list[Any]:
-    """Return the first `count` events of the step that has just run, and remove its traces from the state."""
+def finish_step(instance: object, count: int, again: Sequence[int] = ()) -> list[Any]:
+    """Return the first `count` events of the step that has just run, and remove its traces from the state.
+
+    The events at the positions `again` follow once more, for watchers that got them in another form.
+    """
     _store(instance, [timer._replace(origin=position) for position, timer in enumerate(timers_of(instance))])
     events: list[Any] = vars(instance).pop(EVENTS, [])
-    return events[:count]
+    return [*events[:count], *(events[position] for position in again if position < len(events))]
+
+
+def _is_call(instance: object, timer: Timer, method: str, arguments: tuple[Any, ...]) -> bool:
+    """Return whether a timer makes this call. Two mutable records of the state differ even while they are equal."""
+    return timer[:2] == (method, arguments) and not any(
+        old is not new and not isinstance(new, Hashable) and {id(old), id(new)} <= _parts_of_state(instance)
+        for old, new in zip(timer.arguments, arguments, strict=True)
+    )
+
+
+def _parts_of_state(instance: object) -> set[int]:
+    """Return the identities of all objects that the class's own attributes hold."""
+    parts = {id(instance)}
+    stack = [value for name, value in vars(instance).items() if not name.startswith("__")]
+    while stack:
+        value = stack.pop()
+        if id(value) not in parts and not callable(value) and not isinstance(value, ModuleType):
+            parts.add(id(value))
+            stack += gc.get_referents(value)
+    return parts
 
 
 def _store(instance: object, timers: list[Timer]) -> None:

@@ -1,52 +1,93 @@
-"""What a legal order shows of an object's timers and events, and whether a run has seen any timer at all."""
+"""What a legal order shows of one object's timers and events."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-from capsize.checker.linearizability.outcome import TimeFigures
+from capsize.checker.linearizability.outcome import TimeFigures, TimerFigures
+from capsize.checker.liveness.limits import ns
 from capsize.checker.models.model import SpecError, TooManyStates
+from capsize.checker.timers.lines import LINE, PHASE
+from capsize.checker.timers.order import Pending, fits_after_timer, timers_after, turns_with_timers
 from capsize.checker.timers.search import TimedSearch, Turn
 from capsize.checker.timers.transitions import UNCOUNTED
-from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Axis, Finding, Verdict
-from capsize.text.formatting import count
+from capsize.history.cluster.clock_changes import NEVER_NS
 
 LOOK_AHEAD = 40
 """The effect of a timer must show within this many steps of the order."""
+TOLERANCE_S, TOLERANCE_SHARE = 1.0, 0.1
+"""A timer counts as in time if it was seen this much after its deadline. A skip may also add a share of its length."""
 
 
 def figures_of(search: TimedSearch) -> TimeFigures:
     """Return the figures of a search that has found a legal order."""
-    turns, received = list(search.turns()), len(search.log.events)
-    return TimeFigures(
-        started=sum(turn.move.origins.count(None) for turn in turns if turn.move is not None),
-        seen=sum(
-            _was_seen(search, turn, turns[number + 1 : number + 1 + LOOK_AHEAD])
-            for number, turn in enumerate(turns)
-            if turn.step < 0
-        ),
-        received=received,
-        has_undelivered=bool(turns) and turns[-1].after.emitted > received,
-    )
+    order, received = list(turns_with_timers(search)), len(search.log.events)
+    has_undelivered = bool(order) and order[-1][0].after.emitted > received
+    return TimeFigures(tuple(_timers(search, order)), received, has_undelivered, search.log.is_watched)
 
 
-def lack_of_timers(verdict: Verdict) -> Verdict | None:
-    """Return "unknown" if a check of linearizability has met timers, but no answer shows that one of them ran."""
-    timers = JsonObject.of(verdict.figures).child("timers")
-    if verdict.valid is not True or not timers.whole("started") or timers.whole("seen"):
-        return None
-    reason = (
-        f"none of {count(timers.whole('started') or 0, 'timer')} was seen to run; "
-        "add a timer of a few seconds, and a query that shows its effect"
-    )
-    return Verdict("timers", {Axis.COVERAGE: Finding("unknown", (reason,))})
+def _timers(search: TimedSearch, order: Sequence[tuple[Turn, Sequence[Pending]]]) -> Iterator[TimerFigures]:
+    """Yield each timer when it runs, is cancelled or renewed, or is left at the end."""
+    turns = [turn for turn, _ in order]
+    for number, (turn, pending) in enumerate(order):
+        for position, each in enumerate(pending):
+            if position == ~turn.step:
+                seen_ns = _seen_ns(search, turn, turns[number + 1 : number + 1 + LOOK_AHEAD])
+                is_in_time = seen_ns is not None and _is_in_time(search, turn, each, seen_ns)
+                yield _figures(each)._replace(is_seen=seen_ns is not None, is_in_time=is_in_time)
+            elif turn.move is not None and position not in turn.move.origins:
+                yield _figures(each)
+    for position, each in enumerate(timers_after(search, *order[-1]) if order else ()):
+        yield _figures(each)._replace(is_overdue=_is_overdue(search, turns[-LOOK_AHEAD:], position, each))
 
 
-def _was_seen(search: TimedSearch, run: Turn, later: Sequence[Turn]) -> bool:
-    """Return whether a watcher got the timer's event, or the following answers are impossible without the timer."""
-    if run.before.emitted < min(run.after.emitted, len(search.log.events)):
+def _figures(each: Pending) -> TimerFigures:
+    return TimerFigures(each.timer.method, each.timer.delay.seconds, each.timer.delay.late)
+
+
+def _is_in_time(search: TimedSearch, run: Turn, each: Pending, seen_ns: int) -> bool:
+    """Return whether a timer was seen so soon that a missed deadline would have shown."""
+    delay, latest_ns = each.timer.delay, run.before.windows[~run.step].latest_ns
+    if delay.late is None:
+        return False
+    elapsed_s = search.clock.least_elapsed_s(each.started_by_ns, seen_ns)
+    most_s = delay.seconds * (1 + TOLERANCE_SHARE) + delay.late + TOLERANCE_S
+    if elapsed_s <= most_s:
         return True
+    skipped_s = elapsed_s - (seen_ns - each.started_by_ns) / 1e9
+    return skipped_s <= most_s and seen_ns - ns(TOLERANCE_S) <= latest_ns < NEVER_NS
+
+
+def _is_overdue(search: TimedSearch, turns: Sequence[Turn], position: int, each: Pending) -> bool:
+    """Return whether one of the last answers shows that a timer was still waiting after its time.
+
+    The load abandons objects in the middle of faults, so in a run only the deadline experiment counts.
+    """
+    delay, timeline = each.timer.delay, search.clock.timeline
+    since_ns = timeline.began_ns(PHASE) if timeline.lines(LINE) else -NEVER_NS
+    if delay.late is None or since_ns is None:
+        return False
+    for turn in reversed(turns):
+        origin = position if turn.move is None else turn.move.origins[position]
+        if origin is None:
+            break
+        position = origin
+        if turn.move is None or turn.step < 0 or (call_ns := search.operations[turn.step].call_ns) < since_ns:
+            continue
+        if search.clock.least_elapsed_s(each.started_by_ns, call_ns) > delay.seconds + delay.late:
+            try:
+                if not fits_after_timer(search, turn, position):
+                    return True
+            except (SpecError, TooManyStates):  # the order with the timer says nothing
+                break
+    return False
+
+
+def _seen_ns(search: TimedSearch, run: Turn, later: Sequence[Turn]) -> int | None:
+    """Return when a watcher got the timer's event, or an answer came that is impossible without the timer."""
+    times_ns: list[int] = []
+    if run.before.emitted < min(run.after.emitted, len(search.log.events)):
+        times_ns.append(search.log.receivers[run.before.emitted].return_ns or 0)
     states = {run.before.state}
     for turn in later:
         if turn.move is None:
@@ -54,10 +95,12 @@ def _was_seen(search: TimedSearch, run: Turn, later: Sequence[Turn]) -> bool:
         try:
             states = {after for state in states for after in _repeated(search, turn, state)}
         except (SpecError, TooManyStates):  # the order without the timer says nothing
-            return False
+            break
+        if not states:
+            times_ns.append(search.horizon_ns(turn.first, turn.before))
         if not states or turn.after.state in states:
             break
-    return not states
+    return min(times_ns, default=None)
 
 
 def _repeated(search: TimedSearch, turn: Turn, state: int) -> list[int]:

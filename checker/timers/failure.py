@@ -7,8 +7,8 @@ shows the timer or the event. Otherwise the answer is simply wrong, whatever the
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from capsize.checker.budget import Budget
@@ -21,6 +21,7 @@ from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.text import brief, call_text
 from capsize.checker.spec.timers import Timer
 from capsize.checker.timers.clock import ROUNDING_NS
+from capsize.checker.timers.order import Pending, fits_after_timer, turns_with_timers
 from capsize.checker.timers.search import Promise, TimedSearch, Turn
 from capsize.checker.timers.transitions import UNCOUNTED
 from capsize.history.columns import History
@@ -30,17 +31,10 @@ from capsize.text.formatting import seconds
 
 FURTHER_ANSWERS = 10
 """A waived promise must explain this many answers after the impossible one."""
+NAMES = frozenset({"early-timer", "late-timer", "silent-watch"})
+"""The anomalies that already name their cause."""
 STEPS = 60_000
 """The budget for each promise: about a second."""
-
-
-@dataclass(frozen=True, slots=True)
-class _Pending:
-    """A timer in an order. `starter` is the operation that started it, or that started the timer which did."""
-
-    timer: Timer
-    starter: Operation
-    is_direct: bool
 
 
 def broken_promise(stuck: TimedSearch, history: History, model: SpecModel) -> Anomaly | None:
@@ -62,22 +56,8 @@ def broken_promise(stuck: TimedSearch, history: History, model: SpecModel) -> An
     return None
 
 
-def _turns(search: TimedSearch) -> Iterator[tuple[Turn, list[_Pending]]]:
-    """Yield each turn of the order, with the timers before it."""
-    pending: list[_Pending] = []
-    for turn in search.turns():
-        yield turn, pending
-        if turn.move is not None:
-            is_direct = turn.step >= 0
-            starter = search.operations[turn.step] if is_direct else pending[~turn.step].starter
-            pending = [
-                _Pending(timer, starter, is_direct) if origin is None else replace(pending[origin], timer=timer)
-                for origin, timer in zip(turn.move.origins, search.transitions.timers(turn.move.state), strict=True)
-            ]
-
-
 def _early_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:
-    for turn, pending in _turns(search):
+    for turn, pending in turns_with_timers(search):
         if turn.step >= 0:
             continue
         earliest_ns, each = turn.before.windows[~turn.step].earliest_ns, pending[~turn.step]
@@ -86,17 +66,15 @@ def _early_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:
             if earliest_ns - ROUNDING_NS <= shown_ns:
                 wrong = search.operations[turn.first]
                 shown_ns = wrong.return_ns or 0
-            elapsed_s, subject = (
-                search.clock.most_elapsed_s(each.starter.call_ns, shown_ns),
-                _subject(search, turn, each),
-            )
+            chain = turn.before.windows[~turn.step].chain
+            elapsed_s, subject = search.clock.most_elapsed_s(chain.start_ns, shown_ns), _subject(search, turn, each)
+            ended = f"{subject} expired" if subject else f"the timer {_call(search, each.timer)} ran"
             expected_s = each.timer.delay.seconds
             if not each.is_direct:  # count from the command at the start of the chain
-                expected_s = round(search.clock.most_elapsed_s(each.starter.call_ns, earliest_ns), 1)
+                expected_s = round(chain.seconds, 1)
             because = (
-                f"{subject} expired after at most {_rounded(elapsed_s, expected_s)} s; "
-                f"expected at least {expected_s:g} s.",
-                _start(each, each.starter.call_ns, "sent"),
+                f"{ended} after at most {_rounded(elapsed_s, expected_s)} s; expected at least {expected_s:g} s.",
+                _start(each, chain.start_ns, "sent" if chain.start_ns == each.starter.call_ns else "not yet applied"),
                 f"{_answer(wrong)}, which is possible only if {_call(search, each.timer)} has run.",
             )
             return _timer_anomaly("early-timer", because, each, wrong, elapsed_s)
@@ -104,23 +82,24 @@ def _early_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:
 
 
 def _late_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:
-    overdue: list[tuple[bool, int, Turn, _Pending, Operation]] = []
-    for turn, pending in _turns(search):
+    overdue: list[tuple[bool, int, Turn, Pending, Operation]] = []
+    for turn, pending in turns_with_timers(search):
         if turn.step < 0 or turn.move is None:
             continue
         op = search.operations[turn.step]
         for position, (window, each) in enumerate(zip(turn.before.windows, pending, strict=True)):
             if window.latest_ns < op.call_ns:
-                overdue.append((_fits_after_timer(search, turn, position), op.ret or 0, turn, each, op))
+                overdue.append((fits_after_timer(search, turn, position), op.ret or 0, turn, each, op))
     if not overdue:
         return None
     _, _, turn, each, wrong = min(overdue, key=lambda item: item[:2])
     answered_ns = each.starter.return_ns or each.starter.call_ns
     elapsed_s, delay = search.clock.least_elapsed_s(answered_ns, wrong.call_ns), each.timer.delay
     expected_s = delay.seconds + (delay.late or 0)
+    subject = _subject(search, turn, each)
+    lasted = f"{subject} had not expired" if subject else f"the timer {_call(search, each.timer)} had not run"
     because = (
-        f"{_subject(search, turn, each)} had not expired after {_rounded(elapsed_s, expected_s)} s; "
-        f"expected at most {expected_s:g} s.",
+        f"{lasted} after {_rounded(elapsed_s, expected_s)} s; expected at most {expected_s:g} s.",
         _start(each, answered_ns, "answered" if each.starter.outcome == "ok" else "sent"),
         f"{_answer(wrong)}, but {_call(search, each.timer)} should have run before, even if each fault and each "
         "election started it again.",
@@ -128,15 +107,8 @@ def _late_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:
     return _timer_anomaly("late-timer", because, each, wrong, elapsed_s)
 
 
-def _fits_after_timer(search: TimedSearch, turn: Turn, position: int) -> bool:
-    """Return whether the answer of a turn is also possible after a timer, so that it does not show the delay."""
-    transitions = search.transitions
-    moves = transitions.moves(turn.before.state, transitions.timer_kind(position), UNCOUNTED)
-    return any(transitions.follow(move.state, search.kinds[turn.step]) for move in moves)
-
-
 def _silent_watch(search: TimedSearch, _: Operation) -> Anomaly | None:
-    for turn, pending in _turns(search):
+    for turn, pending in turns_with_timers(search):
         for count in range(turn.before.emitted, turn.after.emitted):
             first, last = search.silences.get(count, (None, None))
             if first and last and search.horizon_ns(turn.first, turn.before) < first.call_ns:
@@ -152,10 +124,13 @@ def _silent_watch(search: TimedSearch, _: Operation) -> Anomaly | None:
 
 
 def _wrong_event(search: TimedSearch, _: Operation) -> Anomaly | None:
-    for turn, pending in _turns(search):
+    for turn, pending in turns_with_timers(search):
         if turn.after.emitted == UNCOUNTED:
             cause, origin = _origin(search, turn, pending)
             expected, start = _events(search, turn), turn.before.emitted
+            for index in range(start, start + len(expected)):
+                if index in search.log.suspicions:
+                    return search.log.suspicions[index]
             received = [brief(event) for event in search.log.events[start : start + len(expected)]]
             pairs = enumerate(zip(expected, received, strict=False))
             offset = next((offset for offset, (one, other) in pairs if one != other), 0)
@@ -169,9 +144,11 @@ def _wrong_event(search: TimedSearch, _: Operation) -> Anomaly | None:
 
 
 def _further_event(search: TimedSearch, _: Operation) -> Anomaly | None:
-    for turn, _pending in _turns(search):
+    for turn, _pending in turns_with_timers(search):
         if turn.after.emitted == UNCOUNTED:
             count = turn.before.emitted
+            if count in search.log.suspicions:
+                return search.log.suspicions[count]
             watch, event = search.log.receivers[count], brief(search.log.events[count])
             sentence = (
                 f"Client {client(watch)} got the event {event} at {seconds(watch.return_ns or 0)}; expected none."
@@ -190,21 +167,25 @@ _DESCRIBE: Mapping[Promise, Callable[[TimedSearch, Operation], Anomaly | None]] 
 }
 
 
-def _timer_anomaly(name: str, because: Sequence[str], each: _Pending, wrong: Operation, elapsed_s: float) -> Anomaly:
+def _timer_anomaly(name: str, because: Sequence[str], each: Pending, wrong: Operation, elapsed_s: float) -> Anomaly:
     delay = each.timer.delay
     timer = {"method": each.timer.method, "seconds": delay.seconds, "late": delay.late, "elapsed_s": elapsed_s}
     operations = (wrong,) if wrong is each.starter else (each.starter, wrong)
     return Anomaly(name, tuple(because), operations, details={"timer": timer})
 
 
-def _subject(search: TimedSearch, turn: Turn, each: _Pending) -> str:
-    """Return what the timer is about: an id among its arguments, or in the answer that started it, or else its call."""
+def _subject(search: TimedSearch, turn: Turn, each: Pending) -> str | None:
+    """Return what the timer is about: an id among its arguments, or else in the operation that started it."""
     ledger = search.transitions.state(turn.before.state).ledger
-    values = each.timer.arguments or (tuple(leaves(thaw(each.starter.result))) if each.is_direct else ())
+    values = list(each.timer.arguments)
+    if each.is_direct:
+        request, _ = search.transitions.call(search.transitions.kind(each.starter))
+        values += leaves(thaw(each.starter.result))
+        values += [request.arguments.get(name) for name, kinds in request.id_kinds.items() if kinds]
     for value in filter(can_be_id, values):
         for kind, known in ledger.known(value).items():
             return f"{kind} {brief(known)}"
-    return f"the timer {_call(search, each.timer)}"
+    return None
 
 
 def _call(search: TimedSearch, timer: Timer) -> str:
@@ -224,7 +205,7 @@ def _events(search: TimedSearch, turn: Turn) -> list[str]:
     return [_text(search, event) for event in search.transitions.events(turn.move.path[0][1])]
 
 
-def _origin(search: TimedSearch, turn: Turn, pending: Sequence[_Pending]) -> tuple[Operation, str]:
+def _origin(search: TimedSearch, turn: Turn, pending: Sequence[Pending]) -> tuple[Operation, str]:
     """Return the operation that led to a turn, and the turn in words."""
     if turn.step >= 0:
         op = search.operations[turn.step]
@@ -233,7 +214,7 @@ def _origin(search: TimedSearch, turn: Turn, pending: Sequence[_Pending]) -> tup
     return each.starter, f"The timer {_call(search, each.timer)}"
 
 
-def _start(each: _Pending, time_ns: int, verb: str) -> str:
+def _start(each: Pending, time_ns: int, verb: str) -> str:
     timers = "the timer" if each.is_direct else "the timers that led to it"
     return f"{call_text(each.starter)}, {verb} at {seconds(time_ns)}, started {timers}."
 

@@ -11,13 +11,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
+from itertools import accumulate
 from typing import NamedTuple
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability.best_first import Configuration, Search, Strategy
 from capsize.checker.spec.machine import Machine
 from capsize.checker.spec.model import SpecModel
-from capsize.checker.timers.clock import ROUNDING_NS, Deadlines
+from capsize.checker.spec.timers import Delay
+from capsize.checker.timers.clock import COMMIT_NS, ROUNDING_NS, Deadlines
 from capsize.checker.timers.events import EventLog
 from capsize.checker.timers.transitions import UNCOUNTED, Move, TimedTransitions, timer_operation
 from capsize.history.cluster.clock_changes import NEVER_NS
@@ -43,11 +45,33 @@ class Promise(Enum):
     NO_FURTHER_EVENTS = auto()
 
 
+class Chain(NamedTuple):
+    """Timers that started each other since `start_ns`, as one timer. So the whole chain gains each skip only once."""
+
+    start_ns: int = 0
+    seconds: float = 0.0
+    is_monotonic: bool = True
+
+    def extended(self, delay: Delay) -> Chain:
+        """Return the chain with one more timer. The previous one may have been rounded."""
+        seconds = max(self.seconds, self.seconds + delay.seconds - (ROUNDING_NS / 1e9 if self.seconds else 0))
+        return Chain(self.start_ns, seconds, self.is_monotonic and delay.is_monotonic)
+
+
 class Window(NamedTuple):
     """When a timer may run, in the time of the history."""
 
     earliest_ns: int
     latest_ns: int
+    chain: Chain = Chain()
+
+    def covers(self, other: Window) -> bool:
+        """Return whether this timer, and each that it starts, may run whenever the other one may."""
+        return (
+            self.earliest_ns <= other.earliest_ns
+            and other.latest_ns <= self.latest_ns
+            and all(mine <= theirs for mine, theirs in zip(self.chain, other.chain, strict=True))
+        )
 
 
 class TimedState(NamedTuple):
@@ -97,6 +121,17 @@ class TimedSearch(Search):
         self._seen: dict[tuple[int, int, int, int], list[tuple[int, int]]] = {}
         """The unknown operations and the states of the configurations that differ only in these and in windows."""
         self._number(TimedState(0, 0, ()))
+        answered = self.operations[: self.answered]
+        self._last_calls_ns = [*accumulate((op.call_ns for op in answered), max, initial=-NEVER_NS)]
+        self._prompt = {
+            index
+            for index, op in enumerate(self.operations[self.answered :], self.answered)
+            if self._last_calls_ns[-1] - COMMIT_NS > op.call_ns
+            and self.clock.commits_promptly(op, self._last_calls_ns[-1])
+        }
+        """The unknown commands whose timers start only shortly before their place in the order."""
+        if self._prompt:  # a query that fits now may still have to follow such a command
+            self.is_query = [False] * len(self.operations)
 
     def turns(self) -> Iterator[Turn]:
         """Yield the way to the furthest configuration."""
@@ -157,26 +192,30 @@ class TimedSearch(Search):
         """Yield the moves of an operation or a timer that are possible now."""
         horizon_ns = self.horizon_ns(first, timed)
         if index < 0:
-            kind, call_ns = self.transitions.timer_kind(~index), timed.windows[~index].earliest_ns
-            call_ns, return_ns = min(call_ns - ROUNDING_NS, horizon_ns), horizon_ns  # each link of a chain may round
+            # A periodic task may catch up, so the next timer counts from when this one was due.
+            kind, return_ns, window = self.transitions.timer_kind(~index), horizon_ns, timed.windows[~index]
+            chain = window.chain if window.earliest_ns - ROUNDING_NS <= horizon_ns else Chain(horizon_ns)
         else:
             op = self.operations[index]
-            kind, call_ns = self.kinds[index], op.call_ns
+            if op.call_ns > horizon_ns:
+                return
+            kind, chain = self.kinds[index], Chain(op.call_ns)
+            if index in self._prompt:
+                chain = Chain(max(op.call_ns, self._last_calls_ns[first] - COMMIT_NS))
             # An unknown operation may stand here as late as the horizon. Its client's timeout is no bound.
             return_ns = horizon_ns if op.return_ns is None else op.return_ns
-        if call_ns > horizon_ns:
-            return
         for move in self._moves(timed, kind):
             if not self._breaks_silence(timed.emitted, move.emitted, horizon_ns):
                 windows = tuple(
-                    Window(
-                        self.clock.earliest_ns(call_ns, timer.delay), self.deadlines.latest_ns(return_ns, timer.delay)
-                    )
-                    if origin is None
-                    else timed.windows[origin]
+                    self._window_of(chain, return_ns, timer.delay) if origin is None else timed.windows[origin]
                     for origin, timer in zip(move.origins, self.transitions.timers(move.state), strict=True)
                 )
                 yield move, TimedState(move.state, move.emitted, windows)
+
+    def _window_of(self, before: Chain, started_by_ns: int, delay: Delay) -> Window:
+        chain = before.extended(delay)
+        earliest_ns = self.clock.earliest_ns(chain.start_ns, Delay(chain.seconds, None, chain.is_monotonic))
+        return Window(earliest_ns, self.deadlines.latest_ns(started_by_ns, delay), chain)
 
     def _moves(self, timed: TimedState, kind: int) -> list[Move]:
         moves = self.transitions.moves(timed.state, kind, timed.emitted)
@@ -228,9 +267,7 @@ class TimedSearch(Search):
 
     def _covers(self, wide: tuple[int, int], narrow: tuple[int, int]) -> bool:
         pairs = zip(self._states[wide[1]].windows, self._states[narrow[1]].windows, strict=True)
-        return wide[0] & narrow[0] == wide[0] and all(
-            outer.earliest_ns <= inner.earliest_ns and inner.latest_ns <= outer.latest_ns for outer, inner in pairs
-        )
+        return wide[0] & narrow[0] == wide[0] and all(outer.covers(inner) for outer, inner in pairs)
 
     def _push_moves(self, configuration: Configuration, strategy: Strategy) -> None:
         if configuration.first < self.answered and any(self._due(configuration)):

@@ -76,10 +76,13 @@ class TimedTransitions(SpecTransitions):
         if not count and origins == tuple(range(len(origins))):
             return [Move(((kind, state),), emitted, origins)]
         received: Sequence[Value] = ()
+        variants: list[tuple[int, Value]] = []
         if emitted != UNCOUNTED:
             received = self.log.events[emitted : emitted + count]
+            variants = [(at, form) for at in range(len(received)) for form in self.log.variants[emitted + at]]
             emitted = min(emitted + count, len(self.log.events) + 1)
-        finish = self.kind(_operation(FINISH_STEP, {"count": len(received)}, tuple(received)))
+        arguments = {"count": len(received), "again": [at for at, _ in variants]}
+        finish = self.kind(_operation(FINISH_STEP, arguments, (*received, *(form for _, form in variants))))
         return [
             Move(((kind, state), (finish, after)), emitted, origins)
             for after in self.follow(state, finish)
@@ -98,5 +101,5 @@ def timer_operation(position: int) -> Operation:
     return _operation(RUN_TIMER, {"position": position}, None)
 
 
-def _operation(f: str, arguments: dict[str, int], result: Value) -> Operation:
+def _operation(f: str, arguments: dict[str, Any], result: Value) -> Operation:
     return Operation(-1, f, None, freeze(arguments), 0, 0, "ok", result, 0, 0)

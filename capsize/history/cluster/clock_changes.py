@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from capsize.history.cluster.timeline import RecordedFault, Timeline
+from capsize.history.json_object import JsonObject
 
 if TYPE_CHECKING:
     from capsize.history.columns import History
 
 NEVER_NS = 2**62
 """The end of a change whose end was not recorded."""
+DEFAULT_SKEW_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +26,14 @@ class Skip:
     seconds: float
     is_certain: bool = True
     """False if the skip failed half-way, or capsize ended during it: each node may or may not have skipped."""
+
+
+class Shift(NamedTuple):
+    """In this span, two readings of the nodes' clocks may differ by `most_ns` more; NEVER_NS if that is unknown."""
+
+    start_ns: int
+    end_ns: int
+    most_ns: int
 
 
 def skips(history: History) -> list[Skip]:
@@ -51,16 +61,32 @@ def without_skips(node_ns: int, of_run: Sequence[Skip]) -> int:
     return node_ns
 
 
-def wall_shifts(history: History) -> list[tuple[int, int]]:
+def wall_shifts(history: History) -> list[Shift]:
     """Return the spans in which a node's wall clock, or the rate of a clock, may differ from the others'.
 
     A fault that capsize does not know, such as a user's own, may set clocks, too.
     """
     return sorted(
-        (fault.lines[0].time_ns, fault.over_ns if fault.over_ns is not None and _is_undone(fault) else NEVER_NS)
+        _shift_of(fault)
         for fault in Timeline.of(history).faults.values()
         if fault.facts.layer in ("clock", None) and fault.last.keys() != {"skip"}
     )
+
+
+def _shift_of(fault: RecordedFault) -> Shift:
+    """A strobe has no bound, because a server may add up its forward jumps."""
+    start_ns = fault.lines[0].time_ns
+    end_ns = fault.over_ns if fault.over_ns is not None and _is_undone(fault) else NEVER_NS
+    plan = JsonObject.of(fault.plan)
+    name, offset_s, rate = plan.text("fault"), plan.number("offset_s"), plan.number("rate")
+    most_ns: float = NEVER_NS
+    if name == "clock-skew":  # one clock is ahead, and another one is behind
+        most_ns = 2e9 * abs(DEFAULT_SKEW_S if offset_s is None else offset_s)
+    elif name == "clock-jump" and offset_s is not None:
+        most_ns = 1e9 * abs(offset_s)
+    elif name == "clock-rate" and rate is not None:
+        most_ns = abs(rate - 1) * (end_ns - start_ns)
+    return Shift(start_ns, end_ns, min(round(most_ns), NEVER_NS))
 
 
 def _has_begun(fault: RecordedFault) -> bool:

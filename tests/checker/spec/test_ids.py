@@ -276,7 +276,7 @@ def test_a_text_is_read_as_a_number_only_for_an_id_that_must_be_one():
     _, number, text, token = table_of_ids()
     assert [each.as_value("7") for each in (number, text, token)] == ["7", "7", 7]
     assert [each.as_value("7", within_text=True) for each in (number, text, token)] == [7, "7", 7]
-    assert [token.as_value(shown) for shown in ("07", "a", 7)] == ["07", "a", 7]
+    assert [token.as_value(shown) for shown in ("07", "a", 7)] == [7, "a", 7]
 
 
 def test_a_new_id_has_the_type_of_the_known_ones_of_its_kind():

@@ -1,6 +1,7 @@
 """The check of timers agrees with the definition: an independent search over every tick of the clock."""
 
 import copy
+import functools
 import random
 from dataclasses import dataclass, replace
 
@@ -9,9 +10,12 @@ from timed_histories import Story
 
 from capsize.checker.linearizability import check_linearizable
 from capsize.checker.spec.model import model_of
+from capsize.checker.timers import clock
 from capsize.spec import Spec, command, query
 
 LAST_TICK = 14
+LEAST_REFUSED = {"early": 0.9, "late": 0.5, "answer": 0.9, "event": 0.5}
+"""By the kind of bug. The checker gives a server more time after faults and skips than the definition here does."""
 
 
 class Leases:
@@ -156,11 +160,11 @@ def is_possible(case):
     return False
 
 
-def generate(rng):
+def generate(rng, bug):
     """Return the run of a server that is right, or that has one of several bugs."""
     skips = {rng.randrange(LAST_TICK): rng.choice([1, 47, 60]) for _ in range(rng.choice([0, 1, 2]))}
     faults = [(begin := rng.randrange(LAST_TICK - 2), begin + rng.randrange(3)) for _ in range(rng.choice([0, 0, 1]))]
-    case, server, bug = Case([], skips, faults, []), Server(), rng.choice([None, "early", "late", "answer", "event"])
+    case, server = Case([], skips, faults, []), Server()
     ticks = [rng.randrange(1, LAST_TICK) for _ in range(rng.randint(5, 9))]
     for server.now in range(LAST_TICK + 1):
         for name in list(server.timers):
@@ -201,18 +205,42 @@ def history_of(case):
     return story.history()
 
 
+@functools.cache
+def judged(seed, bug):
+    case = generate(random.Random(seed), bug)
+    return history_of(case), is_possible(case)
+
+
+def refused_share(seeds, bug):
+    """Return the share of the impossible histories that the checker refuses. It must accept all others."""
+    model, refused = model_of(Checked)(), []
+    for seed in seeds:
+        history, possible = judged(seed, bug)
+        valid = check_linearizable(history, model).valid
+        if possible:
+            assert valid is True, (seed, bug)
+        else:
+            refused.append(valid is False)
+    assert bool(refused) == (bug is not None)
+    return sum(refused) / max(1, len(refused))
+
+
 @pytest.mark.parametrize(
-    "seeds", [range(40), pytest.param(range(40, 1000), marks=pytest.mark.slow)], ids=["few", "many"]
+    "seeds", [range(20), pytest.param(range(20, 220), marks=pytest.mark.slow)], ids=["few", "many"]
 )
 def test_no_possible_history_is_refused_and_most_impossible_ones_are(seeds):
-    model, impossible, refused = model_of(Checked)(), 0, 0
-    for seed in seeds:
-        case = generate(random.Random(seed))
-        valid = check_linearizable(history_of(case), model).valid
-        if is_possible(case):
-            assert valid is True, (seed, case)
-        else:
-            impossible += 1
-            refused += valid is False
-    assert impossible > len(seeds) / 8
-    assert refused > impossible * 0.6
+    assert refused_share(seeds, None) == 0
+    for bug, least in LEAST_REFUSED.items():
+        assert refused_share(seeds, bug) >= least, bug
+
+
+@pytest.mark.parametrize(
+    ("bug", "change"),
+    [
+        ("late", (clock.Deadlines, "latest_ns", lambda *_: clock.NEVER_NS)),
+        ("early", (clock.RunClock, "earliest_ns", lambda _, start_ns, delay: start_ns)),
+    ],
+)
+def test_the_judge_notices_if_a_rule_is_missing(monkeypatch, bug, change):
+    monkeypatch.setattr(*change)
+    assert refused_share(range(20), bug) < 0.25

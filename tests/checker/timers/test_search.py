@@ -9,8 +9,10 @@ from capsize.checker.linearizability.best_first import BYTES_PER_CONFIGURATION
 from capsize.checker.linearizability.outcome import Legal
 from capsize.checker.spec.model import model_of
 from capsize.checker.spec.timers import RUN_TIMER
-from capsize.checker.timers.evidence import figures_of, lack_of_timers
+from capsize.checker.timers.coverage import lack_of_timers
+from capsize.checker.timers.evidence import figures_of
 from capsize.checker.timers.search import IN_TURN_PENALTY, TIMER_PENALTY, TimedSearch, TimedState, Window
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import thaw
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.spec import Spec, command, query
@@ -157,9 +159,9 @@ def test_a_timer_was_seen_if_an_answer_or_an_event_needs_it(story, cls, figures)
 
 def test_only_a_valid_check_lacks_timers():
     figures = {"timers": {"started": 2, "seen": 0}}
-    lack = lack_of_timers(Verdict("check", {Axis.SAFETY: Finding(True)}, figures=figures))
+    lack = lack_of_timers(Verdict("check", {Axis.SAFETY: Finding(True)}, figures=figures), Timeline([]))
     assert "none of 2 timers" in lack.axes[Axis.COVERAGE].because[0]
-    assert lack_of_timers(Verdict("check", {Axis.SAFETY: Finding(False)}, figures=figures)) is None
+    assert lack_of_timers(Verdict("check", {Axis.SAFETY: Finding(False)}, figures=figures), Timeline([])) is None
 
 
 def test_a_deadline_counts_from_the_answer_even_if_the_effect_showed_earlier():

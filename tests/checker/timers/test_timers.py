@@ -11,7 +11,9 @@ from capsize.checker.linearizability import check_linearizable
 from capsize.checker.models.model import SpecError
 from capsize.checker.online import PrefixChecker
 from capsize.checker.spec.model import model_of
-from capsize.checker.timers.evidence import lack_of_timers
+from capsize.checker.timers.coverage import lack_of_timers
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.verdict import Axis
 from capsize.spec import Spec, command, query
 
 
@@ -223,19 +225,180 @@ class TestLate:
         assert names(held(story, 1.5, 20)) == []
 
 
-class TestEvidence:
+def of_run(story):
+    return story.line(-9, "liveness").line(-9, "time-check", follows_skips=True).line(-1, "phase", phase="deadlines")
+
+
+def lack(story, cls=Lock):
+    verdict = lack_of_timers(check(story, cls), Timeline.of(story.history()))
+    return None if verdict is None else verdict.axes[Axis.COVERAGE].because[0]
+
+
+def kinds(story):
+    return {kind["seconds"]: kind["tested"] for kind in check(story).figures["timers"]["kinds"]}
+
+
+class TestCoverage:
     def test_a_timer_counts_as_seen_if_an_answer_needs_it(self):
-        verdict = check(gone(acquired(), 3))
-        assert verdict.figures["timers"] == {"started": 1, "seen": 1}
-        assert lack_of_timers(verdict) is None
+        story = of_run(gone(acquired(), 3))
+        assert check(story).figures["timers"]["kinds"] == [
+            {"method": "expire", "seconds": 2, "late": 2, "started": 1, "seen": 1, "in_time": 1, "overdue": 0,
+             "tested": True}
+        ]  # fmt: skip
+        assert lack(story) is None
 
     def test_a_timer_that_only_its_deadline_demands_is_no_evidence(self):
-        verdict = check(gone(acquired().call(9, "release"), 10))
-        assert verdict.figures["timers"] == {"started": 1, "seen": 0}
-        assert lack_of_timers(verdict).valid == "unknown"
+        assert "none of 1 timer was seen" in lack(gone(acquired().call(9, "release"), 10))
 
     def test_a_history_without_timers_lacks_none(self):
-        assert lack_of_timers(check(gone(Story(), 1))) is None
+        assert lack(gone(Story(), 1)) is None
+
+    def test_a_run_must_ask_soon_after_a_deadline(self):
+        assert "no deadline" in lack(of_run(gone(acquired(), 20)))
+        assert lack(of_run(gone(held(acquired().fault(1, 16), 17), 20))) is None
+        assert lack(of_run(gone(acquired(), 20)), NoDeadline) is None
+        assert lack(gone(acquired(), 20)) is None
+
+    def test_a_skip_far_beyond_a_deadline_does_not_test_it(self):
+        assert kinds(gone(acquired(3600).skip(1, 3610), 2)) == {3600: True}
+        assert kinds(gone(acquired(3600).skip(1, 10_800), 2)) == {3600: False}
+
+    def test_a_gap_alone_changes_no_verdict(self):
+        story = of_run(gone(acquired(), 3).call(4, "acquire", {"ttl": 3600}, 8))
+        assert (kinds(story), lack(story)) == ({2: True, 3600: False}, None)
+
+    def test_one_timer_in_time_does_not_vouch_for_an_overdue_one(self):
+        def story():
+            works = acquired().call(0, "acquire", {"ttl": 2}, 1, key=1).call(3, "read", key=1)
+            return held(works.fault(3.5, None), 50)
+
+        assert "expire after 2 s was overdue" in lack(story())
+        assert "was overdue" in lack(of_run(story()))
+        assert lack(story().line(-9, "liveness")) is None  # a run of an earlier release
+        assert lack(story().line(-9, "time-check").line(60, "phase", phase="deadlines")) is None  # abandoned
+
+
+def refuse(story, node, *times_s, **fields):
+    for at_s in times_s:
+        story.call(at_s, "read", outcome="fail", node=node, **fields)
+    return story
+
+
+def shifted(story, start_s, end_s, name, **plan):
+    story.fault(start_s, end_s, name)
+    story.lines[-1]["value"]["fault"].update(plan)
+    return story
+
+
+class TestWhatExtendsADeadline:
+    def test_not_a_follower_that_refuses_in_its_own_words(self):
+        assert names(held(refuse(acquired(), "n2", 1, 3, 4.5), 2, 4, 5)) == ["late-timer"]
+
+    def test_a_node_that_begins_to_serve(self):
+        assert names(held(refuse(acquired(), "n2", 1).call(3, "read", result=7, node="n2"), 5)) == []
+
+    def test_a_node_that_stops_serving(self):
+        assert names(held(refuse(acquired().call(1, "read", result=7, node="n2"), "n2", 3), 5)) == []
+
+    def test_without_statuses_a_leader_that_says_that_it_is_none(self):
+        def story(node):
+            begun = held(Story().call(0, "acquire", {"ttl": 2}, 7), 1)
+            return refuse(begun, node, 2, meta={"not_leader": True}).call(5, "read", result=7, node="n3")
+
+        assert (names(story("n1")), names(story("n2"))) == ([], ["late-timer"])
+
+    def test_not_a_setting_that_the_copy_of_a_container_lacks(self):
+        assert names(held(acquired().line(-9, "copy-lacks", differences=["no sysctls"]), 5)) == ["late-timer"]
+
+    def test_the_restarts_at_the_end_until_the_experiment_begins(self):
+        story = held(acquired().line(1, "phase", phase="survival").line(9, "phase", phase="deadlines"), 8, 10, 13.9)
+        assert (names(story), names(held(story, 14.1))) == ([], ["late-timer"])
+
+    @pytest.mark.parametrize(
+        ("name", "plan"),
+        [("clock-skew", {"offset_s": 5}), ("clock-jump", {"offset_s": 10}), ("clock-rate", {"rate": 11})],
+    )
+    def test_a_clock_fault_by_its_own_offset(self, name, plan):
+        assert names(held(shifted(acquired(), -2, -1, name, **plan), 13.9)) == []
+        assert names(held(shifted(acquired(), -2, -1, name, **plan), 14.1)) == ["late-timer"]
+        assert names(held(shifted(acquired(), -22, -21, name, **plan), 4.1)) == ["late-timer"]
+        assert names(gone(shifted(acquired(3600), 1, 2, name, **plan), 3591)) == []
+        assert names(gone(shifted(acquired(3600), 1, 2, name, **plan), 3589)) == ["early-timer"]
+
+    def test_the_timers_that_a_skip_makes_due_at_once(self):
+        story = acquired(3600).skip(11, 3603)
+        for key in range(1, 11):
+            story.call(key, "acquire", {"ttl": 3600}, 7, key=key)
+        assert names(held(story, 11.5, 22.9)) == []
+        assert names(story.line(-9, "liveness")) == ["late-timer"]  # as the earlier release has decided
+        assert names(held(of_run(story), 23.1)) == ["late-timer"]
+
+    def test_a_skip_that_no_trial_has_proved(self):
+        story = held(acquired(3600).skip(1, 3603).line(-2, "time-check", follows_skips=False), 2, 9)
+        assert (names(story), names(story.line(-1, "time-check", follows_skips=True))) == ([], ["late-timer"])
+
+
+class TestLostCommand:
+    def story(self):
+        lost = Story().leader(-9, "n1").call(0, "acquire", {"ttl": 2}, is_lost=True)
+        return gone(held(gone(lost, 5), 5.05), 5.1)
+
+    def test_its_timer_starts_when_it_takes_effect(self):
+        assert names(self.story()) == ["early-timer"]
+
+    @pytest.mark.parametrize(
+        "hold_up",
+        [
+            lambda story: story.fault(0, 4),
+            lambda story: story.skip(1, 0.1),
+            lambda story: story.call(1, "release", is_lost=True, key=1),
+            lambda story: story.call(1, "read", end_s=3, key=1),
+        ],
+    )
+    def test_a_command_that_was_held_up_may_carry_an_old_time(self, hold_up):
+        assert names(hold_up(self.story())) == []
+
+    def test_it_may_precede_a_query_that_also_fits_without_it(self):
+        class Counting(Lock):
+            ended = 0
+
+            def expire(self):
+                self.holder, self.ended = None, 1
+
+            @query
+            def count(self):
+                return self.ended
+
+        lost = Story().leader(-9, "n1").call(0, "acquire", {"ttl": 2}, is_lost=True)
+        assert names(gone(lost, 5).call(5.1, "count", result=1), Counting) == []
+
+
+def test_an_increasing_id_may_have_leading_zeros():
+    story = Story().call(0, "acquire", {"ttl": 2}, "009").call(1, "read", result="009")
+    assert names(story.call(3, "acquire", {"ttl": 2}, "010")) == []
+    assert names(story.call(6, "acquire", {"ttl": 2}, "008")) == ["not-linearizable"]
+
+
+def test_equal_records_of_the_state_have_a_timer_each():
+    class Jobs(Spec):
+        def __init__(self):
+            self.jobs = {}
+
+        @command(name=["a", "b"])
+        def claim(self, name):
+            self.after(1, self.expire, self.jobs.setdefault(name, {"live": True}), late=1)
+
+        def expire(self, job):
+            job["live"] = False
+
+        @query
+        def read(self):
+            return sum(job["live"] for job in self.jobs.values())
+
+    story = Story().call(0, "claim", {"name": "a"}).call(0.1, "claim", {"name": "b"})
+    assert names(story.call(5, "read", result=0), Jobs) == []
+    renewed = Story().call(0, "claim", {"name": "a"}).call(0.5, "claim", {"name": "a"})
+    assert names(renewed.call(1.2, "read", result=0), Jobs) == ["early-timer"]
 
 
 def test_an_answer_that_no_timer_explains_gets_the_usual_explanation():
@@ -270,6 +433,11 @@ class Ticker(Spec):
 )
 def test_a_timer_may_start_the_next_one(ticks, expected):
     assert names(Story().call(0, "start").call(35, "read", result=ticks), Ticker) == expected
+
+
+@pytest.mark.parametrize(("ticks", "expected"), [(2, []), (4, []), (5, ["early-timer"])])
+def test_a_chain_gains_a_skip_once_and_may_catch_up(ticks, expected):
+    assert names(Story().call(0, "start").skip(1, 30).call(2, "read", result=ticks), Ticker) == expected
 
 
 def test_each_timer_of_a_chain_may_round():

@@ -33,7 +33,7 @@ def test_a_skip_is_certain_only_if_it_landed(lines, expected):
     ],
 )
 def test_clocks_may_differ_until_a_clock_fault_is_known_to_be_healed(lines, expected):
-    assert wall_shifts(History.from_events(lines)) == expected
+    assert [shift[:2] for shift in wall_shifts(History.from_events(lines))] == expected
 
 
 def test_earlier_releases_refuse_a_history_with_a_skip():
