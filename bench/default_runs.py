@@ -31,8 +31,8 @@ def campaign_of(base: RunConfig) -> list[RunConfig]:
     return matrix(base, systems=[base.system], workloads=[base.workload], faults=[(DEFAULT,)], runs=runs)
 
 
-def make_run(config: RunConfig, name: str, store: Path) -> dict[str, Any]:
-    """Make a run with `capsize run`, and return what a benchmark records of it."""
+def make_run(config: RunConfig, name: str, store: Path, python: str = sys.executable) -> dict[str, Any]:
+    """Make a run with the capsize that `python` has installed, and return what a benchmark records of it."""
     flags = {
         "system": config.system,
         "backend": config.backend,
@@ -45,7 +45,7 @@ def make_run(config: RunConfig, name: str, store: Path) -> dict[str, Any]:
         "name": name,
         "store": store,
     }
-    argv = [sys.executable, "-m", "capsize", "run", "--json", "--quiet"]
+    argv = [python, "-P", "-m", "capsize", "run", "--json", "--quiet"]
     argv += [f"--{flag}={value}" for flag, value in flags.items()]
     argv += [f"--opt={key}={value}" for key, value in config.options.items()]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)

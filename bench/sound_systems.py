@@ -2,9 +2,13 @@
 
     python bench/sound_systems.py                 # ten default runs of each system, as local processes
     python bench/sound_systems.py --table         # only print what was recorded
+    python bench/sound_systems.py --beside ../capsize-0.8 --only leased --runs 3
 
 Each run adds a line to the file of `--figures`, so the same command continues after an interruption. A run's time is
 that of the whole command; the servers are built before.
+
+`--beside` names another checkout, with its `.venv`. Both versions then take turns with the same seeds, and nothing is
+recorded. The last line has the ratio of their times.
 """
 
 from __future__ import annotations
@@ -20,7 +24,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from default_runs import make_run
+from default_runs import NoVerdict, make_run
 from own_server import NO_BUG, SERVERS, default_runs
 
 from capsize.cluster.loading.find import make
@@ -29,12 +33,16 @@ from capsize.config import RunConfig
 FIGURES = Path(__file__).resolve().parent / "figures" / "sound_systems.jsonl"
 EXAMPLES = Path(__file__).resolve().parents[1] / "examples"
 JOBS = EXAMPLES / "jobs" / "capsize-tests"
+LEASED = Path(__file__).resolve().parent / "planted" / "leased" / "capsize-tests"
 SEEDS = range(101, 111)
 SYSTEMS = {
     "reference": RunConfig(seed=0, backend="local"),
     "etcd": RunConfig(seed=0, backend="local", system="etcd"),
     **{server: default_runs(server, NO_BUG)[0] for server in SERVERS},
     "jobs": RunConfig(seed=0, backend="local", system=str(JOBS / "system.toml"), workload=f"{JOBS / 'spec.py'}:Jobs"),
+    "leased": RunConfig(
+        seed=0, backend="local", nodes=3, system=str(LEASED / "system.toml"), workload=f"{LEASED / 'spec.py'}:Api"
+    ),
     "etcd-leases": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-leases"),
     "etcd-auth": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-auth"),
     "etcd-expiry": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-expiry"),
@@ -66,6 +74,34 @@ def measure(path: Path, store: Path, names: Sequence[str], seeds: Sequence[int])
             print(line, file=sys.stderr)
 
 
+def compare(other: Path, store: Path, name: str, seeds: Sequence[int]) -> Iterator[str]:
+    """Yield a line for each run of this checkout and the other one, then the ratio for the seeds that both passed."""
+    config = SYSTEMS[name]
+    make(config.system, config.options).prepare()
+    pythons = [("other", str(other.resolve() / ".venv" / "bin" / "python")), ("this", sys.executable)]
+    pairs: list[dict[str, float]] = []
+    for seed in seeds:
+        valid_s: dict[str, float] = {}
+        for version, python in pythons:
+            began = time.monotonic()
+            try:
+                valid = make_run(replace(config, seed=seed), name, store / version, python)["valid"]
+            except NoVerdict as error:
+                valid = f"no verdict ({error.reason})"
+            seconds = time.monotonic() - began
+            yield f"{name}, seed {seed}, {version} version: {seconds:.1f} s, valid: {valid}"
+            if valid is True:
+                valid_s[version] = seconds
+        if len(valid_s) == len(pythons):
+            pairs.append(valid_s)
+        pythons.reverse()  # so that neither version always has the warmer machine
+    if not pairs:
+        yield f"{name}: no seed was valid in both versions"
+        return
+    this_s, other_s = (statistics.mean(pair[version] for pair in pairs) for version in ("this", "other"))
+    yield f"{name}: {this_s:.1f} s against {other_s:.1f} s, mean of {len(pairs)}; ratio {this_s / other_s:.2f}"
+
+
 def table(runs: Sequence[Mapping[str, Any]]) -> Iterator[str]:
     """Yield the lines of a Markdown table with a row for each system that has runs."""
     yield from ("| system | valid | unknown | invalid | median | longest |", "|---|---|---|---|---|---|")
@@ -85,7 +121,14 @@ def main() -> int:
     parser.add_argument("--runs", type=int, choices=range(1, len(SEEDS) + 1), help="fewer runs of each system")
     parser.add_argument("--table", action="store_true")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
+    parser.add_argument("--beside", type=Path, metavar="CHECKOUT", help="compare the time with that of another version")
     asked = parser.parse_args()
+    if asked.beside:
+        with tempfile.TemporaryDirectory(prefix="capsize-sound-") as folder:
+            for name in asked.only:
+                for line in compare(asked.beside, asked.store or Path(folder), name, SEEDS[: asked.runs]):
+                    print(line, flush=True)
+        return 0
     if not asked.table:
         with tempfile.TemporaryDirectory(prefix="capsize-sound-") as folder:
             measure(asked.figures, asked.store or Path(folder), asked.only, SEEDS[: asked.runs])

@@ -196,7 +196,8 @@ class Ending:
 
     def _detect_hidden_retries(self) -> None:
         """Add a note if the client of a user's own adapter repeats writes."""
-        if is_users_own(self._session.config.system) and retries_writes(self._cluster):
+        leader, _ = self._session.poller.current
+        if is_users_own(self._session.config.system) and retries_writes(self._cluster, leader):
             self._session.warn(NOTE)
 
     def _stop_watching(self) -> None:

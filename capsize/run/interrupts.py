@@ -33,7 +33,7 @@ class EndedEarly(CapsizeError):
     """A signal ended the command before there was anything to check."""
 
 
-class Interruption(threading.Event):
+class Interruption(threading.Event):  # noqa: TID251 (campaigns wait for it outside any run)
     """Set by the first signal, whose name is in `by`. Unless `gentle` is set, the signal also raises Interrupted.
 
     It also ends `outer`: a signal that ends a run ends its campaign, too.

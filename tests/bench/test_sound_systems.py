@@ -5,6 +5,9 @@ from __future__ import annotations
 import importlib
 import json
 from pathlib import Path
+from types import SimpleNamespace
+
+from virtual_time import VirtualWaiter
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -22,3 +25,18 @@ def test_only_the_missing_runs_are_made_and_all_are_counted(monkeypatch, tmp_pat
     assert bench.main() == 0
     assert [run["seed"] for run in bench.recorded(figures)] == [101, 102, 103]
     assert capsys.readouterr().out.splitlines()[-1].startswith("| reference | 1 | 1 | 1 |")
+
+
+def test_two_versions_are_compared_on_the_seeds_that_both_pass(monkeypatch, tmp_path):
+    monkeypatch.syspath_prepend(ROOT / "bench")
+    bench, clock = importlib.import_module("sound_systems"), VirtualWaiter()
+
+    def make_run(config, name, store, python):
+        is_other = Path(python).is_relative_to(tmp_path)
+        clock.advance(100 if is_other else 20 * config.seed)
+        return {"valid": is_other or config.seed > 1}
+
+    monkeypatch.setattr(bench, "make_run", make_run)
+    monkeypatch.setattr(bench, "time", SimpleNamespace(monotonic=clock.now_s))
+    *runs, ratio = bench.compare(tmp_path, tmp_path, "reference", (1, 2, 3))
+    assert (len(runs), ratio) == (6, "reference: 50.0 s against 100.0 s, mean of 2; ratio 0.50")

@@ -20,14 +20,14 @@ NOTE = (
 )
 
 
-def retries_writes(cluster: Cluster) -> bool:
+def retries_writes(cluster: Cluster, leader: str | None = None) -> bool:
     """Return whether a client repeats a write whose answer is withheld. The write is not part of the history.
 
     Returns False if no node accepts a write, or if the client does not connect to the address from `node.reach`.
     """
     if cluster.probe_requests.change(1) is None:
         return False
-    for node in cluster.client_nodes:
+    for node in sorted(cluster.client_nodes, key=lambda node: node.name != leader):  # each try may start a program
         with contextlib.suppress(Exception):  # this node does not accept writes: perhaps only the leader does
             return _repeats(cluster, node)
     return False
