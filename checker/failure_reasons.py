@@ -7,10 +7,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Iterable
 
 import numpy as np
 
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
+from capsize.history.unknown_replies import count_unknown_replies
 
 NO_ANSWER, NOT_LEADER = "no answer came in time", "the node was not the leader"
 UNREACHABLE = "the node could not be reached"
@@ -44,6 +47,13 @@ def why_failed(history: History) -> dict[str, int]:
             reason = reason_of(error)
             reasons[examples.setdefault(VARIABLE.sub("#", reason), reason)] += count * step
     return dict(reasons.most_common(SHOWN))
+
+
+def unknown_replies(history: History, probe_lines: Iterable[str]) -> dict[str, dict[str, int]]:
+    """Count the replies to operations and probes that a client program did not know."""
+    failed = history.take(np.flatnonzero(history.columns.outcome != OK))
+    of_probes = [line.value.get("error") for word in probe_lines for line in Timeline.of(history).lines(word)]
+    return count_unknown_replies([*(op.error for op in failed), *of_probes])
 
 
 def reason_of(error: str) -> str:

@@ -11,11 +11,12 @@ from capsize.cluster.agent.results import Listener
 from capsize.cluster.node import Node
 from capsize.cluster.protocols.json_lines import is_answer
 from capsize.errors import NotLeader, in_words
+from capsize.history.unknown_replies import MEANINGS, UNDECIDED, count_unknown_replies
 from capsize.trace.logs.last_error import last_error
 from capsize.trace.logs.levels import Level, level_of
 
 LONGER_START = "if it needs longer, set start_timeout_s"
-WRONG_REQUEST = f"if the server rejects the request itself, correct the client; {LONGER_START}"
+WRONG_REQUEST = f"if the server rejects the request itself, correct the client with `capsize doctor`; {LONGER_START}"
 OTHER_ADDRESS = "make the server listen on the expected address, or on 0.0.0.0"
 OUT_OF_REACH = "if the command hands the server to a service manager or to Docker, run it in the foreground instead"
 MAX_ADDRESSES = 4
@@ -58,6 +59,9 @@ class FailedTries:
     @property
     def advice(self) -> str:
         """What to do, unless the state of a process says more."""
+        for file, patterns in count_unknown_replies(error for _, error in self._latest.values()).items():
+            lines = ", ".join(f"`{UNDECIDED} {pattern}`" for pattern in patterns)
+            return f"add {lines} to REPLIES in {file}, with {MEANINGS} as {UNDECIDED}; {WRONG_REQUEST}"
         is_rejected = any(rank == 3 and is_answer(error) for rank, error in self._latest.values())
         return WRONG_REQUEST if is_rejected else LONGER_START
 

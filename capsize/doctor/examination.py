@@ -11,7 +11,17 @@ from pathlib import Path
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.fetch.announce import announced
 from capsize.cluster.system import OPTIONAL, System
-from capsize.doctor import groups, leadership, lifecycle, optional_hooks, outcomes, recovery, routing, sequences
+from capsize.doctor import (
+    groups,
+    leadership,
+    lifecycle,
+    optional_hooks,
+    outcomes,
+    recovery,
+    replies,
+    routing,
+    sequences,
+)
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import Coverage, coverage
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
@@ -31,6 +41,7 @@ Check = Callable[[ExaminedCluster], Iterator[CheckResult]]
 
 CHECKS: Mapping[str, Check] = {
     "model": sequences.model,
+    "replies": replies.replies,
     "left-over": lifecycle.left_over,
     "answers": outcomes.answers,
     "lost-answers": outcomes.lost_answers,
@@ -62,8 +73,8 @@ RELAYED = (
 )
 LONG_S = 5.0
 """A check that takes longer says what it does."""
-GIVES_UP = frozenset({"kill"})
-"""Checks after which the examination ends if they fail: the others need to kill processes."""
+GIVES_UP = frozenset({"replies", "kill"})
+"""Checks after which the examination ends if they fail: the others need to understand replies and to kill processes."""
 NEED_NO_WRITES = frozenset({"model", "kill", "transfer", "logs"})
 NEED_KEPT_STATE = frozenset({"restart", "snapshot", "dump-log", "recover-quorum"})
 """Checks of what a node still has after its process has ended."""
@@ -177,6 +188,11 @@ def _examine(
         examination.coverage = coverage(cluster.system, backend, refused)
         statuses = filter(None, cluster.statuses().values())
         examination.gains = gains(cluster.system, backend.capabilities() - refused.keys(), statuses)
+        if cluster.has_unknown_answers():  # every other check would wait for them in vain
+            _run_checks(cluster, [replies.CHECK], report)
+            if not examination.healthy:
+                return examination
+            wanted = [name for name in wanted if name != replies.CHECK]
         compare = COMPARE - (set(OPTIONAL) - cluster.system.capabilities())
         if compare & set(wanted) and (mistake := _misread(cluster)):
             report(bad("answers", mistake))

@@ -6,7 +6,7 @@ import functools
 import itertools
 import time
 from collections.abc import Callable, Generator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 from capsize.cluster.agent.polling import attempts
@@ -18,6 +18,7 @@ from capsize.cluster.node import Node
 from capsize.cluster.system import System
 from capsize.errors import AdapterError, Declined, DefiniteError, in_words
 from capsize.history.operation import Invocation, Reply, Value
+from capsize.history.unknown_replies import unknown_reply
 
 T = TypeVar("T")
 FIXED_KEY = "capsize-doctor"
@@ -143,8 +144,40 @@ class ExaminedCluster(Cluster):
 
     def _come_up(self) -> None:
         self.is_gone = True
-        self.wait_ready(READY_S)
+        self.wait_ready(READY_S, write=self._check_ready)
         self.is_gone = False
+
+    def _check_ready(self, client: Client) -> None:
+        """If the client does not know the reply to a write, a read shows whether it took effect."""
+        try:
+            self.probe_requests.check_ready(client)
+        except Exception as error:  # a client may raise anything
+            if not self.is_map or unknown_reply(error) is None:
+                raise
+            key, value = self.key(), self.number()
+            with suppress(Exception):
+                client.invoke(self.writing(key, value))
+            with suppress(Exception):
+                if client.invoke(self.reading(key)).result == value:
+                    return
+            raise
+
+    def has_unknown_answers(self) -> bool:
+        """Return whether the client knows no node's reply to a write, or to the read of an absent key."""
+
+        def is_unknown(op: Invocation) -> bool:
+            errors: list[Exception] = []
+            for node in self.client_nodes:
+                try:
+                    self.ask(node, op)
+                    return False
+                except Exception as error:  # a client may raise anything
+                    errors.append(error)
+            return any(map(unknown_reply, errors))
+
+        if not self.is_map or self.lacks("write") or self.lacks("read"):
+            return False
+        return is_unknown(self.writing(self.key(), self.number())) or is_unknown(self.reading(self.key()))
 
     def wipe_all(self) -> None:
         """Kill all nodes, empty their data directories, and start a new system on the same hosts."""
@@ -205,7 +238,8 @@ class ExaminedCluster(Cluster):
                 if time.monotonic() > deadline:
                     problem = f"{op.f} on {node.name} was not answered within {within_s:g} s: {own_error}"
                     raise AdapterError(f"{problem}; {self._state_and_advice(node)}") from error
-                asked = next(others) if asked is node and isinstance(error, DefiniteError) else node
+                is_refused = isinstance(error, DefiniteError) or unknown_reply(error) is not None
+                asked = next(others) if asked is node and is_refused else node
                 time.sleep(0.1)
 
     def _state_and_advice(self, node: Node) -> str:

@@ -20,6 +20,10 @@ from capsize.nemesis.cluster_admin import ClusterAdmin
 DONE_S = 20.0
 MOVED_S = 3.0
 POLL_S = 0.1
+SHORT_LOG = (
+    "for tests, let the server take snapshots often and keep only about 10 log entries behind one; with a long log, "
+    "followers never have to install a snapshot"
+)
 
 
 def members(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -61,6 +65,7 @@ def snapshot(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that a node still has everything after a snapshot, also after a restart."""
     if "snapshot" not in cluster.system.capabilities():
         yield skipped("snapshot", why_missing(cluster.system, ["snapshot"]))
+        yield note("snapshot", SHORT_LOG)
         return
     key, value = cluster.key(), cluster.number()
     cluster.store(key, value)
@@ -68,9 +73,9 @@ def snapshot(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     for node in cluster.voters():
         cluster.system.snapshot(node)
     if not before:
-        yield note("snapshot", "not verified: the status has no base_index, which shows that a log became shorter")
+        yield note("snapshot", f"not verified: the status has no base_index, which shows a shorter log; {SHORT_LOG}")
     elif not _eventually(lambda: any(base > before.get(name, 0) for name, base in _bases(cluster).items()), MOVED_S):
-        yield note("snapshot", f"no base_index has grown {MOVED_S:g} s later; in a run, the fault would not land")
+        yield note("snapshot", f"no base_index has grown {MOVED_S:g} s later, so the fault would not land; {SHORT_LOG}")
     cluster.kill_all()
     cluster.restart_all()
     lost = [name for name, held in cluster.holds(key, value).items() if not held]

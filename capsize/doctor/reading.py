@@ -14,7 +14,19 @@ from capsize.doctor.keys import MIXED_UP
 from capsize.history.operation import Value
 
 COMPARE = frozenset(
-    {"left-over", "answers", "cache", "restart", "wipe", "snapshot", "members", "recover-quorum", "restore", "fresh"}
+    {
+        "replies",
+        "left-over",
+        "answers",
+        "cache",
+        "restart",
+        "wipe",
+        "snapshot",
+        "members",
+        "recover-quorum",
+        "restore",
+        "fresh",
+    }
 )
 """The checks that compare what was read with what was written."""
 CATCHES_UP_S = 3.0

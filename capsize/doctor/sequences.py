@@ -22,6 +22,7 @@ from capsize.history.clock import MonotonicClock
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Operation, freeze, thaw
+from capsize.history.unknown_replies import unknown_reply
 from capsize.history.verdict import Anomaly, Verdict
 from capsize.run.clients.worker import error_text
 from capsize.run.survival.asking import Asker
@@ -84,6 +85,8 @@ def _client(cluster: WorkloadCluster, operations: list[Operation]) -> Generator[
             op = replace(op, outcome="fail", error=str(error), return_ns=clock.now_ns())
         except Exception as error:  # any other exception: the outcome is unknown
             op = replace(op, outcome="info", error=error_text(error))
+            if unknown_reply(error) is not None:  # it may be a follower's refusal
+                asker.nodes.append(asker.nodes.pop(0))
         operations.append(op)
         return op
 
@@ -117,7 +120,9 @@ def _unanswered_kinds(workload: Workload, operations: Sequence[Operation]) -> It
     answered = {op.f for op in operations if op.outcome == "ok"}
     for op in {op.f: op for op in operations if op.f not in answered}.values():
         problem = f"{op.f} never succeeded: {_line(op)}"
-        if workload.answers_refusals:
+        if unknown_reply(op.error) is not None:
+            yield note(CHECK, f"not checked: {op.f}, because the client did not know its replies; see `--only replies`")
+        elif workload.answers_refusals:
             yield bad(CHECK, f"{problem}. If the application refuses it, the client must return that as its result")
         else:
             yield note(CHECK, problem)

@@ -31,6 +31,8 @@ class HealthFigures:
     """For each kind of operation, how many ended as `ok`, `fail` and `info`."""
     failures: Counter[str]
     """The operations without success, by their reason."""
+    unknown_replies: dict[str, Counter[str]]
+    """By the file of a client program, the patterns of the replies that it did not know."""
     faults: dict[str, FaultFigures]
     wanted_rate: float | None
     asked_rate: float | None
@@ -49,6 +51,7 @@ class HealthFigures:
             keys=health.whole("keys"),
             outcomes={kind: _counts(by) for kind, by in health.child("outcomes").items()},
             failures=_counts(health.get("failures")),
+            unknown_replies={file: _counts(by) for file, by in health.child("unknown_replies").items()},
             faults={kind: _fault_figures(health, kind) for kind in health.child("faults")},
             wanted_rate=health.child("rate").number("wanted"),
             asked_rate=health.child("rate").number("asked"),

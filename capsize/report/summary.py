@@ -30,6 +30,7 @@ from capsize.history.imported import is_imported
 from capsize.history.json_object import JsonObject
 from capsize.history.store import HISTORY
 from capsize.history.verdict import Anomaly, Axis, Diagnosis, facts_of
+from capsize.report.client_text import early_failure_caveat
 from capsize.report.rows import MAX_OPERATIONS, Rank, Row, is_outage, most_needed, rows_of, wrong_nodes
 from capsize.report.stored_run import FINDING, StoredRun
 from capsize.trace.logs.levels import Level
@@ -101,6 +102,8 @@ def summarize(
         summary = _with_sentences(replace(summary, history=history), run, traces)
         is_simulated = run.facts.child("backend").text("name") == "simulator"
         summary = replace(summary, caveat=describe_caveat(history, summary.example, is_simulated=is_simulated))
+        if suspect := early_failure_caveat(run.verdict, run.facts, history):
+            summary = replace(summary, caveat="; ".join(filter(None, [suspect, summary.caveat])))
         summary = _with_group(summary, run)
         history = summary.history
         if traces.history.group != history.group:

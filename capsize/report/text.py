@@ -12,6 +12,7 @@ from capsize.diagnosis.known_bugs import matches
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
+from capsize.report.client_text import client_lines
 from capsize.report.survival_text import survival_notes
 from capsize.report.timers_text import timer_notes
 from capsize.text.formatting import count, terminal_line, visible
@@ -103,18 +104,19 @@ def render(
     """
     run = run or {}
     ending = [*wrapped("  upgrade ", upgrade_text(verdict), 1 if verdict.valid is False else NOTE_LINES), *notes]
-    ending += slow_probe_lines(verdict)
+    of_client = client_lines(verdict, run)
+    ending += [*slow_probe_lines(verdict), *of_client]
     if report is not None:
         ending.append(f"  report  {report}")
     ending.append(f"  repeat  {repeat}" if next_step is None else f"  next    {next_step}")
     if verdict.valid is False:
         from capsize.report.stored_run import StoredRun
         from capsize.report.summary import summarize
-        from capsize.report.summary_text import failure_lines
+        from capsize.report.summary_text import HEIGHT, failure_lines
 
         summary = summarize(StoredRun.with_verdict(verdict, run), folder=folder)
         facts = f"{workload} · seed {seed} · {count(operations_of(verdict), 'operation')}"
-        return "\n".join(failure_lines(summary, facts, ending))
+        return "\n".join(failure_lines(summary, facts, ending, HEIGHT + len(of_client)))
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
     lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note, NOTE_LINES)]
     lines += [line for note in timer_notes(verdict) for line in wrapped("  time    ", note, NOTE_LINES)]

@@ -21,10 +21,11 @@ from capsize.checker.cluster.crashed import crashed_nodes
 from capsize.checker.cluster.probe_text import fact, in_a_sentence
 from capsize.checker.cluster.readmission import refusals
 from capsize.checker.cluster.trouble import trouble_after_heal
-from capsize.checker.failure_reasons import NOT_LEADER, reason_of, why_failed
+from capsize.checker.failure_reasons import NOT_LEADER, reason_of, unknown_replies, why_failed
 from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.liveness.limits import LAST_TRY_S, Limits
 from capsize.checker.liveness.limits import LINE as LIMITS
+from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
 from capsize.checker.models.model import Model, typed
 from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import Line, RecordedFault, Timeline, names
@@ -86,6 +87,8 @@ class Health:
             "recovery_s": None if recovery_ns is None else round(recovery_ns / 1e9, 3),
             "leaders": sum(leader.node is not None for leader in timeline.leaders),
         }
+        if unknown := unknown_replies(history, (WRITE_PROBE, READ_PROBE, KEY_PROBE)):
+            figures["unknown_replies"] = unknown
         return Verdict("health", axes, figures=figures)
 
     def _coverage(

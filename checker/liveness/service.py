@@ -25,6 +25,7 @@ from capsize.history.cluster.roster import VOTERS
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
+from capsize.history.unknown_replies import unknown_reply
 
 MODE = "liveness-mode"
 SERVED, STALLED, UNDECIDED = "served", "stalled", "undecided"
@@ -135,6 +136,8 @@ def _doubt_of_probes(nodes: Collection[str], probes: Sequence[Probe], deadline_n
             if probe.doubt == UNSENT:
                 advice = "if it starts slowly, set reconnects = true under [client]"
                 return f"the client program did not start for the probes of {probe.node} ({probe.error}); {advice}"
+            if unknown_reply(probe.error) is not None:
+                return f"the client does not know whether this reply is the application's refusal: {probe.error}"
             return f"{MAY_BE_HONEST}, and set answers_refusals in the workload; it got: {probe.error}"
     return None
 

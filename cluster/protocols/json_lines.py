@@ -29,6 +29,7 @@ from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.cluster.protocols.stream import Stream
 from capsize.errors import AdapterError, DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Reply, freeze
+from capsize.history.unknown_replies import UnknownReply
 from capsize.trace.logs.last_error import last_error
 
 MAX_POLL_MS = 2**31 - 1
@@ -95,6 +96,8 @@ def _ok_answer(line: bytes, number: int) -> dict[str, Any] | None:
     if kind == "ok":
         return dict(answer)
     error = str(answer.get("error", "no reason was given"))
+    if isinstance(file := answer.get("unlisted"), str):
+        error = str(UnknownReply(error, file))
     if kind == "fail":
         raise NotLeader(error) if answer.get("not_leader") is True else DefiniteError(error)
     raise NotKnown(error if kind == "info" else f"type {kind!r}; expected ok, fail or info")

@@ -12,6 +12,7 @@ from retry import Inconclusive, expect_exit
 
 from capsize.cli import invoke
 from capsize.cli.scaffold.clients import TEMPLATES
+from capsize.cli.scaffold.operations import fit_operations
 from capsize.cluster.systems import releases
 from capsize.cluster.systems.etcd import Etcd
 
@@ -86,11 +87,13 @@ def test_init_says_that_it_found_grpc_and_writes_http_only_on_request(tmp_path, 
 
 
 def test_the_table_of_the_guide_is_that_of_the_client():
-    rows = re.findall(r"^\| (`[A-Z].*?) \| `(fail|info)`", GUIDE, re.MULTILINE)
+    source = fit_operations((TEMPLATES / "grpc_client.py").read_text(), spec=True)
+    names = {"re": re, "ABOUT_THE_CLUSTER": re.compile("leader")}
+    exec(re.search(r"def meaning_of_status.*?\n\n\n", source, re.DOTALL)[0], names)
+    rows = re.findall(r"^\| (`[A-Z].*?) \| `?(\w+)", GUIDE, re.MULTILINE)
     codes = {code: outcome for cell, outcome in rows for code in re.findall(r"[A-Z_]{7,}", cell)}
-    lines = re.findall(r"^(?:ABOUT_THE_STATE|REJECTED) = .*", (TEMPLATES / "grpc_client.py").read_text(), re.MULTILINE)
     assert len(codes) == 16
-    assert {code for code in codes if codes[code] == "fail"} == set(re.findall(r'"(\w+)"', "".join(lines)))
+    assert codes == {code: names["meaning_of_status"]("put", 0, code, "") or "unknown" for code in codes}
 
 
 @real

@@ -2,7 +2,8 @@
 
 Mirror answers its request. The other methods keep values, unless the key asks for something else:
 `calls` counts the requests, `silent` never answers, `exit` ends the process, `CODE text` answers that status, and
-`error text` reports an error in the reply.
+`error text` reports an error in the reply. Watch sends two events for each Put; `streams` reads how many of them
+are open, and how many were opened.
 """
 
 import itertools
@@ -17,6 +18,20 @@ from google.protobuf import descriptor_pb2, message_factory
 
 TYPES = message_factory.GetMessages(descriptor_pb2.FileDescriptorSet.FromString(Path("api.binpb").read_bytes()).file)
 calls, values = itertools.count(), {}
+log, streams, changed = [], [], threading.Condition()
+
+
+def watch(content, context):
+    streams.append(context)
+    for revision in itertools.count(TYPES["shop.Start"].FromString(content).from_revision):
+        if revision > 1000:
+            context.abort(grpc.StatusCode.OUT_OF_RANGE, "no such revision")
+        with changed:
+            while len(log) < revision and context.is_active():
+                changed.wait(0.05)
+        if not context.is_active():
+            return
+        yield TYPES["shop.Changes"](revision=revision, items=[log[revision - 1]] * 2).SerializeToString()
 
 
 def answer(method, content, context):
@@ -32,6 +47,8 @@ def answer(method, content, context):
         context.abort(grpc.StatusCode[word], text)
     if method == "Put":
         values[item.key] = item.value
+        log.append(item)
+    values["streams"] = f"{sum(each.is_active() for each in streams)}/{len(streams)}"
     value = str(number) if word == "calls" else values.get(item.key)
     return TYPES["shop.Item"](value=value, error=text if word == "error" else "").SerializeToString()
 
@@ -39,10 +56,12 @@ def answer(method, content, context):
 class Handler(grpc.GenericRpcHandler):
     def service(self, details):
         method = details.method.removeprefix("/shop.Shelf/")
+        if method == "Watch":
+            return grpc.unary_stream_rpc_method_handler(watch)
         return grpc.unary_unary_rpc_method_handler(lambda content, context: answer(method, content, context))
 
 
-server = grpc.server(ThreadPoolExecutor(4), [Handler()])
+server = grpc.server(ThreadPoolExecutor(8), [Handler()])
 port = server.add_insecure_port(f"127.0.0.1:{sys.argv[1]}")
 server.start()
 os.write(1, b"%d\n" % port)

@@ -11,7 +11,7 @@ import pytest
 
 from capsize.api.run_config import run_config
 from capsize.checker.linearizability import check_linearizable
-from capsize.cluster.probe_requests import ProbeRequests
+from capsize.cluster.probe_requests import READY_KEY, ProbeRequests
 from capsize.errors import AdapterError, UsageError
 from capsize.history import History
 from capsize.history.extras import dump_json
@@ -206,3 +206,21 @@ def test_a_subclass_declares_a_query_anew_and_a_local_one_gives_no_ids():
     workload = workload_of(Local)(1, 1)
     workload.on_answer(0, Invocation("everything", 0, {}), "ok", {"x": "a"})
     assert sent(workload, "owner", "ticket") == []
+
+
+def test_a_probe_takes_a_new_object_if_the_class_would_refuse_it_again():
+    class Lock(Spec):
+        def __init__(self):
+            self.is_held = False
+
+        @command
+        def lock(self):
+            was_held, self.is_held = self.is_held, True
+            return not was_held
+
+        @query
+        def held(self):
+            return self.is_held
+
+    locks, jobs = workload_of(Lock)(1, 1), workload_of(BENCH["Jobs"])(1, 1)
+    assert [len({each.probe_change(READY_KEY, 1).key for _ in range(3)}) for each in (locks, jobs)] == [3, 1]

@@ -15,6 +15,7 @@ from capsize.checker.spec.definition import Definition, Method
 from capsize.checker.spec.rehearsal import rehearse
 from capsize.checker.spec.timers import WATCH
 from capsize.checker.survival.rules import QueryRule
+from capsize.cluster.probe_requests import READY_KEY
 from capsize.errors import no_such
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Outcome, Value, thaw
@@ -178,7 +179,11 @@ class SpecRequests(Workload):
         if self.definition.one_state:
             return None
         changes = self._first_changes(self._spare(key), number)
-        return max(changes, key=changes.__getitem__)
+        op = max(changes, key=changes.__getitem__)
+        if all(changes[op]) or key != READY_KEY:  # any other key stands for its Raft group
+            return op
+        # An object may refuse this command the second time, as a lock does.
+        return Invocation(op.f, self._spare(f"{key}-{next(self._probe_numbers)}"), op.value)
 
     def recorded_change(self) -> Invocation | None:
         """Return always the same command, if possible an idempotent one: many unknown outcomes then count as one."""

@@ -171,7 +171,9 @@ def _details(examination: Examination, gains: Sequence[str], *, verbose: bool) -
         if result.verdict == "bad":
             lines += [f"{result.check}  {result.message}", *(f"  {line}" for line in result.lines)]
     lines += [f"unchecked {result.check}: {result.message}" for result in examination.unchecked]
-    lines += [f"note      {each.check}: {each.message}" for each in examination.results if each.verdict == "note"]
+    for result in examination.results:
+        if result.verdict == "note":
+            lines += [f"note      {result.check}: {result.message}", *(f"  {line}" for line in result.lines)]
     if examination.coverage is not None:
         lines += examination.coverage.lines() if verbose else [examination.coverage.summary()]
     shown = gains if verbose or len(gains) <= MAX_GAINS + 1 else gains[:MAX_GAINS]

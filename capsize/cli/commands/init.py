@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from capsize.cli.scaffold.clients import CLIENTS, http_client
 from capsize.cli.scaffold.driver import CORES, init_core
-from capsize.cli.scaffold.grpc.files import grpc_client
+from capsize.cli.scaffold.grpc.files import grpc_client, unused_services_notes
 from capsize.cli.scaffold.system_files import init_system
 from capsize.errors import UsageError
 
@@ -95,5 +96,7 @@ def init(
     if core:
         return init_core(folder or Path("capsize-core"), language)
     folder = folder or Path("capsize-tests")
-    client = (None if http else grpc_client(here, folder, lang, spec=spec)) or http_client(folder, language, spec=spec)
+    client = http_client(folder, language, spec=spec) if http else grpc_client(here, folder, lang, spec=spec)
+    if client is None:
+        client = replace(http_client(folder, language, spec=spec), notes=unused_services_notes(here))
     return init_system(folder, client, server, spec=spec, needs_client=bool(lang or spec or http))

@@ -37,6 +37,8 @@ class ClientFiles:
     """Or "grpc", which is also the extra that the client needs."""
     generated: Mapping[str, bytes] = field(default_factory=dict[str, bytes])
     """Files that no user edits. Each `init` replaces them."""
+    problem: str | None = None
+    """Why there is no client."""
 
 
 def http_client(folder: Path, language: str, *, spec: bool) -> ClientFiles:

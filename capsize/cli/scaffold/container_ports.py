@@ -35,6 +35,17 @@ def likely_ports(container: Facts) -> list[int]:
     return sorted(_numbers(exposed, "tcp") | published | of_clients | (own - of_tools), key=unlikelihood)
 
 
+def grpc_port(container: Facts, usual: int) -> int:
+    """Return the likely port for a gRPC client. `usual` is the one for any client, which may be an HTTP gateway."""
+    named = [(name.lower(), port) for name, port in _named_ports(container)]
+    own = [(name, port) for name, port in named if not FOR_PEERS.search(name) and not FOR_TOOLS.search(name)]
+    of_http = {port for name, port in named if "http" in name or "rest" in name or "gateway" in name}
+    of_grpc = [port for word in ("grpc", "rpc") for name, port in own if word in name]
+    # Without a port of its own, gRPC shares that of Raft.
+    others = [*(port for name, port in named if "grpc" in name), *likely_ports(container)]
+    return next((port for port in (*of_grpc, usual, *others) if port not in of_http), usual)
+
+
 def states_port(container: Facts) -> bool:
     """Return whether the container itself, and not only its image, has a port that may be for clients."""
     return bool(published_ports(container) - TOOL_PORTS or _named_for_clients(container))

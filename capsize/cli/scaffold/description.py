@@ -50,7 +50,7 @@ def words_for(
         "SPEC_CLASS": client.spec_class,
     }
     if isinstance(server, MadeContainers):
-        return words | server.words(folder)
+        return words | server.for_protocol(client.protocol).words(folder)
     if isinstance(server, Dockerfile):
         return words | {"FILES": server.line(project), "START": listed(server.start or [NO_SERVER])}
     program = server or program_in_file(project, Path(NO_SERVER))

@@ -14,6 +14,7 @@ from pathlib import Path
 from capsize.cli.scaffold.container_files import engine_if_any, services_of
 from capsize.cli.scaffold.container_ports import (
     FALLBACK_PORT,
+    grpc_port,
     known_ports,
     likely_ports,
     states_port,
@@ -45,6 +46,7 @@ from capsize.text.formatting import count
 FINDS = "capsize finds the leader and changes members itself; the program below sends the operations"
 WHOSE = "a finding that disappears without `command`, with capsize's own client, is a bug of yours"
 THEN = 'use this once the client answers "status": then faults can hit the leader'
+TAKING_PORT = "taking port"
 LEAST = 3
 """Without a compose file, this many running containers of one image count as a cluster."""
 
@@ -91,6 +93,17 @@ class MadeContainers:
     """The compose file, from the project's root."""
     is_built: bool = False
     """Whether Compose builds their image."""
+    has_replicas: bool = field(default=True, compare=False)
+    """Whether two of them run the same program. Otherwise they may be only tools around the server."""
+    over_grpc: MadeContainers | None = field(default=None, compare=False)
+    """Has the ports for a gRPC client, and the note on them, if those differ."""
+
+    def for_protocol(self, protocol: str) -> MadeContainers:
+        """Return the cluster with the ports for a client that speaks "http" or "grpc"."""
+        if protocol != "grpc" or (other := self.over_grpc) is None:
+            return self
+        notes = [other.note if line.startswith(TAKING_PORT) else line for line in self.note.splitlines()]
+        return replace(self, ports=other.ports, own_ports=other.own_ports, note="\n".join(notes))
 
     @property
     def is_replicated(self) -> bool:
@@ -222,9 +235,11 @@ def _described(containers: Sequence[Facts]) -> MadeContainers:
         notes.append(f"taking the roles {', '.join(by_role)}; clients talk to {serving}. If not, change [roles]")
     own_ports = _own_ports(containers, known)
     notes.append(_port_note(containers, own_ports["client"], known))
-    ports = tuple(own_ports)
-    if all(len(set(numbers)) == 1 for numbers in own_ports.values()):
-        ports, own_ports = tuple(str(numbers[0]) for numbers in own_ports.values()), {}
+    over_grpc = None
+    if not known and (of_grpc := list(map(grpc_port, containers, own_ports["client"]))) != own_ports["client"]:
+        shared, own = _shared_and_own({"client": of_grpc})
+        over_grpc = MadeContainers((), shared, own_ports=own, note=_port_note(containers, of_grpc, known))
+    ports, own_ports = _shared_and_own(own_ports)
     if known == "etcd" and _etcd_needs_tls(containers[0]):
         known = ""
         notes.append("this etcd needs TLS, which capsize's own clients do not speak")
@@ -238,7 +253,16 @@ def _described(containers: Sequence[Facts]) -> MadeContainers:
         roles=roles,
         compose_files=tuple(map(Path, files)),
         is_built=any(container.get("IsBuilt") for container in containers),
+        has_replicas=len(replica_sets(containers)) < len(containers),
+        over_grpc=over_grpc,
     )
+
+
+def _shared_and_own(ports: dict[str, list[int]]) -> tuple[tuple[str, ...], dict[str, list[int]]]:
+    """Return `ports` and `own_ports` of a cluster: only numbers if all containers have the same, else names."""
+    if all(len(set(numbers)) == 1 for numbers in ports.values()):
+        return tuple(str(numbers[0]) for numbers in ports.values()), {}
+    return tuple(ports), ports
 
 
 def _own_ports(containers: Sequence[Facts], known: str) -> dict[str, list[int]]:
@@ -258,7 +282,7 @@ def _own_ports(containers: Sequence[Facts], known: str) -> dict[str, list[int]]:
 def _port_note(containers: Sequence[Facts], chosen: Sequence[int], known: str) -> str:
     """Return which port was taken for clients, and which others there are."""
     seen = {port for container in containers for port in likely_ports(container)}
-    note = f"taking port {', '.join(map(str, dict.fromkeys(chosen)))} for clients"
+    note = f"{TAKING_PORT} {', '.join(map(str, dict.fromkeys(chosen)))} for clients"
     if others := sorted(seen - set(chosen)):
         note += f", rather than {', '.join(map(str, others))}"
     if not seen and not known:

@@ -32,7 +32,7 @@ def find_servers(project: Project, running: Running | None) -> dict[str, Server]
     has_server = bool(programs or usual)
     composed = _composed(project, has_server=has_server)
     clusters = [each for each in composed if each.is_replicated]
-    own = [each for each in clusters if _is_own(each)]
+    own = [each for each in clusters if each.has_replicas and _is_own(each)]
     images = [each for each in dockerfiles if each.start and each.is_complete]
     servers: list[Server] = [*own]
     if programs and (ready := [each for each in images if each.is_usual]) and engine_if_any() is not None:

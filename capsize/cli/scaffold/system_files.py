@@ -22,6 +22,7 @@ from capsize.cli.scaffold.programs.program import Program
 from capsize.cli.scaffold.project import Project, read_text
 from capsize.cli.scaffold.requirement import requirement, what_to_fill_in
 from capsize.cli.scaffold.servers import Server, choose, describe, find_servers, named_server
+from capsize.errors import UsageError
 
 WORKFLOW = Path(".github/workflows/capsize.yml")
 
@@ -58,7 +59,13 @@ def init_system(folder: Path, client: ClientFiles, name: str | None, *, spec: bo
         print(f"found  {process.description}; using its flags")
 
     known = server.known if isinstance(server, MadeContainers) and not needs_client else ""
+    if isinstance(server, MadeContainers):
+        server = server.for_protocol(client.protocol)
     notes = [*project.notes, *_notes(project, server), *([] if known else client.notes)]
+    if client.problem is not None and not known:
+        if not (folder / client.command[-1]).exists():
+            raise UsageError(f"no client was written: {client.problem}. If clients use HTTP, add --http")
+        notes.append(client.problem)
     if known:
         notes.append(f"capsize's own clients ask {known}; to test yours, too, add --lang python, go, rust …")
     for note in dict.fromkeys(notes):

@@ -33,6 +33,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE, STACKS
 from capsize.history.verdict import Anomaly
+from capsize.report.client_text import unknown_reply_notes
 from capsize.report.html.anomaly.drawings import Drawings, draw, tried
 from capsize.report.html.anomaly.witness import MAX_DRAWN, shown_anomalies, with_code
 from capsize.report.html.data import chosen, page_data
@@ -157,6 +158,8 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     operations = [op for anomaly in order[:MAX_EXPLAINED] for op in anomaly.operations[:MAX_DRAWN]]
     clues = [(line.label, line.text) for line in diagnosis if line.kind != PARTIAL_TRANSFERS]
     clues.append(("Note", suspect_client(verdict, run.facts)))
+    for sentence, replies in unknown_reply_notes(verdict):
+        clues += [("Note", sentence), *(("Unknown reply", reply) for reply in replies)]
     style = joined_sources(STYLES)
     script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
     page = partial(

@@ -17,6 +17,7 @@ from capsize.errors import AdapterError, DefiniteError, NotLeader, in_words
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome, Reply, freeze
 from capsize.history.recorder import Recorder
+from capsize.history.unknown_replies import unknown_reply
 from capsize.run.machine_watch import note_error
 from capsize.waiter import IDLE, Waiter
 
@@ -135,6 +136,8 @@ class Worker:
             never_started = not asked and client is not None and client.start_s > 0 and not is_answer(unknown)
             if final and (never_started or is_client_bug(unknown)):
                 meta = {"broke": True}
+            elif final and certain and asked and unknown_reply(error) is not None:  # the node has answered
+                meta = {"refused": True}
         with self._lock:
             if self._epoch == epoch:
                 self._current = None

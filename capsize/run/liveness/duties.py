@@ -15,8 +15,9 @@ from dataclasses import dataclass, field, replace
 
 from capsize.checker.liveness.duty import BLIND_WRITES, MIN_FAILED, NEED_A_VALUE, OVERWRITES, Duty
 from capsize.checker.liveness.tally import Tally
-from capsize.errors import DefiniteError
+from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Outcome, Value, freeze, keys_of
+from capsize.history.unknown_replies import unknown_reply
 from capsize.run.clients.worker import error_text
 from capsize.run.liveness.change_kinds import MIN_REFUSALS, ChangeKinds
 
@@ -136,6 +137,14 @@ class Duties:
         """Return whether the node has left the last request of each of several kinds unanswered."""
         with self._lock:
             return self._changes.answers_none(node)
+
+    def is_refusal(self, f: str, error: BaseException) -> bool:
+        """Return whether a failed command may be the application's refusal, which its client should have answered."""
+        if not self._answers_refusals or f in self._reads or isinstance(error, NotLeader):
+            return False
+        with self._lock:
+            is_usual = isinstance(error, DefiniteError) and _signature(str(error)) in self._passing_errors[f]
+            return unknown_reply(error) is not None or (is_usual and self._changes.kinds[f].refusals > 0)
 
     def _is_always_answered(self, f: str) -> bool:
         """Return whether the workload promises an answer, and its client has not reported refusals as failures."""
@@ -277,6 +286,9 @@ class Duties:
         That is assumed unless the workload's last requests failed in the same way. Errors are compared, not read.
         """
         with self._lock:
+            if self._answers_refusals and duty.f is not None and not duty.is_read and unknown_reply(error) is not None:
+                signature, errors = _signature(str(error)), self._failures.get(duty, Failures(0)).errors
+                return signature in self._passing_errors[duty.f] or errors[signature] < MIN_FAILED
             if duty.f is None or self._cannot_be_refused(duty) or self._must_be_answered(duty, error):
                 return False
             errors = self._failures.get(duty, Failures(0)).errors

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict, deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -12,6 +13,8 @@ from capsize.cluster.probe_requests import READY_KEY, ProbeRequests
 from capsize.history.operation import Invocation
 from capsize.run.clients.pool import ClientPool
 from capsize.run.liveness.duties import Duties
+
+MAX_REFUSED = 32
 
 
 class Record(Enum):
@@ -51,6 +54,8 @@ class ProbeChoice:
         self._requests, self._duties, self._clients, self._group = requests, duties, clients, group
         self._takes_from_load = requests.change(1) is None
         self._load_has_ended = False
+        self._refused: dict[str, deque[Invocation]] = defaultdict(lambda: deque(maxlen=MAX_REFUSED))
+        """By node, the last commands that it has refused since it accepted a probe."""
 
     @property
     def has_spare_object(self) -> bool:
@@ -75,6 +80,13 @@ class ProbeChoice:
         if self.key is not None and (op := self._requests.change(number, self.key)):
             return ProbeRequest(op, Record.NOTHING)
         return None if self._clients is None else self._from_load(self._clients, node, attempt)
+
+    def note_outcome(self, request: ProbeRequest, node: str, error: BaseException | None) -> None:
+        """Remember a command that the state of its object may have refused, so that no probe repeats it."""
+        if error is None:
+            self._refused.pop(node, None)
+        elif request.record is not Record.NOTHING and self._duties.is_refusal(request.op.f, error):
+            self._refused[node].append(request.op)
 
     def repetition(self, duty: Duty, attempt: int) -> ProbeRequest | None:
         """Return a request of the duty's kind that has succeeded before; None if it would mislead the checkers."""
@@ -115,6 +127,10 @@ class ProbeChoice:
         def accepts(op: Invocation) -> bool:
             return op.f in kinds and (self._group is None or clients.group_of(op.key) == self._group)
 
+        if refused := tuple(self._refused.get(node, ())):
+            op = clients.streams.take(node, lambda op: op not in refused and accepts(op))
+            if op := op or clients.streams.take(node, accepts):  # the state may have changed since
+                return ProbeRequest(op, self._record_of_new_request())
         # Most suspicions end with the first probes, and a search for a new key puts a client ahead of the others.
         needs_proof = may_be_refused and attempt >= MIN_PROBES
         if needs_proof and (op := self._for_new_key(node, self._duties.dependable_kinds(on_new_keys=True))):

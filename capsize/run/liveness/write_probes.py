@@ -31,6 +31,7 @@ from capsize.errors import CapsizeError, DefiniteError, NotLeader, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
+from capsize.history.unknown_replies import unknown_reply
 from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.worker import MakeClient, error_text, is_client_bug
@@ -251,6 +252,7 @@ class Probes:
         request = self.choose(duty, node, attempt)
         if request is None or (sent := self._send(request, node, max(self.timeout_s, patient_s or 0.0))) is None:
             return Failure(CapsizeError("the workload has no change to send"), UNSENT)
+        self.choice.note_outcome(request, node, sent.error)
         value: dict[str, Any] = {"node": node, "call_ns": call_ns, "final": final}
         took_s = (self.clock.now_ns() - (sent.asked_ns or call_ns)) / 1e9
         if sent.error is None:
@@ -300,6 +302,9 @@ class Probes:
         """Return why a failed probe proves nothing; None if it counts."""
         if sent.asked_ns is None:
             return UNSENT if self.starts_programs and not is_answer(sent.error) else None
+        is_of_used_object = request.record is not Record.NOTHING and self.cluster.probe_requests.answers_refusals
+        if is_of_used_object and unknown_reply(sent.error) is not None:
+            return MAY_BE_REFUSED
         if not request.may_be_refused or isinstance(sent.error, NotLeader):
             return None
         is_silent = not isinstance(sent.error, DefiniteError) and self.duties.answers_no_change(node)

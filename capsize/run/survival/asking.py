@@ -13,6 +13,7 @@ from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, freeze, thaw
+from capsize.history.unknown_replies import unknown_reply
 from capsize.run.clients.worker import error_text
 from capsize.waiter import Waiter
 
@@ -129,5 +130,7 @@ class Asker:
 
 def _is_refusal(error: Exception) -> bool:
     """Return whether the node itself refused the query, and not because another node leads."""
+    if unknown_reply(error) is not None:
+        return False
     never_arrived = isinstance(error.__cause__ or error.__context__, OSError)
     return isinstance(error, DefiniteError) and not isinstance(error, NotLeader) and not never_arrived

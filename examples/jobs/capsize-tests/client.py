@@ -3,13 +3,18 @@
 import http.client
 import json
 import os
+import re
 import socket
 import sys
 from urllib.parse import urljoin, urlsplit
 
 HOST, _, PORT = sys.argv[1].rpartition(":")
 TIMEOUT_S = float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))
-UNSURE = (303, 408, 429, 499)  # some servers answer these although they apply the write
+# What your server's replies mean, one per line; `capsize doctor` prints the lines. Example: not-leader 503 ask *
+# ok: a success, or the application's refusal. absent: a read found no key. fail: it did nothing, and never will.
+# not-leader: the same, from a follower. info: it may still take effect. * is any text; the longest pattern wins.
+REPLIES = r"""
+"""
 
 
 def request_for(f, key, value):
@@ -49,14 +54,38 @@ def answer(f, key, value):
     if f == "open":
         socket.create_connection((HOST, int(PORT)), TIMEOUT_S).close()
         return {"type": "ok"}
-    status, body = exchange(sys.argv[1], *request_for(f, key, value))
-    # If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
-    if status < 300:
-        return {"type": "ok", "result": json.loads(body.strip() or "null")}
-    if status >= 500 or status in UNSURE:
-        return {"type": "info", "error": f"{status} {body.strip()}"}
-    not_leader = status < 400 or status == 421  # set it for every refusal that means "this node is not the leader"
-    return {"type": "fail", "error": f"{status} {body.strip()}", "not_leader": not_leader}
+    request = request_for(f, key, value)
+    if request is None:
+        return {"type": "fail", "error": f"unknown operation {f}"}
+    status, body = exchange(sys.argv[1], *request)
+    text = " ".join(f"{status} {body}".split())
+    meaning = listed_meaning(f, text) or usual_meaning(f, key, value, status, body)
+    if meaning == "ok":
+        return {"type": "ok", "result": json.loads(body.strip() or "null") if status < 300 else {"error": status}}
+    if meaning in ("fail", "not-leader"):
+        return {"type": "fail", "error": text, "not_leader": meaning == "not-leader"}
+    return {"type": "info", "error": text, "unlisted": None if meaning == "info" else "client.py"}
+
+
+def listed_meaning(f, text):
+    """Return what REPLIES says about a reply; None if no line matches."""
+    lines = [line.strip().split(None, 1) for line in REPLIES.splitlines() if line.strip()]
+    for meaning, pattern in sorted(lines, key=lambda line: -len(line[1])):
+        if re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), text) and (meaning != "absent" or f == "read"):
+            return meaning
+    return None
+
+
+def usual_meaning(f, key, value, status, body):
+    """Return what a reply means with every server; None if only REPLIES can tell."""
+    if status in (301, 302, 307, 308, 421):
+        return "not-leader"
+    if status in (401, 405, 415):
+        return "fail"
+    if key is not None and "leader" in body.lower():
+        return None
+    reports_error = re.search(r'"err(or)?":("[^"]|[{t1-9-])|"success":false', "".join(body.lower().split()))
+    return "ok" if status < 300 and (status != 202 or key is None) and not reports_error else None
 
 
 for line in sys.stdin:

@@ -10,14 +10,26 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from client_outcome import outcome
+from client_outcome import meaning, outcome, with_replies
 
 from capsize.cli.scaffold.clients import CLIENTS, http_client
 from capsize.cluster.protocols.json_lines import ProgramClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
+from capsize.history.unknown_replies import patterns_of, unknown_reply
 
 WRITE = Invocation("write", 3, 17)
+AWKWARD = '503 {"ask": "n2\\n", "at": "10.0.0.2:80"} (`${ä}` "# """ [a+]'
+LISTED = [
+    "not-leader 400 ask *",
+    "info 400 ask * later",
+    "ok 409 sold out",
+    "fail   500 *full*disk",
+    "absent 200 nothing",
+    'ok 200 {"error": "sold out"}',
+    'info 200 {"code": 7}',
+    f"not-leader {patterns_of([AWKWARD])[AWKWARD]}",
+]
 
 
 def with_marks(language):
@@ -56,7 +68,7 @@ def programs(request, tmp_path_factory):
     for spec, folder in folders.items():
         files = http_client(Path(), request.param, spec=spec)
         for name, text in files.texts.items():
-            (folder / name).write_text(text)
+            (folder / name).write_text(text if name == "spec.py" else with_replies(text, LISTED))
         subprocess.run(files.build, shell=True, cwd=folder, check=True, timeout=240)
     return SimpleNamespace(folders=folders, command=files.command)
 
@@ -114,6 +126,16 @@ def test_the_operations_of_a_class_are_sent_with_their_arguments(serve, connect)
     assert sent == [("POST", "/3/submit", arguments), ("POST", "/3/claim", {})]
 
 
+def test_only_a_read_can_find_a_key_absent(serve, connect):
+    client = connect(serve(reply(200, b"nothing"), reply(200, b"nothing"), reply(404, b"leader not found")))
+    assert outcome(client, Invocation("read", 3)) == ("ok", None)
+    assert [meaning(client, op) for op in (WRITE, Invocation("read", 3))] == ["info?", "info?"]
+
+
+def test_a_listed_refusal_is_an_answer_for_a_class(serve, connect):
+    assert outcome(connect(serve(reply(409, b"sold out")), spec=True), WRITE) == ("ok", {"error": 409})
+
+
 def test_hooks_are_sent(serve, connect):
     server = serve(reply(200, b'{"role": "leader"}'), reply(200, b'["n1"]'), reply(200, b"removed"))
     client = connect(server)
@@ -149,14 +171,39 @@ class TestForKeysAndForAClass:
         assert (outcome(client, WRITE)[0], len(server.requests)) == ("not leader", 5)
 
     def test_only_a_certain_refusal_is_fail_and_each_quotes_the_server(self, spec, serve, connect):
-        expected = {400: "fail", 404: "fail", 409: "fail", 415: "fail", 421: "not leader"}
-        expected |= dict.fromkeys((303, 408, 429, 499, 500, 503, 504), "info")
+        expected = {405: "fail", 415: "fail", 421: "not leader"}
+        expected |= dict.fromkeys((202, 303, 400, 404, 408, 409, 429, 499, 500, 503, 504), "info")
         server = serve(*(reply(status, b'because\n"of" \\ \xff', location="/result") for status in expected))
         client = connect(server, spec=spec)
         for status, kind in expected.items():
             actual, error = outcome(client, WRITE)
             assert (status, actual, str(status) in error, "because" in error) == (status, kind, True, True)
         assert len(server.requests) == len(expected)
+
+    def test_a_reply_is_unknown_until_a_line_settles_it(self, spec, serve, connect):
+        expected = {
+            "400 leadership lost while committing log": "info?",
+            '200 {"error": "context deadline exceeded"}': "info?",
+            '200 {"success": false}': "info?",
+            '200 {"err": 3}': "info?",
+            '200 {"leader_id": 2}': "info?",
+            '200 {"committed": false}': "ok" if spec else "info?",
+            '200 {"committed": true, "error": "", "index": 8, "status": "OK"}': "ok",
+            "400 ask\n n2\n": "not leader",
+            "400 ask n2 later": "info",
+            "409 sold out": "ok",
+            "409 sold out?": "info?",
+            "500 a full disk": "fail",
+            '200 {"error": "sold out"}': "ok",
+            '200 {"code": 7}': "info",
+            AWKWARD: "not leader",
+        }
+        client = connect(serve(*(reply(text[:3], text[4:].encode()) for text in expected)), spec=spec)
+        assert {text: meaning(client, WRITE) for text in expected} == expected
+
+    def test_an_unknown_reply_is_quoted_as_the_table_must_match_it(self, spec, serve, connect):
+        client = connect(serve(reply(500, AWKWARD[4:].encode())), spec=spec)
+        assert unknown_reply(outcome(client, WRITE)[1]).text == f"500 {AWKWARD[4:]}"
 
     def test_a_lost_answer_is_info_and_the_request_is_not_repeated(self, spec, serve, connect):
         lost = [b"", b"HTTP/1.", reply(200, b"123")[:-1]]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -10,7 +11,9 @@ from typing import Any
 import pytest
 
 from capsize.cli.commands.init import init
+from capsize.cli.scaffold import servers
 from capsize.cli.scaffold.discover_containers import MadeContainers, made_containers
+from capsize.cli.scaffold.project import Project
 from capsize.cluster.backends import docker_engine
 from capsize.cluster.loading.toml_file import load
 from capsize.cluster.roles import Role
@@ -189,3 +192,22 @@ def test_init_names_a_dockerfile_and_its_program(file, stated, found, tmp_path, 
     description = load("capsize-tests/system.toml").description
     assert (description["dockerfile"], description.get("files")) == (stated, None)
     assert description["node"]["command"][:3] == ["/kv", "serve", "--id={name}"]
+
+
+@pytest.mark.parametrize("name", ["GRPC_PORT", "LISTEN_PORT"])
+def test_a_grpc_client_does_not_get_the_port_of_a_gateway(found: Callable[..., MadeContainers], name: str) -> None:
+    made = found(*(container(f"kv{n}", "kv", env=("RAFT_PORT=70", f"{name}=71", "HTTP_PORT=72")) for n in range(3)))
+    assert [made.for_protocol(protocol).ports for protocol in ("http", "grpc")] == [("72",), ("71",)]
+    assert "taking port 71 " in made.for_protocol("grpc").note
+
+
+def test_a_program_comes_before_containers_without_replicas(
+    found: Callable[..., MadeContainers], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    tools = found(container("collector", "acme/collector"), container("dashboard", "acme/dashboard"))
+    monkeypatch.setattr(
+        servers, "_composed", lambda *_, **__: [replace(tools, alike=True, source=Path("compose.yaml"))]
+    )
+    (tmp_path / "go.mod").write_text("module shop")
+    (tmp_path / "main.go").write_text("package main\nfunc main() {}")
+    assert list(servers.find_servers(Project(tmp_path, ".."), None))[1:] == ["compose.yaml"]

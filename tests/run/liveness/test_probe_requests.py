@@ -9,7 +9,10 @@ import pytest
 
 from capsize.checker.liveness.duty import Duty
 from capsize.cluster.probe_requests import READY_KEY, ProbeRequests
+from capsize.cluster.protocols.json_lines import NotKnown
+from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
+from capsize.history.unknown_replies import UnknownReply
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.liveness.duties import Duties
 from capsize.run.liveness.probe_choice import ProbeChoice, ProbeRequest, Record
@@ -155,3 +158,31 @@ def test_there_is_a_change_to_send_until_the_load_has_no_more():
     assert (whole.has_change, of_group.has_change) == (False, True)
     whole.is_healed = True
     assert whole.has_change
+
+
+HELD = NotKnown(str(UnknownReply("409 held", "client.py")))
+
+
+@pytest.mark.parametrize(
+    ("error", "following"),
+    [(HELD, NEXT), (DefiniteError("held"), NEXT), (DefiniteError("no quorum"), RENEWED), (TimeoutError(), RENEWED)],
+)
+def test_a_refused_command_is_not_repeated(error, following):
+    choice = choice_of(Compared)
+    choice.is_healed = True
+    for outcome in ("fail", "ok"):
+        choice._duties.add(BUY, "n1", outcome, 2, "held", not_leader=False)
+    first = choice.choose(Duty(), "n1", 0, 1)
+    choice.note_outcome(first, "n1", error)
+    assert (first.op, choice.choose(Duty(), "n1", 1, 2).op) == (RENEWED, following)
+
+
+def test_an_unknown_reply_clears_a_duty_unless_it_is_new_and_lasts():
+    duties = choice_of(Compared)._duties
+    assert duties.is_honest_no(Duty("buy"), HELD)
+    for _ in range(20):
+        duties.add(BUY, "n1", "info", 2, str(HELD), not_leader=False)
+    assert not duties.is_honest_no(Duty("buy"), HELD)
+    for outcome in ("ok", *["info"] * 20):
+        duties.add(BUY, "n1", outcome, 3, str(HELD), not_leader=False)
+    assert duties.is_honest_no(Duty("buy"), HELD)

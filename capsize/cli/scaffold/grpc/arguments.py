@@ -20,6 +20,7 @@ MAX_REQUIRED = 3
 IDENTITY = re.compile(r"(^|_)(key|name|id|path|queue|topic|bucket|namespace|table|account|owner|user)s?$")
 PAYLOAD = re.compile(r"(^|_)(value|val|data|payload|body|text|message|content)$")
 REQUEST_ID = re.compile(r"^(request|req|command|cmd|op|operation)_id$|^(seq|sequence|serial)(_|$)|idempotency|nonce")
+CLIENT_IDS = ("client_id", "clientid", "clerk_id")
 LIFETIME = re.compile(r"(^|_)(ttl|duration|lifetime|expir\w*|visibility_timeout|lease_time(out)?)(_|$)")
 ESSENTIAL = (IDENTITY, PAYLOAD, REQUEST_ID, LIFETIME)
 PAGE_SIZE = re.compile(r"^(limit|page_size|max_(results|items|count|entries))$")
@@ -74,7 +75,13 @@ def _values(
 ) -> str | None:
     words = snake_case(field.name)
     if not field.is_repeated and (field.type in TEXTS or is_integer(field)):
-        if REQUEST_ID.search(words) or (PAYLOAD.search(words) and not is_query):
+        # If clients shared a session, the server would drop each request that another one overtakes.
+        is_numbered = any(REQUEST_ID.search(snake_case(each.name)) for each in method.input_type.fields)
+        if (
+            REQUEST_ID.search(words)
+            or (is_numbered and words in CLIENT_IDS)
+            or (PAYLOAD.search(words) and not is_query)
+        ):
             return "unique()" if is_integer(field) else 'unique("v{}")'
         if sources := _sources(method, field, commands):
             return sources[0] if len(sources) == 1 else f"[{', '.join(sources)}]"

@@ -1,16 +1,17 @@
-"""Fill in the gRPC client: its methods, how it reads and writes a key, and which replies report an error."""
+"""Fill in the gRPC client: its methods, how it reads and writes a key, and how it follows a stream."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, MethodDescriptor
 
 from capsize.cli.scaffold.clients import TEMPLATES
-from capsize.cli.scaffold.grpc.arguments import REQUEST_ID, TEXTS, is_integer
+from capsize.cli.scaffold.grpc.arguments import CLIENT_IDS, REQUEST_ID, TEXTS, is_integer
 from capsize.cli.scaffold.grpc.methods import fields_within, snake_case, why_switched_off
+from capsize.cli.scaffold.grpc.watch import Watch
 from capsize.cli.scaffold.operations import fit_operations
 
 FieldPath = tuple[FieldDescriptor, ...]
@@ -19,12 +20,7 @@ READS = ("get", "read", "range", "lookup", "fetch", "load", "query")
 WRITES = ("put", "set", "write", "store", "upsert", "save", "put_append")
 KEYS = ("key", "k", "name", "path", "id")
 VALUES = ("value", "val", "v", "data", "payload", "content", "result")
-SUCCESS = re.compile(r"^(is_)?(ok|success(ful)?|succeeded|leader)$")
-FAILURE = re.compile(r"^(is_)?(wrong_leader|not_leader|redirect\w*|failed|error|err)$")
-ERROR_TEXT = re.compile(r"^(err|error)(_(msg|message|text|code))?$|^redirect")
-ERROR_NUMBER = re.compile(r"^((ret|return|result|status|err|error)_?)?code$|^(status|errno)$")
-LEADER_HINT = re.compile(r"^leader_(hint|addr|address)$")
-GOOD_CODE = re.compile(r"(^|_)(OK|SUCCESS|SUCCEEDED|NO_ERROR)$")
+WATCH_PART = re.compile(r"^ *# @IF WATCH@\n(.*?)^ *# @END WATCH@\n", re.MULTILINE | re.DOTALL)
 UNFILLED = """\
     # if f == "read":
     #     return "get", {"key": str(key)}
@@ -45,68 +41,35 @@ class KeyAccess:
     write: str
     requests: str
     results: str
+    unsent: tuple[str, ...]
+    """The fields of the two requests that stay empty, as Method.field."""
+    unread: tuple[str, ...]
+    """The fields of their replies beside the value."""
 
 
-def client_text(methods: dict[str, MethodDescriptor], access: KeyAccess | None, *, spec: bool) -> str:
+def client_text(
+    methods: dict[str, MethodDescriptor], access: KeyAccess | None, watch: Watch | None, *, spec: bool
+) -> str:
     """Return the client for these methods, by their names in the class."""
+    if watch:
+        methods = methods | {"watch": watch.method}
     rows = [f'    "{name}": "{each.containing_service.full_name}/{each.name}",\n' for name, each in methods.items()]
-    used = [methods[access.read], methods[access.write]] if access else methods.values()
-    tests = error_tests(each.output_type for each in used if not why_switched_off(each))
-    expression = " or ".join(tests) or "False"
-    if len(expression) > 100:
-        expression = "(\n        " + "\n        or ".join(tests) + "\n    )"
-    requests = access.requests if access else UNFILLED
-    imports = "".join(
-        f"import {module}\n" for module in ("time", "zlib") if f" {module}." in requests.replace("(", " ")
-    )
     words = {
-        "import sys\n": f"import sys\n{imports}",
+        "import time\n": "import time\nimport zlib\n",
         "    # @METHODS@\n": "".join(rows),
-        "    # @REQUESTS@\n": requests,
+        "    # @REQUESTS@\n": access.requests if access else UNFILLED,
         "    # @RESULTS@\n": access.results if access else UNFILLED_RESULT,
-        "False  # @REPORTS_ERROR@": expression,
+        "    # @WATCH_REQUEST@\n": watch.request if watch else "",
+        "    return []  # @EVENTS@\n": watch.events if watch else "",
     }
     text = fit_operations((TEMPLATES / "grpc_client.py").read_text(), spec=spec)
+    text = WATCH_PART.sub(r"\1" if watch else "", text)
     for mark, value in words.items():
         text = text.replace(mark, value)
+    for module in re.findall(r"^import (\w+)$", text, re.MULTILINE):
+        if not re.search(rf"\b{module}\.\w", text):
+            text = text.replace(f"import {module}\n", "")
     return text
-
-
-def error_tests(replies: Iterable[Descriptor]) -> list[str]:
-    """Return Python conditions on `reply`, for the fields with which these messages seem to report errors."""
-    tests: list[str] = []
-    for reply in replies:
-        own = [test for path, _ in fields_within(reply) if (test := _error_test(path))]
-        hints = [field.name for field in reply.fields if LEADER_HINT.search(snake_case(field.name))]
-        tests += own or [f'reply.get("{name}")' for name in hints]
-    return list(dict.fromkeys(tests))
-
-
-def _error_test(path: FieldPath) -> str | None:
-    field, words = path[-1], snake_case(path[-1].name)
-    if field.is_repeated or len(path) > 2:
-        return None
-    value = f'reply.get("{field.name}")'
-    if len(path) == 2:
-        if path[0].is_repeated or snake_case(path[0].name) not in ("header", "status"):
-            return None
-        value = f'(reply.get("{path[0].name}") or {{}}).get("{field.name}")'
-    if field.type == field.TYPE_BOOL:
-        if SUCCESS.search(words):
-            return f"{value} is False"
-        return value if FAILURE.search(words) else None
-    if field.enum_type is not None:
-        names = [each.name for each in field.enum_type.values]
-        good = [name for name in names if GOOD_CODE.search(snake_case(name).upper())]
-        if not good and (ERROR_TEXT.search(words) or any("leader" in name.lower() for name in names[1:])):
-            good = names[:1]
-        bad = ", ".join(f'"{name}"' for name in names[1:] + names[:1] if name not in good and "UNSPECIFIED" not in name)
-        return f"{value} in {{{bad}}}" if good and bad else None
-    if is_integer(field) and ERROR_NUMBER.search(words):
-        return f"{value} not in (None, 0, 200)"
-    if ERROR_TEXT.search(words):
-        return f'{value} not in (None, "", "OK")' if field.type in TEXTS else value
-    return None
 
 
 def find_key_access(methods: dict[str, MethodDescriptor]) -> KeyAccess | None:
@@ -128,8 +91,20 @@ def find_key_access(methods: dict[str, MethodDescriptor]) -> KeyAccess | None:
                     f'    if f == "read":\n        return "{read}", {_dict_code(read_fields)}\n'
                     f'    if f == "write":  # {remark}\n        return "{write}", {_dict_code(fields)}\n'
                 )
-                return KeyAccess(read, write, requests, _result_code(result))
+                reader, writer = methods[read], methods[write]
+                unsent = _other_fields(writer.name, request, [path for path, _ in fields])
+                unsent += _other_fields(reader.name, reader.input_type, [path for path, _ in read_fields])
+                unread = _other_fields(writer.name, writer.output_type, [])
+                unread += _other_fields(reader.name, reader.output_type, [result])
+                return KeyAccess(read, write, requests, _result_code(result), unsent, unread)
     return None
+
+
+def _other_fields(method: str, message: Descriptor, used: Sequence[FieldPath]) -> tuple[str, ...]:
+    """Return the outermost fields that are on none of the `used` paths."""
+    touched = {(), *(path[:length] for path in used for length in range(1, len(path) + 1))}
+    paths = [path for path, _ in fields_within(message) if path not in touched and path[:-1] in touched]
+    return tuple(".".join([method, *(field.name for field in path)]) for path in paths)
 
 
 def _named(methods: dict[str, MethodDescriptor], verbs: Sequence[str]) -> list[str]:
@@ -162,7 +137,7 @@ def _request_ids(request: Descriptor) -> list[tuple[FieldPath, str]]:
         words = snake_case(field.name)
         if field.is_repeated or not (field.type in TEXTS or is_integer(field)):
             continue
-        if words in ("client_id", "clientid", "clerk_id"):
+        if words in CLIENT_IDS:
             code = "os.getpid()"
         elif REQUEST_ID.search(words):
             is_short = field.cpp_type in (field.CPPTYPE_INT32, field.CPPTYPE_UINT32)

@@ -5,17 +5,30 @@ from __future__ import annotations
 import importlib.util
 import shlex
 import sys
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from capsize.cli.scaffold.clients import ClientFiles, http_client
-from capsize.cli.scaffold.grpc.methods import is_for_peers, is_named_like_peer_method, why_switched_off
+from capsize.cli.scaffold.grpc.methods import (
+    RAFT_SERVICE,
+    is_for_peers,
+    is_named_like_peer_method,
+    is_named_like_query,
+    why_switched_off,
+)
 from capsize.cli.scaffold.grpc.sources import Source, find_protos, own_services
 from capsize.cli.scaffold.operations import SPEC_FILE
 
+if TYPE_CHECKING:
+    from google.protobuf.descriptor import MethodDescriptor
+
 CLIENT_FILE, DESCRIPTORS_FILE = "client.py", "api.binpb"
 GUIDE = "docs/how-to/test-a-grpc-server.md"
+STREAMS = "left out, because they are streams"
+BESIDE_RAFT = "in the class, but their service seems to be Raft's own; remove those that are not for clients"
+MAY_REFUSE = "fields of replies that may report a refusal; the doctor finds out what they mean"
 EMPTY = ClientFiles({}, ("{python}", CLIENT_FILE), spec_class="Api", protocol="grpc")
 
 
@@ -37,54 +50,124 @@ def grpc_client(project: Path, folder: Path, lang: str | None, *, spec: bool) ->
     if lang not in (None, "python"):
         note = f"{found}, but this client speaks HTTP; leave out --lang for a gRPC client, or see {GUIDE}"
         return replace(http_client(folder, lang, spec=spec), notes=(note,))
-    if importlib.util.find_spec("grpc_tools") is None:
-        install = shlex.join([sys.executable, "-m", "pip", "install", "grpcio", "grpcio-tools"])
-        notes = [f"no client was written: run `{install}`, then this command again"]
-        files: ClientFiles | None = replace(EMPTY, notes=tuple(notes))
-    else:
-        files = _generate(project, folder, services, names, spec=spec)
+    if not _has_extra():
+        install = shlex.join(
+            [sys.executable, "-m", "pip", "install", "--upgrade", "grpcio", "grpcio-tools", "protobuf"]
+        )
+        problem = f"{found}, whose client needs grpcio-tools and protobuf 6.31 or later; run `{install}`"
+        return replace(EMPTY, problem=problem)
+    files = _generate(project, folder, services, names, spec=spec)
     note = f"{found}; if clients use HTTP instead, delete {folder} and add --http"
     return files and replace(files, notes=(note, *files.notes))
+
+
+def unused_services_notes(project: Path) -> tuple[str, ...]:
+    """Return a note for a project that has gRPC services, but gets no client for them."""
+    services = own_services(project, find_protos(project))
+    names = [f"{', '.join(source.methods)} in {source.name}" for source in services]
+    return tuple(_naming("the client speaks HTTP, because these gRPC methods seem to be for nodes or operators", names))
+
+
+def _has_extra() -> bool:
+    if importlib.util.find_spec("grpc_tools") is None:
+        return False
+    from google.protobuf.descriptor import FieldDescriptor
+
+    return hasattr(FieldDescriptor, "is_repeated")
 
 
 def _generate(
     project: Path, folder: Path, services: Sequence[Source], names: Sequence[str], *, spec: bool
 ) -> ClientFiles | None:
-    from capsize.cli.scaffold.grpc.client import client_text, find_key_access
     from capsize.cli.scaffold.grpc.descriptors import compile_services
-    from capsize.cli.scaffold.grpc.spec_class import is_declared_query, python_names, spec_text
 
     compiled = compile_services(project, services, names)
-    notes, todo = compiled.notes, list[str]()
     for_clients = [method for method in compiled.methods if not is_for_peers(method)]
     if compiled.is_complete and for_clients != compiled.methods and all(map(why_switched_off, for_clients)):
         return None  # gRPC seems to be only for the nodes and their operators
     if not for_clients:
-        return replace(EMPTY, notes=(*notes, "no client was written: correct that, then run this command again"))
-    if for_peers := [method.name for method in compiled.methods if method not in for_clients]:
-        notes.append(f"left out, because Raft's nodes call them: {', '.join(for_peers)}")
-    if streams := [method for method in for_clients if method.client_streaming or method.server_streaming]:
-        notes.append(f"left out, because they are streams: {', '.join(method.name for method in streams)}")
-    methods = python_names([method for method in for_clients if method not in streams])
-    access = None if spec else find_key_access(methods)
-    texts = {CLIENT_FILE: client_text(methods, access, spec=spec)}
-    if "reply.get(" in texts[CLIENT_FILE]:
-        notes.append(f"some replies seem to report errors in their fields; see reports_error in {CLIENT_FILE}")
+        return replace(EMPTY, problem="; ".join(compiled.notes))
+    for_peers = [method for method in compiled.methods if method not in for_clients]
+    notes = compiled.notes + _naming("left out, because Raft's nodes call them", (each.name for each in for_peers))
     if spec:
         http_gets = {method for source in services for method in source.http_gets}
-        texts[SPEC_FILE] = spec_text(EMPTY.spec_class, methods, http_gets)
-        active = [method for method in methods.values() if not why_switched_off(method)]
-        if switched_off := [method.name for method in methods.values() if method not in active]:
-            notes.append(f"switched off in {SPEC_FILE}, until you want them: {', '.join(switched_off)}")
-        step = "check the" if any(is_declared_query(method, http_gets) for method in active) else "mark the"
-        todo.append(f"(3) in {folder / SPEC_FILE}: {step} queries, and remove what does not belong")
-    elif access:
-        notes.append(
-            f"the client reads keys with {methods[access.read].name}, and writes with {methods[access.write].name}"
-        )
+        files = _files_for_class(folder, for_clients, http_gets)
     else:
-        todo.append(
-            f"(2) in {folder / CLIENT_FILE}: how to read and write a key; without keys, delete {folder} and add --spec"
-        )
-    generated = {DESCRIPTORS_FILE: compiled.serialized()}
-    return replace(EMPTY, texts=texts, generated=generated, notes=tuple(notes), todo=tuple(todo))
+        files = _files_for_keys(folder, for_clients)
+    return replace(files, generated={DESCRIPTORS_FILE: compiled.serialized()}, notes=(*notes, *files.notes))
+
+
+def _files_for_keys(folder: Path, for_clients: Sequence[MethodDescriptor]) -> ClientFiles:
+    from capsize.cli.scaffold.grpc.client import client_text, find_key_access
+    from capsize.cli.scaffold.grpc.spec_class import python_names
+
+    methods = python_names([method for method in for_clients if not _is_stream(method)])
+    access = find_key_access(methods)
+    notes, todo = _naming(STREAMS, (each.name for each in for_clients if _is_stream(each))), list[str]()
+    place = f"(2) in {folder / CLIENT_FILE}"
+    if access is None:
+        todo.append(f"{place}: how to read and write a key; without keys, delete {folder} and add --spec")
+    else:
+        read, write = methods[access.read], methods[access.write]
+        notes.append(f"the client reads keys with {read.name}, and writes with {write.name}")
+        notes += _naming("not used", (each.name for each in methods.values() if each not in (read, write)))
+        notes += _naming(MAY_REFUSE, access.unread)
+        todo += _naming(f"{place}, if a write or a linearizable read needs one of these empty fields", access.unsent)
+    texts = {CLIENT_FILE: client_text(methods, access, None, spec=False)}
+    return replace(EMPTY, texts=texts, notes=tuple(notes), todo=tuple(todo))
+
+
+def _files_for_class(folder: Path, for_clients: Sequence[MethodDescriptor], http_gets: Collection[str]) -> ClientFiles:
+    from capsize.cli.scaffold.grpc.client import client_text
+    from capsize.cli.scaffold.grpc.spec_class import is_declared_query, open_fields, python_names, spec_text
+    from capsize.cli.scaffold.grpc.watch import find_watch
+
+    methods = python_names([method for method in for_clients if not _is_stream(method)])
+    active = [method for method in methods.values() if not why_switched_off(method)]
+    watch = None if "watch" in methods else find_watch(for_clients)
+    streams = [each.name for each in for_clients if _is_stream(each) and not (watch and each is watch.method)]
+    switched_off = [method.name for method in methods.values() if method not in active]
+    unsent, made_up = open_fields(methods, http_gets)
+    signals = [
+        f"{method.name}.{field.name}"
+        for method in active
+        for field in method.output_type.fields
+        if field.type in (field.TYPE_BOOL, field.TYPE_ENUM) or field.containing_oneof
+    ]
+    notes = [
+        *_naming(STREAMS, streams),
+        *_naming(f"switched off in {SPEC_FILE}, until you want them", switched_off),
+        *_naming("in the class", (each.name for each in active if not _is_beside_raft(each))),
+        *_naming(BESIDE_RAFT, (each.name for each in active if _is_beside_raft(each))),
+        *([watch.note] if watch else []),
+        *_naming("left empty", [*unsent, *(watch.unsent if watch else ())]),
+        *_naming("made-up values; change those that must match an earlier answer or another field", made_up),
+        *_naming(MAY_REFUSE, signals),
+    ]
+    if likely := [each.name for each in active if is_named_like_query(each) and not is_declared_query(each, http_gets)]:
+        step = f"mark the queries (perhaps {', '.join(likely)})"
+    elif any(is_declared_query(method, http_gets) for method in active):
+        step = "check the queries"
+    else:
+        step = "the class needs a query, but no method looks like one; mark one, or add one to your server"
+    todo = f"(3) in {folder / SPEC_FILE}: {step}, and remove what does not belong"
+    texts = {
+        CLIENT_FILE: client_text(methods, None, watch, spec=True),
+        SPEC_FILE: spec_text(EMPTY.spec_class, methods, http_gets),
+    }
+    return replace(EMPTY, texts=texts, notes=tuple(notes), todo=(todo,))
+
+
+def _is_stream(method: MethodDescriptor) -> bool:
+    return method.client_streaming or method.server_streaming
+
+
+def _is_beside_raft(method: MethodDescriptor) -> bool:
+    service = method.containing_service
+    return RAFT_SERVICE.search(service.name.lower()) is not None or any(map(is_for_peers, service.methods))
+
+
+def _naming(what: str, names: Iterable[str]) -> list[str]:
+    """Return one line with the names; none if there are none."""
+    listed = ", ".join(names)
+    return [f"{what}: {listed}"] if listed else []

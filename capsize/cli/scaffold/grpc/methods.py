@@ -63,7 +63,8 @@ def is_for_peers(method: MethodDescriptor) -> bool:
         return True
     fields = [field for _, field in fields_within(method.input_type)]
     types = [method.input_type, *(field.message_type for field in fields if field.message_type)]
-    if any("raftpb" in each.full_name for each in types):  # the messages of etcd's and TiKV's libraries
+    imported = [each.full_name for each in types if each.file.package != method.containing_service.file.package]
+    if any(re.search(r"(^|[._])e?raftpb[._]", name) for name in imported):  # from etcd's or TiKV's library
         return True
     names = {snake_case(field.name) for field in fields}
     return not names.isdisjoint({"term", "vote"}) and any(PEER_FIELD.search(name) for name in names - {"vote"})
@@ -74,6 +75,8 @@ def why_switched_off(method: MethodDescriptor) -> str | None:
     for path, field in fields_within(method.input_type):
         if ADDRESS.search(snake_case(field.name)):
             return f"it takes an address ({'.'.join(each.name for each in path)})"
+        if "term" in snake_case(field.name).split("_") and field.cpp_type != field.CPPTYPE_STRING:
+            return f"it takes a term ({'.'.join(each.name for each in path)}), so it seems to be for Raft's nodes"
     if ADMIN_SERVICE.search(snake_case(method.containing_service.name)) or ADMIN_METHOD.search(snake_case(method.name)):
         return "it seems to administer the cluster, or to describe a node"
     if not method.input_type.fields and any(NODE_STATE.search(snake_case(f.name)) for f in method.output_type.fields):

@@ -10,8 +10,8 @@ from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.descriptor_pb2 import MethodOptions
 
 from capsize.checker.spec.definition import RESERVED, Spec
-from capsize.cli.scaffold.grpc.arguments import arguments_of
-from capsize.cli.scaffold.grpc.methods import is_named_like_query, snake_case, why_switched_off
+from capsize.cli.scaffold.grpc.arguments import Argument, arguments_of
+from capsize.cli.scaffold.grpc.methods import fields_within, is_named_like_query, snake_case, why_switched_off
 
 IMPORTED = ("command", "query", "seen", "unique")
 MAX_LINE = 120
@@ -52,13 +52,11 @@ def is_declared_query(method: MethodDescriptor, http_gets: Collection[str]) -> b
 
 def spec_text(name: str, methods: dict[str, MethodDescriptor], http_gets: Collection[str]) -> str:
     """Return the file with the class `name`. Methods that are switched off come last, as comments."""
-    declared = {each for each, method in methods.items() if is_declared_query(method, http_gets)}
-    likely = declared | {each for each, method in methods.items() if is_named_like_query(method)}
-    commands = {each: method for each, method in methods.items() if each not in likely and not why_switched_off(method)}
+    arguments = _arguments(methods, http_gets)
     active: list[str] = []
     switched_off: list[str] = []
     for each, method in methods.items():
-        lines = _method_lines(each, method, is_declared=each in declared, is_likely=each in likely, commands=commands)
+        lines = _method_lines(each, method, arguments[each], is_declared=is_declared_query(method, http_gets))
         if reason := why_switched_off(method):
             switched_off += ["", f"# Switched off: {reason}.", *(f"# {line}" for line in lines)]
         else:
@@ -69,16 +67,40 @@ def spec_text(name: str, methods: dict[str, MethodDescriptor], http_gets: Collec
     return HEAD.format(imports=", ".join(["Spec", *imports]), name=name, services=", ".join(services)) + body
 
 
+def open_fields(methods: dict[str, MethodDescriptor], http_gets: Collection[str]) -> tuple[list[str], list[str]]:
+    """Return the fields that the class leaves empty, and those whose values it makes up, as Method.field."""
+    unsent: list[str] = []
+    made_up: list[str] = []
+    for name, arguments in _arguments(methods, http_gets).items():
+        method = methods[name]
+        if why_switched_off(method):
+            continue
+        code = " ".join(f'"{each.name}": {each.values}' for each in arguments if each.values)
+        for path, _ in fields_within(method.input_type):
+            *outer, is_sent = (f'"{field.name}":' in code for field in path)
+            if all(outer) and not is_sent:
+                unsent.append(".".join([method.name, *(field.name for field in path)]))
+        made_up += [f"{method.name}.{each.name}" for each in arguments if each.values and "seen(" not in each.values]
+    return unsent, made_up
+
+
+def _arguments(methods: dict[str, MethodDescriptor], http_gets: Collection[str]) -> dict[str, Sequence[Argument]]:
+    queries = {
+        name for name, each in methods.items() if is_declared_query(each, http_gets) or is_named_like_query(each)
+    }
+    commands = {name: each for name, each in methods.items() if name not in queries and not why_switched_off(each)}
+    return {name: arguments_of(each, is_query=name in queries, commands=commands) for name, each in methods.items()}
+
+
 def _method_lines(
-    name: str, method: MethodDescriptor, *, is_declared: bool, is_likely: bool, commands: dict[str, MethodDescriptor]
+    name: str, method: MethodDescriptor, arguments: Sequence[Argument], *, is_declared: bool
 ) -> list[str]:
-    arguments = arguments_of(method, is_query=is_likely, commands=commands)
     sent = sorted((each for each in arguments if each.values), key=lambda each: each.is_optional)
     keywords = [f"{_parameter(each.name)}={each.values}" for each in sent]
     parameters = ["self", *(_parameter(each.name) + ("=None" if each.is_optional else "") for each in sent)]
     decorator = "@query" if is_declared else "@command"
     lines = _call(decorator, keywords, "") if keywords else [decorator]
-    if is_likely and not is_declared:
+    if is_named_like_query(method) and not is_declared:
         lines[0] += "  # a query?"
     if unsent := [each.name for each in arguments if not each.values]:
         lines.insert(0, f"# not sent: {', '.join(unsent)}")

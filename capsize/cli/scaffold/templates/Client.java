@@ -11,12 +11,19 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.Locale;
 import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** A client for capsize. It reads one JSON request per line from stdin, and answers each with a line on stdout. */
 public class Client {
+    // What your server's replies mean, one per line; `capsize doctor` prints the lines. Example: not-leader 503 ask *
+    // ok: a success, or the application's refusal. absent: a read found no key. fail: it did nothing, and never will.
+    // not-leader: the same, from a follower. info: it may still take effect. * is any text; the longest pattern wins.
+    static final String REPLIES = """
+        """;
+
     /** (2) HOW TO ASK YOUR SERVER: build the request.
      *  `answer` reads the reply: change it if values are wrapped, as in {"value": 5}.
      *  To use your own client library, call it in `answer`, with its retries switched off. */
@@ -57,7 +64,7 @@ public class Client {
     }
 
     static final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).connectTimeout(TIMEOUT).build();
-    static final Set<Integer> UNSURE = Set.of(303, 408, 429, 499); // some servers answer these although they apply the write
+    static final Pattern REPORTS_ERROR = Pattern.compile("\"err(or)?\":(\"[^\"]|[{t1-9-])|\"success\":false");
     static String server;
 
     /** Return the outcome. ok: it happened. fail: it did not and never will. info: unknown.
@@ -76,16 +83,52 @@ public class Client {
         if (request.build().bodyPublisher().isPresent()) request.header("Content-Type", "application/json");
         var reply = exchange(request.timeout(TIMEOUT), 3);
         int status = reply.statusCode();
+        var text = (status + " " + reply.body()).strip().replaceAll("\\s+", " ");
+        var meaning = listedMeaning(f, text);
+        if (meaning.isEmpty()) meaning = usualMeaning(f, key, value, status, reply.body().toLowerCase(Locale.ROOT));
+        return switch (meaning) {
+            // @IF SPEC@
+            case "ok" -> status >= 300 ? ok("{\"error\": " + status + "}") : ok(reply.body().isBlank() ? "null" : reply.body());
+            // @ELSE@
+            case "ok" -> reply.request().method().equals("GET") || f.equals("cas") ? ok(status < 300 ? reply.body() : "false") : ok("null");
+            case "absent" -> ok("null");
+            // @END@
+            case "not-leader" -> error("fail", text) + ", \"not_leader\": true";
+            case "fail", "info" -> error(meaning, text);
+            default -> error("info", text) + ", \"unlisted\": \"Client.java\"";
+        };
+    }
+
+    /** Return what REPLIES says about a reply; "" if no line matches. */
+    static String listedMeaning(String f, String text) {
+        String listed = "", longest = "";
+        for (var line : REPLIES.split("\n")) {
+            var parts = line.strip().split(" +", 2);
+            if (parts.length < 2 || parts[1].length() <= longest.length() || (parts[0].equals("absent") && !f.equals("read"))) continue;
+            if (text.matches(Pattern.quote(parts[1]).replace("*", "\\E.*\\Q"))) {
+                listed = parts[0];
+                longest = parts[1];
+            }
+        }
+        return listed;
+    }
+
+    /** Return what a reply means with every server; "" if only REPLIES can tell. `body` is in lower case. */
+    static String usualMeaning(String f, String key, String value, int status, String body) {
+        if (Set.of(301, 302, 307, 308, 421).contains(status)) return "not-leader";
+        if (Set.of(401, 405, 415).contains(status)) return "fail";
+        if (!key.equals("null") && (status == 202 || body.contains("leader"))) return "";
         // @IF SPEC@
-        // If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
-        if (status < 300) return ok(reply.body().isBlank() ? "null" : reply.body());
         // @ELSE@
-        if (f.equals("read") && status == 404) return ok("null");
-        if (status < 300) return ok(reply.request().method().equals("GET") || f.equals("cas") ? reply.body() : "null");
+        if (f.equals("read") && status == 404) return "absent";
+        if (f.equals("write")) { // any word but a field's name may be a refusal, as in {"committed": false}
+            var known = (" ok success true null " + key + " " + value + " ").toLowerCase(Locale.ROOT).replaceAll("[^a-z]", " ");
+            for (var word : body.replaceAll("\"[^\"]*\"\\s*:", "").split("[^a-z]+")) {
+                if (!word.isEmpty() && !known.contains(" " + word + " ")) return "";
+            }
+        }
         // @END@
-        if (status >= 500 || UNSURE.contains(status)) return error("info", status + " " + reply.body());
-        boolean notLeader = status < 400 || status == 421; // set it for every refusal that means "this node is not the leader"
-        return error("fail", status + " " + reply.body()) + ", \"not_leader\": " + notLeader;
+        return status < 300 && !REPORTS_ERROR.matcher(body.replaceAll("\\s", "")).find() ? "ok" : "";
     }
 
     /** Send a request, and follow redirects: a follower may name the leader. Java itself would turn some into a GET. */
@@ -103,7 +146,7 @@ public class Client {
     }
 
     static String error(String type, String why) {
-        return "\"type\": \"" + type + "\", \"error\": \"" + why.replaceAll("[\"\\\\\\p{Cntrl}]", " ") + "\"";
+        return "\"type\": \"" + type + "\", \"error\": \"" + why.replaceAll("\\p{Cntrl}", "*").replaceAll("[\"\\\\]", "\\\\$0") + "\"";
     }
 
     public static void main(String[] arguments) throws Exception {

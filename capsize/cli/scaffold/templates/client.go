@@ -10,11 +10,18 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
 )
+
+// What your server's replies mean, one per line; `capsize doctor` prints the lines. Example: not-leader 503 ask *
+// ok: a success, or the application's refusal. absent: a read found no key. fail: it did nothing, and never will.
+// not-leader: the same, from a follower. info: it may still take effect. * is any text; the longest pattern wins.
+const REPLIES = `
+`
 
 // (2) HOW TO ASK YOUR SERVER: return method, path and body.
 // `answer` reads the reply: change it if values are wrapped, as in {"value": 5}.
@@ -64,10 +71,12 @@ type reply struct {
 	Error  string          `json:"error,omitempty"`
 	// NotLeader goes with "fail": the node refused because it does not lead.
 	NotLeader bool `json:"not_leader,omitempty"`
+	// Unlisted makes capsize show the line for REPLIES in this file.
+	Unlisted string `json:"unlisted,omitempty"`
 }
 
 var moved = map[int]bool{301: true, 302: true, 307: true, 308: true}
-var unsure = map[int]bool{303: true, 408: true, 429: true, 499: true} // some servers answer these although they apply the write
+var reportsError = regexp.MustCompile(`"err(or)?":("[^"]|[{t1-9-])|"success":false`)
 
 var server = os.Args[1]
 var client http.Client // a new connection for each request: on a kept one, Go may repeat a request by itself
@@ -92,30 +101,94 @@ func answer(op operation) reply {
 		return lost(err)
 	}
 	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	switch {
-	case err != nil:
+	content, err := io.ReadAll(response.Body)
+	if err != nil {
 		return lost(err)
-	// @IF SPEC@
-	// If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
-	case response.StatusCode < 300 && strings.TrimSpace(string(text)) != "":
-		return reply{Type: "ok", Result: text}
-	// @ELSE@
-	case op.F == "read" && response.StatusCode == 404:
-		return reply{Type: "ok"}
-	case (method == "GET" || op.F == "cas") && response.StatusCode < 300:
-		return reply{Type: "ok", Result: text}
-	// @END@
-	case response.StatusCode < 300:
-		return reply{Type: "ok"}
-	case response.StatusCode >= 500 || unsure[response.StatusCode]:
-		return reply{Type: "info", Error: response.Status + " " + string(text)}
 	}
-	// Set NotLeader for every refusal that means "this node is not the leader".
-	notLeader := response.StatusCode < 400 || response.StatusCode == 421
-	return reply{Type: "fail", Error: response.Status + " " + string(text), NotLeader: notLeader}
+	status := response.StatusCode
+	text := strings.Join(strings.Fields(fmt.Sprintf("%d %s", status, content)), " ")
+	meaning := listedMeaning(op.F, text)
+	if meaning == "" {
+		meaning = usualMeaning(op, status, strings.ToLower(string(content)))
+	}
+	switch {
+	// @IF SPEC@
+	case meaning == "ok" && status >= 300:
+		return reply{Type: "ok", Result: []byte(fmt.Sprintf(`{"error": %d}`, status))}
+	case meaning == "ok" && strings.TrimSpace(string(content)) != "":
+		return reply{Type: "ok", Result: content}
+	// @ELSE@
+	case meaning == "ok" && op.F == "cas" && status >= 300:
+		return reply{Type: "ok", Result: []byte("false")}
+	case meaning == "ok" && (method == "GET" || op.F == "cas"):
+		return reply{Type: "ok", Result: content}
+	// @END@
+	case meaning == "ok" || meaning == "absent":
+		return reply{Type: "ok"}
+	case meaning == "fail" || meaning == "not-leader":
+		return reply{Type: "fail", Error: text, NotLeader: meaning == "not-leader"}
+	case meaning == "info":
+		return reply{Type: "info", Error: text}
+	}
+	return reply{Type: "info", Error: text, Unlisted: "client.go"}
 }
 
+// Return what REPLIES says about a reply; "" if no line matches.
+func listedMeaning(f, text string) (listed string) {
+	longest := 0
+	for _, line := range strings.Split(REPLIES, "\n") {
+		meaning, pattern, _ := strings.Cut(strings.TrimSpace(line), " ")
+		pattern = strings.TrimSpace(pattern)
+		matches, _ := regexp.MatchString("^"+strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*")+"$", text)
+		if matches && len(pattern) > longest && (meaning != "absent" || f == "read") {
+			listed, longest = meaning, len(pattern)
+		}
+	}
+	return listed
+}
+
+// Return what a reply means with every server; "" if only REPLIES can tell. `body` is in lower case.
+func usualMeaning(op operation, status int, body string) string {
+	isHook := string(op.Key) == "null"
+	switch {
+	case moved[status] || status == 421:
+		return "not-leader"
+	case status == 401 || status == 405 || status == 415:
+		return "fail"
+	case !isHook && strings.Contains(body, "leader"):
+		return ""
+	// @IF SPEC@
+	// @ELSE@
+	case op.F == "read" && status == 404:
+		return "absent"
+	case op.F == "write" && hasUnknownWord(op, body):
+		return ""
+	// @END@
+	case status < 300 && (status != 202 || isHook) && !reportsError.MatchString(strings.Join(strings.Fields(body), "")):
+		return "ok"
+	}
+	return ""
+}
+
+// @IF SPEC@
+// @ELSE@
+var words, fieldNames = regexp.MustCompile(`[a-z]+`), regexp.MustCompile(`"[^"]*"\s*:`)
+
+// Any word but a field's name may be a refusal, as in {"committed": false}.
+func hasUnknownWord(op operation, body string) bool {
+	known := map[string]bool{}
+	for _, word := range words.FindAllString(strings.ToLower(fmt.Sprintf("ok success true null %s %s", op.Key, op.Value)), -1) {
+		known[word] = true
+	}
+	for _, word := range words.FindAllString(fieldNames.ReplaceAllString(body, ""), -1) {
+		if !known[word] {
+			return true
+		}
+	}
+	return false
+}
+
+// @END@
 // Send a request, and follow redirects: a follower may name the leader.
 func exchange(method, url, body string, redirects int) (*http.Response, error) {
 	request, err := http.NewRequest(method, url, strings.NewReader(body))

@@ -4,6 +4,12 @@ use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+/// What your server's replies mean, one per line; `capsize doctor` prints the lines. Example: not-leader 503 ask *
+/// ok: a success, or the application's refusal. absent: a read found no key. fail: it did nothing, and never will.
+/// not-leader: the same, from a follower. info: it may still take effect. * is any text; the longest pattern wins.
+const REPLIES: &str = r#"
+"#;
+
 /// (2) HOW TO ASK YOUR SERVER: return method, path and body.
 /// `answer` reads the reply: change it if values are wrapped, as in {"value": 5}.
 /// To use your own client library, call it in `answer`, with its retries switched off.
@@ -46,21 +52,20 @@ impl Server {
         let Some((method, path, body)) = request_for(f, key, value) else {
             return Ok(error("fail", &format!("unknown operation {f}")));
         };
-        let (status, text) = self.exchange(&self.address, method, &path, body, 3)?;
-        Ok(match (f, status) {
+        let (status, body) = self.exchange(&self.address, method, &path, body, 3)?;
+        let text = format!("{status} {body}").split_whitespace().collect::<Vec<_>>().join(" ");
+        let usual = usual_meaning(f, key, value, status, &body.to_lowercase());
+        Ok(match listed_meaning(f, &text).or(usual) {
             // @IF SPEC@
-            // If your application refuses with a status of its own, such as 409 for "sold out", that is an "ok" answer, too.
-            (_, 200..=299) if !text.trim().is_empty() => ok(&text),
+            Some("ok") if status >= 300 => ok(&format!(r#"{{"error": {status}}}"#)),
+            Some("ok") if !body.trim().is_empty() => ok(&body),
             // @ELSE@
-            ("read", 404) => ok("null"),
-            ("read" | "status" | "members" | "replica" | "cas", 200..=299) => ok(&text),
+            Some("ok") if method == "GET" || f == "cas" => ok(if status < 300 { &body } else { "false" }),
             // @END@
-            (_, 200..=299) => ok("null"),
-            (_, 303 | 408 | 429 | 499) => error("info", &format!("{status} {text}")), // some servers answer these although they apply the write
-            // Set not_leader for every refusal that means "this node is not the leader".
-            (_, 300..=399 | 421) => error("fail", &format!("{status} {text}")) + r#", "not_leader": true"#,
-            (_, 400..=499) => error("fail", &format!("{status} {text}")),
-            _ => error("info", &format!("{status} {text}")),
+            Some("ok" | "absent") => ok("null"),
+            Some("not-leader") => error("fail", &text) + r#", "not_leader": true"#,
+            Some(kind @ ("fail" | "info")) => error(kind, &text),
+            _ => error("info", &text) + r#", "unlisted": "client.rs""#,
         })
     }
 
@@ -111,12 +116,60 @@ impl Server {
     }
 }
 
+/// Return what REPLIES says about a reply; None if no line matches.
+fn listed_meaning(f: &str, text: &str) -> Option<&'static str> {
+    let lines = REPLIES.lines().rev().filter_map(|line| line.trim().split_once(' '));
+    let matching = lines.filter(|(meaning, pattern)| matches(pattern.trim(), text) && (*meaning != "absent" || f == "read"));
+    matching.max_by_key(|(_, pattern)| pattern.trim().len()).map(|(meaning, _)| meaning)
+}
+
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
+    let (middle, end) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let Some(inner) = text.strip_prefix(start).and_then(|text| text.strip_suffix(end)) else { return false };
+    middle.split('*').try_fold(inner, |left, part| left.split_once(part).map(|(_, after)| after)).is_some()
+}
+
+/// Return what a reply means with every server; None if only REPLIES can tell. `body` is in lower case.
+// @IF SPEC@
+fn usual_meaning(_f: &str, key: &str, _value: &str, status: u16, body: &str) -> Option<&'static str> {
+// @ELSE@
+fn usual_meaning(f: &str, key: &str, value: &str, status: u16, body: &str) -> Option<&'static str> {
+// @END@
+    let compact = body.replace(char::is_whitespace, "").replace(r#""err":"#, r#""error":"#);
+    let is_set = |rest: &str| !rest.starts_with(r#""""#) && rest.starts_with(|sign| matches!(sign, '"' | '{' | 't' | '1'..='9' | '-'));
+    let reports_error = compact.split(r#""error":"#).skip(1).any(is_set) || compact.contains(r#""success":false"#);
+    match status {
+        301 | 302 | 307 | 308 | 421 => Some("not-leader"),
+        401 | 405 | 415 => Some("fail"),
+        _ if key != "null" && (status == 202 || body.contains("leader")) => None,
+        // @IF SPEC@
+        // @ELSE@
+        404 if f == "read" => Some("absent"),
+        _ if f == "write" && has_unknown_word(body, &format!("ok success true null {key} {value}").to_lowercase()) => None,
+        // @END@
+        200..=299 if !reports_error => Some("ok"),
+        _ => None,
+    }
+}
+
+// @IF SPEC@
+// @ELSE@
+/// Any word but a field's name may be a refusal, as in {"committed": false}.
+fn has_unknown_word(body: &str, known: &str) -> bool {
+    let is_gap = |sign: char| !sign.is_ascii_lowercase();
+    let parts = body.split('"').zip(body.split('"').skip(1).chain([""]));
+    let mut words = parts.filter(|(_, next)| !next.trim_start().starts_with(':')).flat_map(|(part, _)| part.split(is_gap));
+    words.any(|word| !word.is_empty() && !known.split(is_gap).any(|each| each == word))
+}
+
+// @END@
 fn ok(result: &str) -> String {
     format!(r#""type": "ok", "result": {}"#, result.replace(['\r', '\n'], " "))
 }
 
 fn error(kind: &str, why: &str) -> String {
-    let plain = why.replace(|sign: char| sign.is_control() || sign == '"' || sign == '\\', " ");
+    let plain = why.replace(char::is_control, "*").replace('\\', "\\\\").replace('"', "\\\"");
     format!(r#""type": "{kind}", "error": "{plain}""#)
 }
 

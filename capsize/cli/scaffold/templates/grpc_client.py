@@ -5,21 +5,27 @@ More: docs/how-to/test-a-grpc-server.md
 """
 
 import base64
+import contextlib
 import json
 import math
 import os
+import queue
 import re
 import socket
 import sys
+import threading
+import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 try:
     import grpc
-    from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+    from google.protobuf import descriptor, descriptor_pb2, descriptor_pool, json_format, message_factory
     from google.protobuf.message import Message
 except ImportError as missing:
     sys.exit(f"error: {missing}; run: {sys.executable} -m pip install grpcio protobuf")
+if not hasattr(descriptor.FieldDescriptor, "is_repeated"):
+    sys.exit(f"error: protobuf is too old; run: {sys.executable} -m pip install --upgrade protobuf")
 
 SERVER = sys.argv[1]
 TIMEOUT_S = 0.9 * float(os.environ.get("CAPSIZE_TIMEOUT_S", "2"))  # the rest is left to report the error
@@ -27,8 +33,16 @@ WRAPPERS = "google/protobuf/wrappers.proto"
 METHODS = {
     # @METHODS@
 }
-NOT_LEADER = []
-"""Parts of the errors with which a follower refuses. List one only if the server sends it before it logs anything."""
+# What your server's replies mean, one per line; `capsize doctor` prints the lines. Example: not-leader *: ask *
+# ok: a success, or the application's refusal. absent: a read found no key. fail: it did nothing, and never will.
+# not-leader: the same, from a follower. info: it may still take effect. * is any text; the longest pattern wins.
+REPLIES = r"""
+# @IF SPEC@
+# @ELSE@
+absent read {"found": false}
+absent *key not found*
+# @END@
+"""
 # @IF SPEC@
 SPEC = Path(__file__).with_name("spec.py")
 QUERIES = re.findall(r"(?ms)^ +@query\b.*?^ +def (\w+)", SPEC.read_text(encoding="utf-8") if SPEC.exists() else "")
@@ -40,6 +54,7 @@ QUERIES = ["read"]
 def request_for(f, key, value):
     """(2) HOW TO ASK YOUR SERVER: return a name in METHODS, and the fields of its request."""
     # @IF SPEC@
+    # @WATCH_REQUEST@
     if key is not None and f in METHODS:  # a method of the class in spec.py; `value` holds its arguments by name
         return f, value
     # @ELSE@
@@ -59,16 +74,18 @@ def result_of(f, reply):
     # @END@
 
 
-def reports_error(f, reply):
-    """Return whether a reply with the status OK says that the request did not succeed."""
-    return False  # @REPORTS_ERROR@
+# @IF WATCH@
+def events_of(key, message):
+    """Return [revision, event] for each event in a message of the stream. Leave out those of other objects."""
+    return []  # @EVENTS@
 
 
-# gRPC defines these codes as rejections. Any other, UNAVAILABLE included, may come after the request took effect.
-ABOUT_THE_STATE = {"NOT_FOUND", "ALREADY_EXISTS", "OUT_OF_RANGE"}
-REJECTED = {"INVALID_ARGUMENT", "FAILED_PRECONDITION", "PERMISSION_DENIED", "UNAUTHENTICATED", "UNIMPLEMENTED"}
-ABOUT_THE_CLUSTER = re.compile(r"leader|follower|redirect|quorum|time.?out|timed.?out|unavailable", re.IGNORECASE)
-LIKE_NOT_LEADER = re.compile(r"(?i)(not|wrong|n't).?(\w+ ){0,2}leader|leader.?(is|hint|addr|id)|follower|redirect")
+# @END WATCH@
+ERROR_NAME = re.compile(r"(?i)(^|_)err(or|no)?(?-i:$|_|[A-Z])|^(is_?)?(wrong|not(?-i:[_A-Z])|redirect|failed)")
+CODE_NAME = re.compile(r"(?i)code$|^status$")
+SUCCESS = re.compile(r"(?i)(?!.*not_)(.*_|is)?(ok|success(ful)?|succeeded|no_?error)")
+ABOUT_THE_CLUSTER = re.compile(r"(?i)leader|follower|redirect|quorum|cluster|timed?.?out|unavailable")
+"""These words never decide an outcome. They only make a reply unknown until REPLIES lists it."""
 
 
 def answer(f, key, value):
@@ -76,6 +93,11 @@ def answer(f, key, value):
 
     An error that you do not know is "info", with every server: after a wrong "fail", capsize blames your Raft.
     """
+    # @IF WATCH@
+    watches.close_idle()
+    if f == "watch":
+        return watches.answer(key, value)
+    # @END WATCH@
     try:
         if f == "open":
             connection.open()
@@ -89,35 +111,124 @@ def answer(f, key, value):
     try:
         reply = plain(send())
     except grpc.RpcError as error:
-        code = error.code().name
-        if code not in REJECTED | ABOUT_THE_STATE:
+        code, text = error.code().name, text_of(error)
+        meaning = listed_meaning(f, text) or meaning_of_status(f, key, code, error.details() or "")
+        if meaning == "ok":
+            return {"type": "ok", "result": {"error": code}}
+        if meaning != "absent":
             connection.close()
-        return outcome_of_error(f, code, f"{code}: {error.details()}")
-    if reports_error(f, reply):
-        return outcome_of_error(f, "OK", json.dumps({name: v for name, v in reply.items() if v or v is False}), reply)
-    return {"type": "ok", "result": result_of(f, reply)}
+        return outcome_of(f, meaning, text)
+    unclear = unclear_fields(f, key, connection.method(request[0]), reply)
+    text = " ".join(f"{f} {json.dumps(unclear or reply)}".split())
+    meaning = listed_meaning(f, text) or (None if unclear else "ok")
+    return {"type": "ok", "result": result_of(f, reply)} if meaning == "ok" else outcome_of(f, meaning, text)
 
 
-def outcome_of_error(f, code, text, reply=None):
-    """Return the outcome of an error status, or of a `reply` that reports an error."""
-    if any(part in text for part in NOT_LEADER):
-        return {"type": "fail", "error": text, "not_leader": True}
-    words = re.sub(r'"(is_?)?(wrong|not|redirect)\w*": false', "", text, flags=re.IGNORECASE)  # they deny it
-    # @IF SPEC@
-    if (code == "OK" or code in ABOUT_THE_STATE) and not ABOUT_THE_CLUSTER.search(words):
-        return {"type": "ok", "result": reply or {"error": code}}  # the application's refusal is an answer
-    # @ELSE@
-    is_absent = code == "NOT_FOUND" or re.search(r"not.?found|no.?(such.)?key|not.exist", words, re.IGNORECASE)
-    if f == "read" and is_absent and code != "UNIMPLEMENTED" and not ABOUT_THE_CLUSTER.search(words):
+def outcome_of(f, meaning, text):
+    """Return the outcome of a reply without a result. `unlisted` makes capsize show the line for REPLIES."""
+    if meaning == "absent":
         return {"type": "ok", "result": None}
-    if f == "read" and reply and not ABOUT_THE_CLUSTER.search(words):
-        text += " (if this only means that the key is absent, change reports_error in client.py)"
+    if meaning in ("fail", "not-leader"):
+        return {"type": "fail", "error": text, "not_leader": meaning == "not-leader"}
+    outcome = {"type": "fail" if f in QUERIES else "info", "error": text}
+    return outcome if meaning == "info" else outcome | {"unlisted": Path(__file__).name}
+
+
+def text_of(error):
+    return " ".join(f"{error.code().name}: {error.details() or ''}".split())
+
+
+def listed_meaning(f, text):
+    """Return what REPLIES says about a reply; None if no line matches."""
+    lines = [line.strip().split(None, 1) for line in REPLIES.splitlines() if line.strip()]
+    for meaning, pattern in sorted(lines, key=lambda line: -len(line[1])):
+        if re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), text) and (meaning != "absent" or f == "read"):
+            return meaning
+    return None
+
+
+def meaning_of_status(f, key, code, details):
+    """Return what a status means with every server; None if servers use it in different ways."""
+    is_from_grpc = re.search("Socket closed|Stream removed|(recv|send)msg|failed to connect to all addresses", details)
+    if is_from_grpc or code in ("DEADLINE_EXCEEDED", "CANCELLED"):
+        return "info"
+    if ABOUT_THE_CLUSTER.search(details):
+        return None
+    # @IF SPEC@
+    if code in ("NOT_FOUND", "ALREADY_EXISTS", "OUT_OF_RANGE"):
+        return "fail" if key is None else "ok"
+    # @ELSE@
+    if code == "NOT_FOUND" and f == "read":
+        return "absent"
     # @END@
-    is_like_not_leader = LIKE_NOT_LEADER.search(words) is not None
-    if code in REJECTED | ABOUT_THE_STATE or f in QUERIES:
-        return {"type": "fail", "error": text, "not_leader": is_like_not_leader}
-    advice = " (if a follower refused, add this error to NOT_LEADER in client.py)" if is_like_not_leader else ""
-    return {"type": "info", "error": text + advice}
+    return "fail" if code in ("INVALID_ARGUMENT", "UNAUTHENTICATED", "UNIMPLEMENTED") else None
+
+
+def unclear_fields(f, key, method, reply):
+    """Return the fields of a reply with the status OK that may say that the request did not succeed."""
+    if not isinstance(reply, dict):  # a wrapper, such as BoolValue
+        reply = {"value": reply}
+    fields = list(own_fields(method.output_type, reply))
+    unclear = {name for name, field, value in fields if reports_error(field, value)}
+    others = [each for each in fields if each[1].name not in method.input_type.fields_by_name or each[2] is False]
+    if key is not None:  # the answer to a hook may well name a leader
+        says_success = any(SUCCESS.fullmatch(field.name if value is True else str(value)) for _, field, value in others)
+        for name, field, value in others:
+            is_overruled = says_success and (value is not False or f in QUERIES)
+            if not is_overruled and not ERROR_NAME.search(field.name) and may_refuse(f, field, value, reply):
+                unclear.add(name)
+    if unclear:  # its texts tell one reason from another
+        unclear |= {name for name, _, value in others if isinstance(value, str) and value}
+    return {
+        name: "*" if ABOUT_THE_CLUSTER.search(name) and not isinstance(value, bool) else value
+        for name, _, value in fields
+        if name in unclear
+    }
+
+
+def own_fields(message_type, reply, prefix=""):
+    """Yield name, descriptor and value of each field that is set, also of those in a header."""
+    for field in message_type.fields:
+        value = reply[field.name]
+        is_header = field.name.lower() in ("header", "status") and not field.containing_oneof and not field.is_repeated
+        if is_header and isinstance(value, dict):
+            yield from own_fields(field.message_type, value, f"{prefix}{field.name}.")
+        elif value is not None and not field.is_repeated:
+            yield prefix + field.name, field, value
+
+
+def reports_error(field, value):
+    """Return whether a field that is meant for the outcome does not say "success"."""
+    if isinstance(value, str) and SUCCESS.fullmatch(value):
+        return False
+    if field.enum_type:
+        names = [each.name for each in field.enum_type.values]
+        return any(map(SUCCESS.fullmatch, names)) or bool(ERROR_NAME.search(field.name) and value != names[0])
+    if ERROR_NAME.search(field.name) or (type(value) is int and CODE_NAME.search(field.name)):
+        return value not in ("", 0, 200)
+    return value is False and SUCCESS.fullmatch(field.name) is not None
+
+
+def may_refuse(f, field, value, reply):
+    """Return whether any other field may be a refusal: a false flag, a text, or a later choice of a oneof."""
+    choices = field.containing_oneof.fields if field.containing_oneof else [field]
+    is_later_choice = field != next(each for each in choices if not ERROR_NAME.search(each.name))
+    is_about_cluster = ABOUT_THE_CLUSTER.search(f"{field.name} {value if isinstance(value, str) else ''}") is not None
+    # @IF SPEC@
+    if isinstance(value, bool):
+        return is_later_choice or (not value and (is_about_cluster or f not in QUERIES))
+    if is_later_choice or (field.enum_type and f not in QUERIES):
+        return True
+    return value not in ("", 0) and (is_about_cluster or (field.type == field.TYPE_STRING and " " in value))
+    # @ELSE@
+    if f == "read" and result_of(f, reply) is not None:
+        return False
+    if isinstance(value, bool):  # beside an empty list of values, a false flag only says that no more follow
+        return is_later_choice or (not value if f != "read" or is_about_cluster else value or [] not in reply.values())
+    if isinstance(value, str):  # a number is the value that was there before
+        return is_later_choice or (value != "" and (is_about_cluster or not re.fullmatch(r'\d+|".*"', value)))
+    return is_later_choice or (is_about_cluster and value != 0)
+    # @END@
 
 
 class Connection:
@@ -151,16 +262,20 @@ class Connection:
             self.channel.close()
         self.channel = None
 
+    def method(self, name):
+        return self.types.FindMethodByName(METHODS[name].replace("/", "."))
+
     def prepare(self, name, fields):
         """Return a function that sends the request."""
-        method = self.types.FindMethodByName(METHODS[name].replace("/", "."))
+        method = self.method(name)
         request, reply = (message_factory.GetMessageClass(each) for each in (method.input_type, method.output_type))
         message = json_format.ParseDict(as_proto_json(method.input_type, fields), request(), descriptor_pool=self.types)
         if self.channel is None:
             self.open()
-        call = self.channel.unary_unary(f"/{METHODS[name]}", response_deserializer=reply.FromString)
+        kind = self.channel.unary_stream if method.server_streaming else self.channel.unary_unary
+        call = kind(f"/{METHODS[name]}", response_deserializer=reply.FromString)
         content = message.SerializeToString()
-        return lambda: call(content, timeout=TIMEOUT_S)
+        return lambda: call(content, timeout=None if method.server_streaming else TIMEOUT_S)
 
 
 def as_proto_json(message_type, fields):
@@ -213,6 +328,83 @@ def plain(value, field=None):
     return str(value) if isinstance(value, float) and not math.isfinite(value) else value
 
 
+# @IF WATCH@
+class Stream:
+    """The open stream of one object. A thread collects its events, and in the end its error."""
+
+    def __init__(self, call, key, revision):
+        self.call, self.next_revision, self.asked_at = call, revision, time.monotonic()
+        self.batches, self.error = queue.SimpleQueue(), None
+        threading.Thread(target=self.collect, args=(key,), daemon=True).start()
+
+    def collect(self, key):
+        try:
+            for message in self.call:
+                if events := events_of(key, plain(message)):
+                    self.batches.put(events)
+            self.error = EOFError("the server ended the stream")
+        except Exception as error:
+            self.error = error
+        self.batches.put([])
+
+    def take(self, wait_s):
+        """Return the new events. It waits for a pause, because the events of one revision may come one by one."""
+        events, self.asked_at = [], time.monotonic()
+        with contextlib.suppress(queue.Empty):
+            while time.monotonic() < self.asked_at + TIMEOUT_S / 2:
+                if not (batch := self.batches.get(timeout=Watches.PAUSE_S if events else wait_s)):
+                    break
+                events += batch
+        if not events and self.error is not None and self.batches.empty():
+            raise self.error
+        self.next_revision = max([self.next_revision, *(revision + 1 for revision, _ in events)])
+        return events
+
+
+class Watches:
+    """Keeps a stream open for each object that capsize still asks for. Errors of other requests do not end them."""
+
+    IDLE_S, MAX_STREAMS = 30.0, 64  # lower MAX_STREAMS if your server takes fewer streams at once
+    FIRST_EVENT_S, PAUSE_S = 0.1, 0.01
+
+    def __init__(self):
+        self.connection, self.streams = Connection(), {}
+
+    def answer(self, key, revision):
+        try:
+            return {"type": "ok", "result": self.events_from(key, revision)}
+        except grpc.RpcError as error:
+            text, is_broken = text_of(error), error.code().name == "UNAVAILABLE"
+        except Exception as error:
+            text, is_broken = f"{type(error).__name__}: {error}", False
+        for each in list(self.streams) if is_broken else [key]:
+            self.close(each)
+        if not self.streams:
+            self.connection.close()
+        return {"type": "fail", "error": text, "not_leader": listed_meaning("watch", text) == "not-leader"}
+
+    def events_from(self, key, revision):
+        if key in self.streams and self.streams[key].next_revision == revision:
+            return self.streams[key].take(self.PAUSE_S)
+        self.close(key)
+        if len(self.streams) >= self.MAX_STREAMS:
+            self.close(min(self.streams, key=lambda each: self.streams[each].asked_at))
+        send = self.connection.prepare(*request_for("watch", key, revision))
+        self.streams[key] = Stream(send(), key, revision)
+        return self.streams[key].take(min(self.FIRST_EVENT_S, TIMEOUT_S / 2))
+
+    def close_idle(self):
+        for key, stream in list(self.streams.items()):
+            if time.monotonic() > stream.asked_at + self.IDLE_S:
+                self.close(key)
+
+    def close(self, key):
+        if key in self.streams:
+            self.streams.pop(key).call.cancel()
+
+
+watches = Watches()
+# @END WATCH@
 connection = Connection()
 for line in sys.stdin:
     operation = json.loads(line)

@@ -7,9 +7,10 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
-from client_outcome import outcome
+from client_outcome import meaning, outcome, with_replies
 
 from capsize.cli.scaffold.grpc.files import grpc_client
+from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.protocols.json_lines import ProgramClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
@@ -25,7 +26,10 @@ service Shelf {
   rpc Put(Item) returns (Item);
   rpc Get(Item) returns (Item);
   rpc Mirror(All) returns (All);
+  rpc Watch(Start) returns (stream Changes);
 }
+message Start { uint64 from_revision = 1; }
+message Changes { uint64 revision = 1; repeated Item items = 2; }
 message Item { string key = 1; string value = 2; string error = 3; }
 message All {
   enum Colour { NONE = 0; RED = 1; }
@@ -41,9 +45,11 @@ message All {
   double ratio = 11;
 }
 """
-REJECTED = ("INVALID_ARGUMENT", "FAILED_PRECONDITION", "PERMISSION_DENIED", "UNAUTHENTICATED", "UNIMPLEMENTED")
+REJECTED = ("INVALID_ARGUMENT", "UNAUTHENTICATED", "UNIMPLEMENTED")
 ABOUT_THE_STATE = ("NOT_FOUND", "ALREADY_EXISTS", "OUT_OF_RANGE")
 UNSURE = (
+    "FAILED_PRECONDITION",
+    "PERMISSION_DENIED",
     "UNAVAILABLE",
     "DEADLINE_EXCEEDED",
     "CANCELLED",
@@ -121,43 +127,79 @@ def test_keys_are_read_and_written(keys):
 
 
 def test_only_a_rejection_is_fail_and_no_request_is_repeated(keys):
-    expected = dict.fromkeys((*REJECTED, *ABOUT_THE_STATE), "fail") | dict.fromkeys(UNSURE, "info")
+    expected = dict.fromkeys(REJECTED, "fail") | dict.fromkeys((*UNSURE, *ABOUT_THE_STATE), "info")
     before = read(keys, "calls")[1]
     for code, kind in expected.items():
-        assert write(keys, f"{code} because") == (kind, f"{code}: because")
+        actual, error = write(keys, f"{code} because")
+        assert (actual, error.startswith(f"{code}: because")) == (kind, True)
     assert read(keys, "calls")[1] == before + len(expected) + 1
 
 
 def test_a_read_that_finds_no_key_is_null_but_not_one_that_finds_no_leader(keys):
-    assert {read(keys, key) for key in ("NOT_FOUND", "UNKNOWN key not found", "error ErrNoKey")} == {("ok", None)}
-    assert {read(keys, key)[0] for key in ("NOT_FOUND leader not found", "error disk", "INTERNAL")} == {"fail"}
+    assert {read(keys, key) for key in ("NOT_FOUND", "UNKNOWN key not found", "error key not found")} == {("ok", None)}
+    unknown = ("NOT_FOUND leader not found", "UNKNOWN cluster not found", "INTERNAL node not found", "error disk")
+    assert {meaning(keys, Invocation("read", key)) for key in unknown} == {"fail?"}
 
 
-def test_words_about_a_leader_prove_nothing_until_the_user_lists_them(folder, port, keys):
-    assert write(keys, "FAILED_PRECONDITION node is not the leader")[0] == "not leader"
-    assert read(keys, "UNAVAILABLE not leader")[0] == "not leader"
-    unsure = ("UNAVAILABLE not leader", "error not leader")
-    for key in unsure:
-        kind, error = write(keys, key)
-        assert (kind, "NOT_LEADER" in error) == ("info", True)
-    edited = (folder / "keys.py").read_text().replace("NOT_LEADER = []", 'NOT_LEADER = ["not leader"]')
-    (folder / "edited.py").write_text(edited)
+def test_a_reply_is_unknown_until_a_line_settles_it(folder, port, spec):
+    expected = {
+        "FAILED_PRECONDITION not the leader": "not leader",
+        "FAILED_PRECONDITION leadership lost while committing log": "info",
+        "FAILED_PRECONDITION the lock is held": "ok",
+        "INVALID_ARGUMENT not the leader": "not leader",
+        "NOT_FOUND no leader": "info?",
+        "error sold out": "ok",
+        "error context deadline exceeded": "info?",
+    }
+    lines = ["not-leader *: not the leader", "info *leadership lost*", "ok *is held", 'ok put {"error": "sold out"}']
+    (folder / "edited.py").write_text(with_replies((folder / "operations.py").read_text(), lines))
+    assert {meaning(spec, Invocation("put", 0, {"key": key})) for key in expected} == {"info?"}
     with ExitStack() as stack:
         client = connect(stack, folder, "edited", port)
-        assert [write(client, key)[0] for key in (*unsure, "UNAVAILABLE lost")] == ["not leader", "not leader", "info"]
+        assert {key: meaning(client, Invocation("put", 0, {"key": key})) for key in expected} == expected
+        assert put(client, "PERMISSION_DENIED it is held") == ("ok", {"error": "PERMISSION_DENIED"})
+        assert put(client, "error sold out") == ("ok", {"key": "", "value": "", "error": "sold out"})
 
 
 def test_for_a_class_a_refusal_about_the_state_is_an_answer(spec):
     for code in ABOUT_THE_STATE:
         assert put(spec, f"{code} on n2") == ("ok", {"error": code})
-    assert {put(spec, code)[0] for code in (*REJECTED, "NOT_FOUND leader")} == {"fail"}
-    assert {put(spec, code)[0] for code in (*UNSURE, "error wrong leader", "error timed out")} == {"info"}
-    assert put(spec, "error sold out") == ("ok", {"key": "", "value": "", "error": "sold out"})
+    assert {put(spec, code)[0] for code in REJECTED} == {"fail"}
+    assert {put(spec, code)[0] for code in UNSURE} == {"info"}
+    assert meaning(spec, Invocation("get", 0, {"key": "UNKNOWN"})) == "fail?"
 
 
-def test_a_follower_may_refuse_a_marked_query_with_any_code(spec):
-    assert outcome(spec, Invocation("get", 0, {"key": "UNKNOWN node is not the leader"}))[0] == "not leader"
-    assert put(spec, "UNKNOWN node is not the leader")[0] == "info"
+def has_streams(client, open_and_opened):
+    query = Invocation("get", 0, {"key": "streams"})
+    return wait_until(lambda: outcome(client, query)[1]["value"] == open_and_opened, 30)
+
+
+def test_a_watch_keeps_its_stream_until_it_is_no_longer_asked_for(folder):
+    source = (folder / "operations.py").read_text()
+    (folder / "few.py").write_text(source.replace("= 30.0, 64", "= 3600, 2"))
+    (folder / "brief.py").write_text(source.replace("= 30.0, 64", "= 0.5, 64"))
+
+    def watch(client, key, revision):
+        answers = (outcome(client, Invocation("watch", key, revision)) for _ in range(3000))
+        kind, events = next(answer for answer in answers if answer != ("ok", []))
+        return [(revision, event["key"]) for revision, event in events] if kind == "ok" else kind
+
+    with ExitStack() as stack:
+        port = serve(stack, folder)[1]
+        client = connect(stack, folder, "few", port)
+        put(client, "a")
+        assert watch(client, 7, 1) == [(1, "a"), (1, "a")]
+        assert put(client, "UNAVAILABLE")[0] == "info"
+        client.open()
+        put(client, "b")
+        assert watch(client, 7, 2) == [(2, "b"), (2, "b")]
+        assert has_streams(client, "1/1")
+        assert [watch(client, key, 2)[0] for key in (7, 8, 9)] == [(2, "b")] * 3
+        assert has_streams(client, "2/4")
+        assert watch(client, 9, 5000) == "fail"
+        brief = connect(stack, folder, "brief", port)
+        assert watch(brief, 7, 2)
+        assert has_streams(brief, "1/6")
 
 
 def test_every_kind_of_field_comes_back_as_it_was_sent(spec):
@@ -188,6 +230,7 @@ def test_a_lost_answer_is_info_a_refused_connection_is_fail_and_a_new_server_is_
         client = connect(stack, folder, "keys", port)
         kind, error = write(client, "exit")
         assert (kind, error.partition(":")[0]) == ("info", "UNAVAILABLE")
+        assert "REPLIES" not in error
         server.wait(60)
         assert {write(client, 1)[0] for _ in range(5)} == {"fail"}
         with pytest.raises(DefiniteError):

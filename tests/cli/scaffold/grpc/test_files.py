@@ -4,13 +4,15 @@ import ast
 import importlib.util
 import itertools
 import re
+import tempfile
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 
-from capsize.cli.scaffold.grpc.files import grpc_client
+from capsize.cli import invoke
+from capsize.cli.scaffold.grpc.files import grpc_client, unused_services_notes
 from capsize.history.operation import thaw
 from capsize.workloads.framework.spec_workload import workload_of
 
@@ -45,11 +47,22 @@ def switched_off(files):
 
 
 def client_of(files):
-    """Return the client's functions and constants, without its connection and its loop."""
-    body = ast.parse(files.texts["client.py"].replace("sys.argv[1]", '""')).body[:-2]
-    names = {"__file__": "/absent/client.py"}
-    exec(compile(ast.Module([each for each in body if not isinstance(each, ast.Try)], []), "client", "exec"), names)
+    """Return the client's functions and constants, without its loop."""
+    body = ast.parse(files.texts["client.py"].replace("sys.argv[1]", '""')).body[:-1]
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "api.binpb").write_bytes(files.generated["api.binpb"])
+        names = {"__file__": f"{folder}/client.py"}
+        exec(compile(ast.Module(body, []), "client", "exec"), names)
     return SimpleNamespace(**names)
+
+
+def answer_to(client, f, value, reply):
+    """Return the client's answer if the server sends these fields."""
+    reply_type = client.connection.method(client.request_for(f, 3, value)[0]).output_type
+    message = message_factory.GetMessageClass(reply_type)()
+    json_format.ParseDict(client.as_proto_json(reply_type, reply), message)
+    client.connection.prepare = lambda *request: lambda: message
+    return client.answer(f, 3, value)
 
 
 def test_a_project_without_a_service_for_clients_gets_no_grpc_client(generate):
@@ -66,17 +79,26 @@ def test_another_language_gets_its_http_client_and_a_way_on(generate):
     assert re.search(r"gRPC.*--lang.*test-a-grpc-server", files.notes[0])
 
 
-def test_without_the_extra_the_note_says_what_to_install(generate, monkeypatch):
-    monkeypatch.setattr(importlib.util, "find_spec", lambda name: None)
-    files = generate({"shelf.proto": HEAD + SHELF})
-    assert (files.texts, files.protocol) == ({}, "grpc")
-    assert "pip install grpcio grpcio-tools" in files.notes[-1]
+@pytest.mark.parametrize("lack", ["the extra", "a current protobuf"])
+def test_init_fails_if_it_cannot_write_a_client(lack, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no.sock")
+    if lack == "the extra":
+        monkeypatch.setattr(importlib.util, "find_spec", lambda name: None)
+    else:
+        monkeypatch.delattr("google.protobuf.descriptor.FieldDescriptor.is_repeated")
+    Path("shelf.proto").write_text(HEAD + SHELF)
+    assert invoke(["init", "--lang", "python"]) == 254
+    assert re.search(r"pip install .*grpcio-tools.*--http", capsys.readouterr().err)
+    assert not Path("capsize-tests").exists()
+    assert invoke(["init", "--http"]) == 0
+    assert invoke(["init"]) == 0, "it has a client now"
 
 
 def test_the_error_of_protoc_is_shown_with_its_line(generate):
     files = generate({"shelf.proto": HEAD + "/* two\nlines */\nservice S { rpc Put(Missing) returns (Missing); }"})
     assert files.texts == {}
-    assert re.search(r'shelf.proto:5:\d+: "Missing" is not defined', files.notes[1])
+    assert re.search(r'shelf.proto:5:\d+: "Missing" is not defined', files.problem)
 
 
 @pytest.mark.slow
@@ -144,7 +166,7 @@ def test_methods_for_peers_are_left_out_and_dangerous_ones_switched_off(generate
     files = generate({"api.proto": HEAD + SHELF + RAFT + services})
     assert active(files) == ["shelf_put", "get", "vote", "join_room", "get_job_status", "node_put"]
     assert switched_off(files) == ["notify", "join", "transfer_leadership", "get_status", "get_state", "wipe"]
-    assert set(client_of(files).METHODS) == {*active(files), *switched_off(files)}
+    assert set(client_of(files).METHODS) == {*active(files), *switched_off(files), "watch"}
 
 
 def test_each_request_of_the_class_is_a_valid_message(generate):
@@ -221,7 +243,7 @@ def test_keys_and_values_are_found_in_the_messages(generate, messages, write, re
     assert client.request_for("write", 3, 17) == ("set_value", write)
     assert client.request_for("read", 3, None) == ("get_value", {"key": "3"})
     for reply, result in replies:
-        assert ("error" if client.reports_error("read", reply) else client.result_of("read", reply)) == result
+        assert answer_to(client, "read", None, reply).get("result", "error") == result
 
 
 def test_each_write_has_a_new_id_if_the_server_drops_repeated_ones(generate):
@@ -230,3 +252,95 @@ def test_each_write_has_a_new_id_if_the_server_drops_repeated_ones(generate):
     first, second = (client.request_for("write", key, 1)[1] for key in (1, "doctor-1"))
     assert first["client_id"] == second["client_id"] != ""
     assert (first["seq_num"] < second["seq_num"], first["key"] != second["key"]) == (True, True)
+
+
+REPLY_SHAPES = [
+    ("bool committed = 1; string current_leader = 2;", {"committed": True}, [{}, {"current_leader": "n1"}]),
+    ("bool applied = 1; string try_at = 2;", {"applied": True}, [{"try_at": "n1"}]),
+    ("oneof result { uint64 revision = 1; Item elsewhere = 2; }", {"revision": 1}, [{"elsewhere": {}}]),
+    ("oneof result { Item error = 1; Item done = 2; }", {"done": {}}, [{"error": {}}]),
+    ("bool wrongLeader = 1; string err = 2;", {"err": "OK"}, [{"wrongLeader": True}, {"err": "context canceled"}]),
+    ("bool success = 1; string leader_id = 2;", {"success": True, "leader_id": "n1"}, [{}, {"leader_id": "n1"}]),
+    ("uint64 leader_hint = 1; string reason = 2;", {}, [{"leader_hint": 2}, {"reason": "no majority"}]),
+    ("enum E { UNSET = 0; E_OK = 1; BUSY = 2; } E outcome = 1;", {"outcome": "E_OK"}, [{}, {"outcome": "BUSY"}]),
+    ("message H { int32 code = 1; int64 term = 2; } H header = 1;", {"header": {"term": 4}}, [{"header": {"code": 5}}]),
+]
+
+
+def test_a_reply_that_may_be_a_refusal_is_an_unknown_outcome(generate):
+    methods = "".join(f"rpc Do{number}(Item) returns (R{number});" for number in range(len(REPLY_SHAPES)))
+    messages = "".join(f"message R{number} {{ {shape[0]} }}" for number, shape in enumerate(REPLY_SHAPES))
+    protos = {"api.proto": f"{HEAD}{SHELF} service More {{ {methods} }} {messages}"}
+    for spec, f in ((False, "write"), (True, "put")):
+        client = client_of(generate(protos, spec=spec))
+        for number, (fields, success, refusals) in enumerate(REPLY_SHAPES):
+            client.METHODS["put"] = f"shop.More/Do{number}"
+            assert answer_to(client, f, {}, success)["type"] == "ok", (f, fields)
+            for refusal in refusals:
+                answer = answer_to(client, f, {}, refusal)
+                assert (answer["type"], answer.get("unlisted")) == ("info", "client.py"), (f, fields, refusal)
+
+
+def test_a_read_without_a_value_is_null_only_if_nothing_else_explains_it(generate):
+    reply = "message R { oneof result { string value = 1; Item elsewhere = 2; } bool found = 3; string hint = 4; }"
+    client = client_of(generate({"a.proto": HEAD + SHELF.replace("(Item); }", "(R); }") + reply}, spec=False))
+    replies = [{"value": "7", "found": True, "hint": "n1"}, {}, {"elsewhere": {}}, {"hint": "n1"}]
+    assert [answer_to(client, "read", None, each).get("result", "?") for each in replies] == [7, None, "?", "?"]
+
+
+def test_each_empty_field_of_a_read_or_a_write_is_named(generate):
+    services = """
+    service Shelf { rpc PutAppend(Write) returns (Item); rpc Get(Read) returns (Item); }
+    message Item { string key = 1; string value = 2; int64 lease = 3; }
+    message Write { Item item = 1; string op = 2; }
+    message Read { string key = 1; bool linearizable = 2; }
+    """
+    (todo,) = generate({"api.proto": HEAD + services}, spec=False).todo
+    assert todo.endswith(": PutAppend.op, PutAppend.item.lease, Get.linearizable")
+
+
+def test_what_is_doubtful_in_a_class_is_named(generate):
+    services = """
+    service Locks { rpc Release(Ref) returns (Ref); rpc Swap(Write) returns (Ref); }
+    service RaftServer { rpc AskForVotes(Ballot) returns (Ref); rpc Push(Ref) returns (Ref); }
+    message Ballot { uint64 prev_entry_term = 1; }
+    message Ref { int64 version = 1; }
+    message Options { bool sync = 1; int64 timeout = 2; }
+    message Write { string expected = 1; string client_id = 2; uint64 seq = 3; Options options = 4; int64 sent_at = 5; }
+    """
+    files = generate({"api.proto": HEAD + services})
+    notes = "\n".join(files.notes)
+    assert switched_off(files) == ["ask_for_votes"]
+    assert re.search(r"Raft's own.*: Push\n", notes)
+    assert "left empty: Swap.sent_at, Swap.options.timeout\n" in notes
+    assert re.search(r"made-up.*Release.version, Swap.expected", notes)
+    assert "client_id=unique(" in files.texts["spec.py"]
+    assert "needs a query" in files.todo[0]
+
+
+def test_the_name_of_a_package_does_not_hide_its_service(generate, tmp_path):
+    assert active(generate({"api.proto": HEAD.replace("shop", "raftpb") + SHELF})) == ["put", "get"]
+    assert generate({"api.proto": HEAD + RAFT}) is None
+    assert "Raft.AppendEntries in api.proto" in unused_services_notes(tmp_path)[0]
+
+
+@pytest.mark.parametrize(
+    ("start", "sent", "reply", "message"),
+    [
+        ("from_index", 5, "Event", {"index": 9, "id": 1}),
+        ("after_index", 4, "Batch", {"last_index": 12, "events": [{"index": 9, "id": 1}]}),
+    ],
+)
+def test_a_stream_starts_at_the_wanted_revision(generate, start, sent, reply, message):
+    services = f"""
+    service Feed {{ rpc Export(Item) returns (stream Item); rpc Follow(Start) returns (stream {reply}); }}
+    message Start {{ uint64 id = 1; uint64 {start} = 2; }}
+    message Event {{ uint64 id = 1; uint64 index = 2; }}
+    message Batch {{ uint64 last_index = 1; repeated Event events = 2; }}
+    """
+    client = client_of(generate({"api.proto": HEAD + SHELF + services}))
+    assert (client.METHODS["watch"], client.request_for("watch", 3, 5)) == (
+        "shop.Feed/Follow",
+        ("watch", {start: sent}),
+    )
+    assert client.events_of(3, message) == [[9, {"id": 1}]]

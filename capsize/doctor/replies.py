@@ -1,0 +1,270 @@
+"""Learn by experiment what the replies mean that a client program does not know.
+
+The same requests go to a node that serves, to the other nodes, and to the first node while all others are paused.
+"""
+
+from __future__ import annotations
+
+import re
+import signal
+import time
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from enum import Enum
+from itertools import islice
+
+from capsize.checker.spec.text import json_text
+from capsize.cluster.client import Client
+from capsize.cluster.loading.declarative import DescribedSystem
+from capsize.cluster.node import Node
+from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
+from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.leadership import ELECTION_S
+from capsize.doctor.workload_cluster import WorkloadCluster
+from capsize.errors import AdapterError, DefiniteError, NotLeader
+from capsize.history.operation import Invocation, Outcome, Value, thaw
+from capsize.history.unknown_replies import UnknownReply, patterns_of, unknown_reply
+
+CHECK = "replies"
+MAX_REQUESTS, SAMPLE_S = 200, 5.0
+NO_QUORUM_REQUESTS, NO_QUORUM_S = 20, 3.0
+MAX_REFUSALS = 60
+"""A node does not serve if no command succeeds among this many requests."""
+RETRY_S = 0.1
+
+
+class Situation(Enum):
+    """When a reply came."""
+
+    SERVED = "the node served the request"
+    NO_KEY = "the key was never written"
+    FOLLOWER = "another node served"
+    IN_FLIGHT = "the leader lost its quorum with the command in its log"
+    NO_QUORUM = "there was no quorum"
+    TOOK_EFFECT = "the write took effect"
+
+
+@dataclass(frozen=True, slots=True)
+class Exchange:
+    """A request, and what the client made of its reply."""
+
+    op: Invocation
+    outcome: Outcome
+    result: Value = None
+    error: Exception | None = None
+
+    @property
+    def unknown(self) -> UnknownReply | None:
+        """The reply, if the client did not know it."""
+        return unknown_reply(self.error)
+
+
+def meaning_of(situations: Collection[Situation]) -> str:
+    """Return the word for a reply that came in these situations; "info" if they contradict each other."""
+    certain = {
+        "ok": (Situation.SERVED, Situation.TOOK_EFFECT),
+        "absent": (Situation.NO_KEY,),
+        "not-leader": (Situation.FOLLOWER, Situation.NO_QUORUM),  # a leader without a quorum becomes a follower
+    }
+    fitting = (word for word, allowed in certain.items() if allowed[0] in situations and {*situations} <= {*allowed})
+    return next(fitting, "info")
+
+
+def by_pattern(seen: Sequence[tuple[str, Situation]]) -> dict[str, set[Situation]]:
+    """Return the situations of all replies that each pattern matches, without the patterns that another one covers."""
+
+    def matches(pattern: str, text: str) -> bool:
+        return re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), text, re.DOTALL) is not None
+
+    patterns = set(patterns_of(text for text, _ in seen).values())
+    widest = [each for each in patterns if not any(matches(other, each) for other in patterns - {each})]
+    return {pattern: {situation for text, situation in seen if matches(pattern, text)} for pattern in widest}
+
+
+def replies(cluster: ExaminedCluster) -> Iterator[CheckResult]:
+    """Find out how the server refuses: as the leader, as a follower, and without a quorum."""
+    system = cluster.system
+    if not isinstance(system, DescribedSystem) or "command" not in system.description["client"] or cluster.workload:
+        yield skipped(CHECK, "needs a client program for keys or for a workload")
+        return
+    experiment = Experiment(cluster)
+    if not experiment.find_leader():
+        yield skipped(CHECK, "no node served twice in a row")
+        return
+    if len(cluster.nodes) > 1 and not system.client_routes and not cluster.groups.are_named:
+        yield from experiment.ask_followers()
+        yield from experiment.lose_quorum()
+    yield from experiment.conclusions()
+
+
+class Experiment:
+    """Its leader is any node that serves commands; that node may forward them."""
+
+    def __init__(self, cluster: ExaminedCluster) -> None:
+        self._cluster = cluster
+        self._leader = cluster.client_nodes[0]
+        self._workload = cluster.new_workload() if isinstance(cluster, WorkloadCluster) else None
+        self._reads = ("read",) if self._workload is None else self._workload.reads
+        self._served: list[Exchange] = []
+        self._seen: list[tuple[UnknownReply, Situation]] = []
+
+    def find_leader(self) -> bool:
+        """Find a node that serves before and after a sample of requests, and note its replies."""
+        cluster, deadline = self._cluster, time.monotonic() + ELECTION_S
+        while time.monotonic() < deadline:
+            for node in filter(self._serves, cluster.client_nodes):
+                self._leader, self._served = node, list(self._sample(node))
+                if self._serves(node):
+                    self._note_served(self._served)
+                    return True
+            time.sleep(RETRY_S)
+        return False
+
+    def ask_followers(self) -> Iterator[CheckResult]:
+        """Send each kind of request to the other nodes."""
+        for node in (each for each in self._cluster.client_nodes if each is not self._leader):
+            if self._serves(node):
+                continue
+            with self._cluster.client(node) as client:
+                sent = [_send(client, op) for op in self._each_kind()]
+            if self._serves(node) or not self._serves(self._leader):  # there was an election
+                continue
+            self._note(sent, Situation.FOLLOWER)
+            yield from self._check_effects(sent, f"on {node.name}")
+
+    def lose_quorum(self) -> Iterator[CheckResult]:
+        """Pause all other nodes, and send commands to the leader until it has noticed that."""
+        cluster, sent = self._cluster, list[Exchange]()
+        others = [node for node in cluster.nodes if node is not self._leader]
+        with cluster.client(self._leader) as client:
+            try:
+                for node in others:
+                    node.signal(signal.SIGSTOP)
+                deadline = time.monotonic() + NO_QUORUM_S + cluster.timeout_s
+                while len(sent) < NO_QUORUM_REQUESTS and time.monotonic() < deadline:
+                    for op in self._each_kind():
+                        if time.monotonic() < deadline:
+                            sent.append(_send(client, op))
+                            time.sleep(RETRY_S)
+            finally:
+                for node in others:
+                    node.signal(signal.SIGCONT)
+        self._wait_for_service()
+        commands = [each for each in sent if each.op.f not in self._reads]
+        if answered := [each for each in commands if each.outcome == "ok"]:
+            example = f"{answered[0].op.f} was ok without a quorum, with the result {json_text(answered[0].result)}"
+            yield note(CHECK, f"{example}; unless the server needs no quorum for that, the client must answer info")
+            usual = {reply for reply, situation in self._seen if situation is not Situation.FOLLOWER}
+            sent = [each for each in sent if each.unknown not in usual]
+        self._note([each for each in commands[:1] if each in sent], Situation.IN_FLIGHT)
+        # A node may answer queries from its own state.
+        of_queries = {each.unknown for each in self._served if each.op.f in self._reads}
+        self._note([e for e in sent if e.op.f not in self._reads or e.unknown not in of_queries], Situation.NO_QUORUM)
+        yield from self._check_effects([each for each in sent if each.outcome != "ok"], "without a quorum")
+
+    def conclusions(self) -> Iterator[CheckResult]:
+        """Yield the lines for the client's table. Without one for an ordinary answer, no other check can work."""
+        if not self._seen:
+            yield good(CHECK, "the client knew every reply")
+            return
+        situations = by_pattern([(reply.text, situation) for reply, situation in self._seen])
+        meanings = {pattern: meaning_of(each) for pattern, each in situations.items()}
+        lines = tuple(sorted(f"{meaning} {pattern}" for pattern, meaning in meanings.items()))
+        message = (
+            f"these replies count as unknown outcomes until you add their lines to REPLIES in {self._seen[0][0].file}"
+        )
+        if "not-leader" in meanings.values():
+            message += ". Keep not-leader only if the server never sends that reply after it has logged the request"
+        if "ok" in meanings.values():
+            message += ". Keep ok only for a success, or for a refusal that follows from the state"
+        ordinary = [pattern for pattern, each in situations.items() if each & {Situation.SERVED, Situation.NO_KEY}]
+        yield replace((bad if ordinary else note)(CHECK, message), lines=lines)
+        for pattern, each in situations.items():
+            if meanings[pattern] == "info" and (pattern in ordinary or Situation.FOLLOWER in each):
+                when = ", and when ".join(situation.value for situation in Situation if situation in each)
+                yield note(CHECK, f"{pattern} came when {when}; let the server tell these cases apart")
+
+    def _serves(self, node: Node) -> bool:
+        """Return whether the node takes a command. A read decides if it can, because the client may be wrong."""
+        cluster = self._cluster
+        with suppress(Exception):  # a client may raise anything
+            if cluster.is_map and not cluster.lacks("read"):
+                with cluster.client(node) as client:
+                    write = _send(client, cluster.writing(cluster.key(), cluster.number()))
+                return bool(write.outcome == "ok" or write.unknown) and self._is_stored(write.op)
+            sent = islice(self._sample(node), MAX_REFUSALS)
+            return any(each.outcome == "ok" and each.op.f not in self._reads for each in sent)
+        return False
+
+    def _wait_for_service(self) -> None:
+        within_s = ELECTION_S + self._cluster.system.rejoin_s
+        deadline = time.monotonic() + within_s
+        while not any(map(self._serves, self._cluster.client_nodes)):
+            if time.monotonic() > deadline:
+                raise AdapterError(f"no node served within {within_s:g} s after the paused nodes were resumed")
+            time.sleep(RETRY_S)
+
+    def _sample(self, node: Node) -> Iterator[Exchange]:
+        """Send the workload's requests. A node that says that it follows gets no further ones."""
+        workload, deadline = self._workload, time.monotonic() + SAMPLE_S
+        requests = self._each_kind() if workload is None else workload.requests(0)
+        with self._cluster.client(node) as client:
+            for op in islice(requests, MAX_REQUESTS):
+                sent = _send(client, op)
+                if workload is not None:
+                    workload.on_answer(0, op, sent.outcome, thaw(sent.result))
+                yield sent
+                if time.monotonic() > deadline or isinstance(sent.error, NotLeader):
+                    return
+
+    def _each_kind(self) -> list[Invocation]:
+        """Return a request of each kind; first the commands, in the order in which they first succeeded."""
+        cluster = self._cluster
+        if self._workload is None:
+            reads = [] if cluster.lacks("read") else [cluster.reading(cluster.key())]
+            return [cluster.writing(cluster.key(), cluster.number()), *reads]
+        kinds: dict[str, Invocation] = {}
+        for each in sorted(self._served, key=lambda each: (each.op.f in self._reads, each.outcome != "ok")):
+            kinds.setdefault(each.op.f, replace(each.op, key=cluster.object_key(cluster.key())))
+        return list(kinds.values())
+
+    def _is_stored(self, write: Invocation) -> bool:
+        for node in self._cluster.client_nodes:
+            with suppress(Exception):  # a follower may refuse
+                if self._cluster.has_itself(node, str(write.key), write.value):
+                    return True
+        return False
+
+    def _note_served(self, sent: Sequence[Exchange]) -> None:
+        for each in sent:
+            self._note([each], Situation.NO_KEY if self._cluster.is_map and each.op.f == "read" else Situation.SERVED)
+
+    def _note(self, sent: Iterable[Exchange], situation: Situation) -> None:
+        self._seen += [(each.unknown, situation) for each in sent if each.unknown is not None]
+
+    def _check_effects(self, sent: Sequence[Exchange], where: str) -> Iterator[CheckResult]:
+        """Compare the outcomes of writes with what reads show."""
+        if not self._cluster.is_map or self._cluster.lacks("read"):
+            return
+        for write in (each for each in sent if each.op.f == "write"):
+            if self._is_stored(write.op):
+                self._note([write], Situation.TOOK_EFFECT)
+                if write.outcome == "fail":
+                    problem = f"a write {where} was reported as fail ({write.error}), but it took effect"
+                    yield bad(CHECK, f'{problem}: answer "info"')
+                    return
+            elif write.outcome == "ok":
+                problem = f"a write {where} was reported as ok, but no node has its value"
+                yield note(CHECK, f"{problem}: the client may take a refusal for a success")
+
+
+def _send(client: Client, op: Invocation) -> Exchange:
+    try:
+        return Exchange(op, "ok", client.invoke(op).result)
+    except Exception as error:  # a client may raise anything
+        if unknown_reply(error) is None:  # a late answer would be taken for that to the next request
+            client.close()
+            with suppress(Exception):
+                client.open()
+        return Exchange(op, "fail" if isinstance(error, DefiniteError) else "info", error=error)
