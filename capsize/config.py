@@ -243,6 +243,7 @@ DEFAULT_FAULTS = FaultProfile(
         ("snapshot",),
         ("kill-again", "kill-all"),
         ("kill-catching-up",),
+        ("crash-point",),
     ]
 )
 """Faults for elections, network, disks, logs and restarts; the last ones of a group need fewer nodes, or no leader."""
@@ -305,7 +306,13 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         ),
     ),
     "default-2": DefaultRun(
-        (("power-loss", "kill-all"), ("kill-again", "kill"), ("snapshot",), ("partition",)),
+        (
+            ("power-loss", "kill-all"),
+            ("kill-again", "kill"),
+            ("snapshot",),
+            ("partition",),
+            ("crash-point:power", "crash-point"),
+        ),
         load={"concurrency": 2},
         brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
         brisk_faults=(
@@ -340,7 +347,8 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
     ),
     "default-7": DefaultRun(
         (
-            ("crash-in-write", "crash-after-append", "crash-before-reply", "stop"),
+            ("crash-in-write", "crash-after-append", "crash-before-reply"),
+            ("stop",),
             ("full-disk",),
             ("cpu-limit",),
             ("shape",),

@@ -75,6 +75,8 @@ class Cluster:
         """The adapter with the options of `--then`, prepared like `system`."""
         self.upgraded: set[str] = set()
         """The nodes that belong to `then` now."""
+        self.last_polls: dict[str, Poll] = {}
+        """The latest answer of each node, to any caller of `polls`; none after a request that failed."""
         self._starting = {node.name: threading.Lock() for node in nodes}
         self.backend = backend
         self.nodes: tuple[Node, ...] = tuple(nodes)
@@ -446,6 +448,7 @@ class Cluster:
         def ask(node: Node) -> Poll:
             call_ns = time.monotonic_ns()
             poll = Poll(self.system_of(node).status(node), call_ns, time.monotonic_ns())
+            self.last_polls[node.name] = poll
             self.groups.hear(node.name, poll.status)
             if poll.status.leader or poll.status.role == "leader":
                 self._first_starts.finish(node)
@@ -465,6 +468,7 @@ class Cluster:
                 self._status_errors[node.name] = TimeoutError(f"status() did not return within {timeout_s:g} s")
             except Exception as error:  # expected from a node that is down, cut off or frozen
                 log.debug("%s: no status: %s", node.name, error)
+                self.last_polls.pop(node.name, None)
                 answers[node.name] = None
                 self._status_errors[node.name] = error
         return answers

@@ -13,6 +13,7 @@ from dataclasses import replace
 from capsize.checker.liveness.limits import elections_s
 from capsize.cluster.system import System
 from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.faults.partition import PARTIAL, Partition
 from capsize.nemesis.faults.process import PauseProcess
@@ -110,7 +111,7 @@ def paced(step: Step, system: System, timeout_s: float) -> Step:
     fault, stall_s = step.fault, hold_s(system.election_s)
     if fault.is_outage:
         return replace(step, when=Serving(at_most_s=stall_s))
-    if isinstance(fault, SkipTime):  # it should also meet nodes that are down, and elections
+    if isinstance(fault, SkipTime | AtCrashPoint):  # they should also meet nodes that are down, and elections
         return step
     if step.queue != QUEUE:
         return replace(step, when=Serving(for_s=BESIDE_GAP_S))

@@ -9,12 +9,14 @@ import contextlib
 import itertools
 import logging
 import threading
+import time
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from capsize.checker.cluster.readmission import MIN_REFUSED_S
 from capsize.cluster.client import BoundedClient
 from capsize.cluster.cluster import READY_PROCESS, Cluster
+from capsize.cluster.groups import in_group
 from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.http_client import HttpStatusError
@@ -29,6 +31,7 @@ T = TypeVar("T")
 
 AGAIN_S = 0.2
 """Wait between two attempts of a refused request: another change may be in progress."""
+RECENT_NS = 1_000_000_000
 WRITE_S = 3.0
 FIRST_WRITE = 10**6
 """The number of its first write, above those of the liveness probes: no two clients may have the same process."""
@@ -136,6 +139,13 @@ class ClusterAdmin:
     def statuses(self, timeout_s: float = 1.0, *, without: Collection[str] = ()) -> Mapping[str, NodeStatus]:
         """Return the status of all nodes that respond in time."""
         statuses = self._cluster.statuses(timeout_s, without=self.away.union(without), group=self.group)
+        return {name: status for name, status in statuses.items() if status is not None}
+
+    def recent_statuses(self) -> Mapping[str, NodeStatus]:
+        """Return the statuses that the nodes gave within the last second, without asking them."""
+        since_ns, polls = time.monotonic_ns() - RECENT_NS, self._cluster.last_polls.copy()
+        recent = {name: poll for name, poll in polls.items() if poll.return_ns >= since_ns and name not in self.away}
+        statuses = {name: in_group(poll.status, self.group) for name, poll in recent.items()}
         return {name: status for name, status in statuses.items() if status is not None}
 
     def last_index(self) -> Mapping[str, int]:

@@ -1,8 +1,8 @@
 """The nemesis: executes a schedule.
 
 Each step starts at its time in its own thread, so faults can overlap, and a slow fault delays no other. A step with a
-trigger starts to wait for the trigger at that time. The steps of a queue share one thread, except a long outage:
-the queue goes on beside it.
+trigger starts to wait for the trigger at that time. The steps of a queue share one thread, except a long outage
+and a crash at a point: the queue goes on beside them.
 """
 
 from __future__ import annotations
@@ -16,7 +16,12 @@ from dataclasses import replace
 from typing import Any
 
 from capsize.history.clock import Clock
+from capsize.history.cluster.crash_points import KnownPoints
+from capsize.nemesis import brisk
 from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.crash_points.injection import CrashPointInjection
+from capsize.nemesis.crash_points.watch import CrashPointWatch
+from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.faults.skip_time import LONGEST_S, SkipNotes, SkipTime
 from capsize.nemesis.injection import Injection
@@ -77,11 +82,16 @@ class Nemesis:
         self._first_steps = sum(not (step.queue or step.optional or step.nth) for step in schedule.steps)
         """The number of timed steps that are the first of their kind, and have not begun."""
         self._began_ns = 0
+        self._optional_until_s = math.inf
+        self._crash_points = CrashPointWatch(self._shared, schedule.crash_points or KnownPoints())
         self._timeline = threading.Thread(target=self._follow, name="nemesis", daemon=True)
 
     def start(self, *, optional_until_s: float = math.inf) -> None:
         """Start the schedule. Its times count from now. Queues leave out optional steps after `optional_until_s`."""
         self._began_ns = self.clock.now_ns()
+        self._optional_until_s = optional_until_s
+        if any(step.is_at_crash_point for step in self.schedule.steps):
+            self._crash_points.start()
         queues: dict[str, list[tuple[int, Step]]] = {}
         for number, step in enumerate(self.schedule.steps, start=1):
             if step.queue:
@@ -118,6 +128,7 @@ class Nemesis:
         waiter.join(list(self._threads), timeout_s, "the last heal")
         waited_s = min(timeout_s, waiter.now_s() - began_s)
         late = {thread: step for thread, step in list(self._threads.items()) if thread.is_alive()}
+        self._crash_points.stop()
         had_no_leader = bool(late) and self._active.has_no_leader()
         errors = self._active.heal_all()
         # A member that the system does not take back is no problem of the harness.
@@ -143,7 +154,7 @@ class Nemesis:
                 return
             if not step.optional and step.nth == 0:
                 self._first_steps -= 1
-            self._begin(Injection(number, step, self._shared))
+            self._begin(self._injection(number, step, self._shared))
 
     def _follow_queue(self, steps: Sequence[tuple[int, Step]], optional_until_s: float) -> None:
         thread = threading.current_thread()
@@ -151,19 +162,24 @@ class Nemesis:
         outage_ends_s = math.inf
         while waiting:
             number, step = self._take_next(waiting, outage_ends_s)
-            injection = Injection(number, step, self._shared)
+            injection = self._injection(number, step, self._shared)
             if not self._wait_for(step) or (step.optional and self._elapsed_s() >= optional_until_s):
                 injection.skip("the load ended before its turn; raise --time-limit")
             elif step.fault.is_outage:
                 self._begin(injection)
                 injection.wait_until_probed()
                 outage_ends_s = self._elapsed_s() + step.duration_s
+            elif isinstance(step.fault, AtCrashPoint):  # the next one is armed before this node starts again
+                self._begin(injection)
+                injection.wait_until_probed()
             else:
                 thread.name, self._threads[thread] = f"{number} ({step.kind})", step
                 injection.run()
 
     def _take_next(self, waiting: list[tuple[int, Step]], outage_ends_s: float) -> tuple[int, Step]:
         """Remove the next step from a queue. During a long outage, steps that fit overtake the others."""
+        if isinstance(waiting[0][1].fault, AtCrashPoint):  # it asks for itself when a node reaches its point
+            return waiting.pop(0)
         while self._active.away and not self._waiter.is_cancelled:
             only_required = self._elapsed_s() > outage_ends_s - OUTAGE_END_S and not waiting[0][1].optional
             for index, (_, step) in enumerate(waiting):
@@ -173,6 +189,26 @@ class Nemesis:
                     return waiting.pop(index)
             self._waiter.sleep(OUTAGE_POLL_S, "the end of an outage")
         return waiting.pop(0)
+
+    def _injection(self, number: int, step: Step, shared: Shared) -> Injection:
+        if not step.is_at_crash_point:
+            return Injection(number, step, shared)
+        return CrashPointInjection(
+            number,
+            step,
+            shared,
+            self._crash_points,
+            follow_up=lambda step: Injection(next(self._numbers), step, self._shared).run(),
+            is_hurried=self._is_hurried,
+            is_too_late=lambda: step.optional and self._elapsed_s() + self.clock.held_s >= self._optional_until_s,
+        )
+
+    def _is_hurried(self) -> bool:
+        """Return whether the required faults of the main queue would outlast the time limit at their pace so far."""
+        steps = enumerate(self.schedule.steps, start=1)
+        required = {number for number, step in steps if step.queue == brisk.QUEUE and not step.optional}
+        share_left = 1 - (self._elapsed_s() + self.clock.held_s) / max(self._optional_until_s, 1.0)
+        return len(required) > 1 and len(required & self._shared.late) > share_left * len(required)
 
     def _wait_for(self, step: Step) -> bool:
         """Wait for the time of a step; return False if the load ends first."""
@@ -188,7 +224,7 @@ class Nemesis:
         """
         self._by_hand.append(waiter)
         shared = replace(self._shared, waiter=waiter, steps=StepsDone(self._active, waiter), record=record)
-        return self._begin(Injection(next(self._numbers), step, shared))
+        return self._begin(self._injection(next(self._numbers), step, shared))
 
     def on_skip(self, listener: Callable[[float], None]) -> None:
         """Call `listener` with the seconds of each skip of time, when the nodes have made it."""

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from random import Random
 
 from capsize.history.cluster.fault_table import Layer, fault_facts
 from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.trigger import Failpoint
 
 TYPICAL_FAULTS: Mapping[str, tuple[str, ...]] = {
     "kills": ("kill",),
@@ -22,7 +24,7 @@ TYPICAL_FAULTS: Mapping[str, tuple[str, ...]] = {
     "snapshots": ("snapshot",),
     "leader transfers": ("transfer-leader",),
     "membership changes": ("remove-member",),
-    "failpoints": ("crash-after-append", "crash-before-reply"),
+    "failpoints": ("crash-after-append", "crash-before-reply", "crash-point"),
     "disaster recovery": ("restore", "recover-quorum"),
     "upgrades": ("upgrade",),
     "damaged files": ("torn-tail",),
@@ -53,7 +55,7 @@ def family_of(name: str) -> str | None:
     fault, facts = FAULTS[name], fault_facts(name)
     if fault.is_outage:
         return "long outages"
-    if "arm" in fault.hooks:
+    if isinstance(fault.when(Random(0), 0), Failpoint):
         return "failpoints"
     if facts.rolls_back_to is not None:
         return "disaster recovery"

@@ -135,7 +135,7 @@ class Injection(Targeting):
             self._heal(plan, more, recorded=last or not declined)
             shared.under_way.pop(self.number, None)
         if not declined:
-            if fault.impairs:
+            if fault.impairs and not fault.beside_s:
                 leader = self._intent.get("leader")
                 shared.recovered[:] = [leader] if leader in plan.targets else plan.targets
             shared.steps.note(AfterHeal.word, self.step.name)

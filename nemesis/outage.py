@@ -68,7 +68,7 @@ def _add_queued(steps: Sequence[Step], outage: Step, nodes: int) -> list[Step]:
 
 def _add_timed(steps: Sequence[Step], outage: Step, nodes: int, time_limit_s: float) -> list[Step]:
     """Begin the outage when each kind that does not fit has had its turn; leave out their repetitions meanwhile."""
-    unfit = [step for step in steps if not fits_outage(step.fault, nodes)]
+    unfit = [step for step in steps if not fits_outage(step.fault, nodes) and not step.fault.beside_s]
     start_s = max([time_limit_s / 3, *(step.at_s + step.duration_s for step in unfit if step.nth == 0)])
     start_s = max(0.0, min(start_s, time_limit_s - QUIET_END_S))
     end_s = start_s + outage.duration_s

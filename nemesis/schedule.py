@@ -8,22 +8,34 @@ from __future__ import annotations
 import json
 import random
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, TypeVar
 
 from capsize.config import SchedulePattern, is_given
 from capsize.errors import CapsizeError, UsageError, no_such
+from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.store import SCHEDULE, VERSION
 from capsize.history.versions import check_version
 from capsize.nemesis import brisk
+from capsize.nemesis.crash_points.steps import generate_crashes
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import fault_from_json
+from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.partition import ONE_WAY, Partition
 from capsize.nemesis.step import Step as Step
 from capsize.nemesis.step import step_of as step_of
 from capsize.nemesis.target import check_target
-from capsize.nemesis.trigger import ANY, After, Failpoint, LogMatches, trigger_from_json
+from capsize.nemesis.trigger import (
+    ANY,
+    ANY_POINT,
+    POINT_SYNTAX,
+    After,
+    Failpoint,
+    LogMatches,
+    Trigger,
+    trigger_from_json,
+)
 from capsize.seed import stream
 
 T = TypeVar("T")
@@ -33,6 +45,7 @@ USUAL = SchedulePattern()
 INTERVAL_S = {"overlap": 8.0, "turns": 5.0, "storm": 8.0, "bursts": 12.0, "swarm": 2.0, "brisk": 0.7}
 """Average time between two faults of one kind (turns, swarm and brisk: of any kind), or between two bursts."""
 BURST_S = 1.0
+CRASHES_IN_SWARM = 0.25
 QUIET_END_S = 1.0
 DAY_S = 86_400
 """The longest possible run."""
@@ -46,12 +59,15 @@ class Schedule:
 
     steps: tuple[Step, ...]
     seed: int
+    crash_points: KnownPoints | None = field(default=None, kw_only=True, hash=False)
+    """What earlier runs have seen and tried, so that this one prefers other points."""
 
     def to_text(self) -> str:
         """Return the schedule as JSON, with one step on each line."""
         lines = ",\n  ".join(json.dumps(step.to_json()) for step in self.steps)
         body = f"\n  {lines}\n" if lines else ""
-        return f'{{"version": {VERSION}, "seed": {self.seed}, "steps": [{body}]}}\n'
+        known = "" if self.crash_points is None else f', "crash_points": {json.dumps(self.crash_points.to_json())}'
+        return f'{{"version": {VERSION}, "seed": {self.seed}, "steps": [{body}]{known}}}\n'
 
     def only(self, steps: Sequence[Step]) -> Schedule:
         """Return the schedule with these steps, without those that would wait for a missing step.
@@ -91,7 +107,12 @@ def generate_schedule(
         "swarm": _swarm,
         "brisk": partial(_brisk, every_s=every_s or {}),
     }
-    steps = mixes[pattern.mix](seed, kinds, rounds.active_s, interval_s, pattern)
+    crashes = [kind for kind in kinds if issubclass(kind, AtCrashPoint)]
+    others = [kind for kind in kinds if kind not in crashes]
+    if pattern.mix == "swarm" and others:
+        crashes = [kind for kind in crashes if stream(seed, "swarm", kind.word).random() < CRASHES_IN_SWARM]
+    steps = mixes[pattern.mix](seed, others, rounds.active_s, interval_s, pattern)
+    steps += generate_crashes(seed, crashes, _bounds(rounds.active_s, pattern)[1:], every_s or {})
     if pattern.quiet_period:
         steps = [rounds.placed(step) for step in steps]
     if pattern.quorum != "any":
@@ -134,6 +155,8 @@ class _Rounds:
         """Move a step from active time to the time of the load. It ends at the end of its round."""
         rounds, at_s = divmod(step.at_s, self.interval_s)
         length_s = min(step.duration_s, max(0.5, self.interval_s - at_s))
+        if isinstance(step.fault, AtCrashPoint) and step.when is not None:  # it must not stay armed after its round
+            step = replace(step, queue="", when=replace(step.when, within_s=round(self.interval_s - at_s + 0.001, 3)))
         at_s += rounds * (self.interval_s + self.quiet_s)
         return replace(step, at_s=round(at_s, 3), duration_s=round(length_s, 3))
 
@@ -282,7 +305,8 @@ def parse(text: str, *, where: str, nodes: Sequence[str] = ()) -> Schedule:
     seed = data.get("seed", 0)
     if isinstance(seed, bool) or not isinstance(seed, int):
         raise UsageError(f"{where}: seed is {seed!r}; expected a whole number")
-    return Schedule(by_time(_linked(steps, where)), seed)
+    known = KnownPoints.from_json(data["crash_points"]) if "crash_points" in data else None
+    return Schedule(by_time(_linked(steps, where)), seed, crash_points=known)
 
 
 def _convert_old_weather(item: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -345,6 +369,8 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
         if isinstance(data, Mapping) and isinstance(when, Failpoint) and "target" not in data:
             data = {**data, "target": when.node}
         fault = fault_from_json(data)
+        if isinstance(fault, AtCrashPoint):
+            when = _crash_point_of(fault, when)
         if fault.target == "same" and not isinstance(when, LogMatches):
             raise UsageError("the target 'same' means the node of a trigger 'log', but the step has no such trigger")
         if nodes:
@@ -375,6 +401,16 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
     return Step(
         at_s, duration_s, kind, nth, fault, when, name, quorum, until, optional, queue, group or None, role or None
     )
+
+
+def _crash_point_of(fault: AtCrashPoint, when: Trigger | None) -> Failpoint:
+    """Return the trigger of such a fault. Without one, capsize chooses the point."""
+    nodes = (fault.target,) if isinstance(fault.target, str) else fault.target
+    if when is None and len(nodes) == 1:
+        return Failpoint(place=ANY_POINT, node=nodes[0])
+    if not isinstance(when, Failpoint) or not when.is_on_disk:
+        raise UsageError(f"{fault.word} hits one node, and its `when` must be a failpoint on the disk: {POINT_SYNTAX}")
+    return when
 
 
 def _seconds(item: Mapping[Any, Any], key: str, otherwise: float | None) -> float:

@@ -40,6 +40,16 @@ class Step:
         """Its triggers: `when` and `until`, as far as they are set."""
         return tuple(trigger for trigger in (self.when, self.until) if trigger is not None)
 
+    @property
+    def is_at_crash_point(self) -> bool:
+        """Whether it waits for a file operation."""
+        return isinstance(self.when, Failpoint) and self.when.is_on_disk
+
+    @property
+    def needs(self) -> frozenset[str]:
+        """The capabilities that the backend must have."""
+        return self.fault.needs | {"fuse"} if self.is_at_crash_point else self.fault.needs
+
     def to_json(self) -> dict[str, Any]:
         """Return the step as one JSON object."""
         more = {

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Collection, Generator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import ActiveFaults
@@ -43,6 +43,16 @@ QUEUED_WAIT_S = 10.0
 """How long a required step of a queue waits for a target."""
 
 
+class Intent(NamedTuple):
+    """A step that has begun, with the leader of that moment, and its time on the schedule's clock."""
+
+    number: int
+    step: Step
+    targets: tuple[str, ...]
+    leader: str | None
+    time_ns: int
+
+
 @dataclass(slots=True)
 class Shared:
     """What the steps of one schedule share. `planning`: only one step at a time may choose and reserve its targets.
@@ -73,6 +83,7 @@ class Shared:
     recovered: list[str] = field(default_factory=list[str])
     """The nodes that the last healed fault had hit; only the leader of that time, if it was one of them."""
     group_choice: GroupChoice = field(default_factory=GroupChoice)
+    intents: list[Intent] = field(default_factory=list[Intent])
 
 
 class Targeting:
@@ -190,12 +201,17 @@ class Targeting:
             self._choose_group()
         if skip := self._why_not_aimed():
             return skip
-        fault, shared = self.fault, self.shared
+        shared = self.shared
         situation = self._situation(until_ns)
         while shared.clock.is_held:  # a new leader does not end liveness mode, only its first write does
             if not shared.clock.wait_while_held(shared.waiter):
                 return Skip("the load ended while the cluster stalled")
             situation = self._situation(until_ns)
+        return self._reserve(situation)
+
+    def _reserve(self, situation: Situation) -> Plan | Skip:
+        """Choose and reserve the targets in this situation, without waiting."""
+        fault, shared = self.fault, self.shared
         rng = stream(shared.seed, "target", self.step.kind, self.step.nth)
         cost: dict[str, Any] = {}
         with shared.planning:
@@ -338,6 +354,8 @@ class Targeting:
     # -- recording ---------------------------------------------------------------------------------------------
     def _intend(self, detail: Mapping[str, Any]) -> None:
         self._intended = True
+        targets, now_ns = tuple(self._line["targets"]), self.shared.clock.now_ns()
+        self.shared.intents.append(Intent(self.number, self.step, targets, self._intent.get("leader"), now_ns))
         self._record("intend", detail=self._intent | dict(detail))
 
     def skip(self, reason: str) -> None:

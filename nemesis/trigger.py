@@ -9,6 +9,7 @@ In JSON, a trigger is the key `when` of a step. `delay_ms` adds a delay, `within
     {"healing": "split"}                              its heal begins
     {"serving": 0.5}                                  the working majority takes writes, and still does 0.5 s later
     {"failpoint": "after_append", "node": "leader"}   the node reaches this point in its code, and dies or waits there
+    {"failpoint": "after rename *.tmp"}               the same at a crash point, that is, a file operation
 
 Triggers are polled, and notice an event about 20 ms later. A failpoint is exact, because the node itself stops there
 (see `failpoint`).
@@ -32,6 +33,12 @@ from capsize.waiter import Waiter
 log = logging.getLogger(__name__)
 
 ANY = "any"
+ANY_POINT = "*"
+"""As a failpoint: capsize chooses a crash point."""
+LOG = "<log>"
+"""As the file of a crash point: the one that the server writes and syncs most often."""
+POINT_SYNTAX = "before or after; create, write, sync, truncate, rename or delete; a file, as in 'after rename *.tmp'"
+CRASH_POINT = re.compile(r"(before|after) (create|write|sync|truncate|rename|delete|\*) .+", re.DOTALL)
 POLL_S = 0.02
 ANSWER_S = 0.15
 """How long a poll waits for nodes that do not respond."""
@@ -69,6 +76,11 @@ class Trigger(ABC):
         """Return the trigger as a JSON object, without default values."""
         more = {key: value for key, value in (("delay_ms", self.delay_ms), ("within_s", self.within_s)) if value}
         return {self.word: getattr(self, self.subject), **self.extras(), **more}
+
+    @property
+    def needed_hooks(self) -> frozenset[str]:
+        """The optional hooks that the adapter must have."""
+        return self.hooks
 
     def extras(self) -> dict[str, Any]:
         """Return further fields as JSON."""
@@ -258,11 +270,22 @@ class Failpoint(Trigger):
     subject = "place"
     hooks = frozenset({"failpoints", "arm"})
 
+    @property
+    def is_on_disk(self) -> bool:
+        """Whether it is a crash point, which needs capsize's own disk instead of hooks."""
+        return self.place == ANY_POINT or CRASH_POINT.fullmatch(self.place) is not None
+
+    @property
+    def needed_hooks(self) -> frozenset[str]:
+        return frozenset() if self.is_on_disk else self.hooks
+
     def extras(self) -> dict[str, Any]:
         return {"node": self.node} | ({"nth": self.nth} if self.nth != 1 else {})
 
     def __str__(self) -> str:
-        return f"the {self.node} reaches {self.place}" if self.node in SYMBOLS else f"{self.node} reaches {self.place}"
+        place = "a crash point" if self.place == ANY_POINT else self.place
+        node = {"one": "a node", "recovered": "a recovering node"}.get(self.node, f"the {self.node}")
+        return f"{node if self.node in SYMBOLS else self.node} reaches {place}"
 
     def check(self, nodes: Sequence[str]) -> None:
         check_target(self.node, nodes)

@@ -11,6 +11,7 @@ from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.errors import CapsizeError, Refused
+from capsize.nemesis.crash_points.steps import at_known_failpoint
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose, find
 from capsize.nemesis.rollout import add_rollout, other_kinds
@@ -91,10 +92,12 @@ class ManualNemesis:
         self._closed = False
 
     @contextlib.contextmanager
-    def __call__(self, fault: str | Fault, on: Target = None) -> Generator[InjectedFault, None, None]:
+    def __call__(
+        self, fault: str | Fault, on: Target = None, *, at: str | None = None
+    ) -> Generator[InjectedFault, None, None]:
         """Inject a fault, and heal it at the end of the block. Raises NotLanded if either is not confirmed."""
         __tracebackhide__ = True
-        injected = self.strike(fault, on)
+        injected = self.strike(fault, on, at=at)
         try:
             yield injected
         except BaseException:
@@ -102,14 +105,15 @@ class ManualNemesis:
             raise
         self.heal(injected)
 
-    def strike(self, fault: str | Fault, on: Target = None) -> InjectedFault:
+    def strike(self, fault: str | Fault, on: Target = None, *, at: str | None = None) -> InjectedFault:
         """Inject a fault and return as soon as it has landed; it stays active until `heal` or the test's end.
 
         `fault` is a name of `capsize list faults` or an instance of a fault class. `on` overrides its target: "leader",
-        "follower", "one", "minority", "majority", "all", a node, or names of nodes.
+        "follower", "one", "minority", "majority", "all", a node, or names of nodes. `at` is a crash point or a
+        failpoint to wait for, such as "after rename *.tmp".
         """
         __tracebackhide__ = True
-        step = self._step(fault, on)
+        step = self._step(fault, on, at)
         self._refuse(step)
         injected = self._begin(step)
         if not injected.decided.wait(LANDS_WITHIN_S) or not injected.landed:
@@ -137,6 +141,7 @@ class ManualNemesis:
         kinds = choose(words or ["none"])
         schedule = generate_schedule(self._seed, other_kinds(kinds), seconds)
         schedule = add_rollout(schedule, kinds, len(self._session.cluster.nodes), seconds)
+        schedule = schedule.only([at_known_failpoint(step, self._session.plan.system) for step in schedule.steps])
         for step in schedule.steps:
             self._refuse(step)
         began = time.monotonic()
@@ -147,7 +152,7 @@ class ManualNemesis:
                 running.append(self._begin(step))
         time.sleep(max(0.0, began + seconds - time.monotonic()))
         for injected in running:
-            if injected.step.queue:  # an upgrade goes on until its last node
+            if injected.step.queue and not injected.step.is_at_crash_point:  # an upgrade goes on until its last node
                 injected.ends(LANDS_WITHIN_S)
         for injected in running:
             injected.waiter.cancel()
@@ -202,7 +207,7 @@ class ManualNemesis:
             where = ", ".join(injected.targets) or "no node"
             raise NotLanded(f"{injected.step.kind} on {where} was not confirmed as healed: {injected.reason()}")
 
-    def _step(self, fault: str | Fault, on: Target) -> Step:
+    def _step(self, fault: str | Fault, on: Target, at: str | None) -> Step:
         word = fault if isinstance(fault, str) else fault.word
         nth = self._nths.get(word, 0)
         if isinstance(fault, str):
@@ -211,13 +216,16 @@ class ManualNemesis:
         else:
             step = Step(0.0, UNTIL_HEALED_S, word, nth, fault)
         self._nths[word] = nth + 1
+        if at is not None:
+            node = "leader" if step.fault.target == "leader" and find(word).needs_status() else "one"
+            step = replace(step, when=Failpoint(place=at, node=node), fault=replace(step.fault, target=node))
         if on is not None:
             target = on.name if isinstance(on, Node) else on if isinstance(on, str) else tuple(on)
             check_target(target, [node.name for node in self._session.cluster.nodes])
             step = replace(step, fault=replace(step.fault, target=target))
             if isinstance(step.when, Failpoint) and isinstance(target, str):
                 step = replace(step, when=replace(step.when, node=target))
-        return step
+        return at_known_failpoint(step, self._session.plan.system)
 
     def _refuse(self, step: Step) -> None:
         """Raise Refused if the backend or the system does not support the fault."""

@@ -47,6 +47,7 @@ FAMILIES = (
     "scenarios.late_transfer",
     "scenarios.snapshot_kill",
     "scenarios.lead_after_restart",
+    "crash_point",
     "recovery",
 )
 """The modules of this package, in the order in which their faults are listed."""

@@ -324,6 +324,7 @@ preset(
     "Cut the leader's power right after it appends an entry, before it syncs",
     PowerLoss("leader"),
     trigger=Failpoint(place="after_append"),
+    hooks=frozenset(),
     phase=0.56,
 )
 

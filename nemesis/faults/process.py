@@ -121,9 +121,10 @@ preset("kill-all", "Kill all nodes at once, then restart them", Kill("all"), pha
 preset("lose-quorum", "Kill just enough nodes to lose the quorum, then restart them", Kill("lose-quorum"), phase=0.32)
 preset(
     "crash-after-append",
-    "Crash the leader right after it appends an entry, before any follower can respond",
+    "Crash the leader right after it appends an entry to its log",
     Kill("leader"),
     trigger=Failpoint(place="after_append"),
+    hooks=frozenset(),
     phase=0.05,
 )
 preset(
@@ -152,7 +153,6 @@ class CrashInWrite(Kill):
 
     word = "crash-in-write"
     drawn = (Kill("leader"),)
-    hooks = Failpoint.hooks
     phase = 0.46
     places = ("before_append", "after_append", "after_fsync", "before_send", "before_reply")
 

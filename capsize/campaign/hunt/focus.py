@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
+from capsize.campaign.hunt.crash_runs import CRASH_RHYTHM, CRASH_RUN_EVERY, CRASHES, crash_run_faults
 from capsize.campaign.hunt.rhythm import RHYTHMS, generate_focused, time_needed_s
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.real_nodes import RealNodes
@@ -18,10 +19,12 @@ from capsize.cluster.backends.backend import Backend
 from capsize.cluster.loading.find import make
 from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES, RunConfig
 from capsize.history.cluster import rollbacks
+from capsize.nemesis.crash_points.steps import chooses_point
 from capsize.nemesis.families import TYPICAL_FAULTS, family_of
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.skip_time import SkipTime
+from capsize.run.plan.crash_points import fit_crashes
 from capsize.run.plan.planner import explain_left_out, explain_unfair, plan_run, takes_rollbacks
 from capsize.run.plan.time_faults import timer_lengths_s
 from capsize.seed import stream
@@ -78,6 +81,14 @@ class Focus:
 
     def refine(self, trial: Trial, position: int, seed: int, tried: Tried) -> Trial:
         """Return what runs in place of a generated trial, at this `position` of the hunt with this `seed`."""
+        trial, base = self._choose(trial, position, seed, tried), self.nodes.base
+        if not any(map(chooses_point, trial.schedule.steps)):
+            return trial
+        schedule = fit_crashes(trial.schedule, base, make(base.system, base.options), optional=False)
+        return replace(trial, schedule=replace(schedule, crash_points=tried.crash_points))
+
+    def _choose(self, trial: Trial, position: int, seed: int, tried: Tried) -> Trial:
+        known = tried.crash_points
         if trial.generation % RETRY_EVERY == RETRY_EVERY - 1:
             tried = Tried()
         base = self.nodes.base
@@ -88,7 +99,16 @@ class Focus:
             swarm = replace(nodes, choices={**nodes.choices, "workload": workloads}).generate(trial.seed)
             return replace(swarm, generation=trial.generation)
 
-        kinds = _deal_faults(_without((*faults, *self.outages), tried.left_out_faults), position, seed)
+        names = _without((*faults, *self.outages), tried.left_out_faults)
+        crash_runs, rest = divmod(position, CRASH_RUN_EVERY)
+        has_crashes = not set(CRASHES).isdisjoint(faults)
+        is_crash_run = has_crashes and rest == 0 and (not trial.generation or bool(known.untried))
+        if is_crash_run:
+            position, rhythm = crash_runs, CRASH_RHYTHM
+            kinds = list(choose(crash_run_faults(names, known, crash_runs, seed)))
+        else:
+            position -= crash_runs + 1 if has_crashes and rest else 0  # no card is lost to a run at crash points
+            kinds, rhythm = _deal_faults(names, position, seed), deal(RHYTHMS, position, seed, "rhythm")
         if any(map(_rolls_back, kinds)):
             if fitting := tuple(name for name in workloads if takes_rollbacks(replace(base, workload=name))):
                 workloads = fitting
@@ -104,7 +124,7 @@ class Focus:
         if "time_limit_s" in options:
             options["time_limit_s"] = max(options["time_limit_s"], time_needed_s(kinds, system))
         config = replace(base, **{**options, "seed": trial.seed, "options": settings})
-        schedule = generate_focused(config, system, kinds, deal(RHYTHMS, position, seed, "rhythm"))
+        schedule = generate_focused(config, system, kinds, rhythm)
         if nodes.left_out:  # the user named no faults, and some are unfair in one variant only
             schedule = schedule.only([step for step in schedule.steps if not explain_unfair(step.fault, system)])
         return nodes.fit_time_faults(Trial(trial.seed, options, schedule, trial.generation))

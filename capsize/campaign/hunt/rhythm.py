@@ -7,11 +7,13 @@ from dataclasses import dataclass, replace
 
 from capsize.cluster.system import System
 from capsize.config import RunConfig, SchedulePattern
-from capsize.nemesis.brisk import paced
+from capsize.nemesis.brisk import QUEUE, paced
 from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.outage import add_outages
 from capsize.nemesis.schedule import Schedule, Step, by_time, generate_schedule
+from capsize.nemesis.trigger import Serving
 from capsize.run.plan.defaults import profile_of
 from capsize.run.plan.membership_overlaps import add_membership_overlaps, aim_at_founder
 from capsize.run.plan.planner import aim_schedule
@@ -34,6 +36,8 @@ class Rhythm:
     """From-to: how long a fault goes on after a majority serves again. In a long one, its nodes fall far behind."""
     overlaps: bool = False
     """Whether one kind strikes at random times and at rare states, instead of waiting for its turn."""
+    gap_s: float = 0.0
+    """How long the cluster serves between two faults. With a gap, even a slow system sets the pace itself."""
 
 
 RHYTHMS = (
@@ -57,7 +61,7 @@ def generate_focused(config: RunConfig, system: System, kinds: Sequence[type[Fau
     short = [kind for kind in kinds if not kind.is_outage]
     own_pattern = profile_of(system).pattern
     is_quick = limit_s >= MIN_ELECTIONS * system.election_s > 0 and (own_pattern is None or own_pattern.mix == "brisk")
-    if not is_quick:
+    if not is_quick and not (rhythm.gap_s and system.election_s):
         interval_s = max(3.0, system.election_s) * (len(short) if rhythm.overlaps else 1)
         pattern = SchedulePattern(mix="storm" if rhythm.overlaps else "turns", fault_interval=min(interval_s, 3600))
         schedule = generate_schedule(seed, short, limit_s, pattern=pattern)
@@ -71,18 +75,26 @@ def generate_focused(config: RunConfig, system: System, kinds: Sequence[type[Fau
         ]
         schedule = Schedule(by_time(steps), seed)
     schedule = add_outages(schedule, kinds, config.nodes, limit_s, min(_outage_s(system), limit_s / 2))
-    first = min(schedule.steps, key=lambda step: bool(step.fault.beside_s), default=None)
+    first = min(schedule.steps, key=lambda step: bool(step.fault.beside_s or step.when), default=None)
     schedule = replace(schedule, steps=tuple(replace(step, optional=step is not first) for step in schedule.steps))
     if rhythm.overlaps:
         schedule = add_triggered_faults(schedule, system)
     steps = [paced(step, system, config.timeout_s) if step.queue else step for step in schedule.steps]
+    steps = [_after_gap(step, rhythm.gap_s) for step in steps]
     schedule = aim_schedule(Schedule(by_time(steps), seed), kinds, system)
     return add_membership_overlaps(aim_at_founder(schedule), system)
+
+
+def _after_gap(step: Step, gap_s: float) -> Step:
+    if step.queue == QUEUE and step.optional and isinstance(step.when, Serving):
+        return replace(step, when=replace(step.when, for_s=gap_s))
+    return step
 
 
 def _generate_queued(config: RunConfig, system: System, kinds: Sequence[type[Fault]], rhythm: Rhythm) -> Sequence[Step]:
     pattern = SchedulePattern(mix="brisk", fault_duration=rhythm.linger_s, quiet_start=QUIET_START_S)
     every_s = {kind.word: stream(config.seed, "every", kind.word).choice(REQUEST_INTERVALS_S) for kind in kinds}
+    every_s.update({kind.word: kind.beside_s / 2 for kind in kinds if issubclass(kind, AtCrashPoint) and rhythm.gap_s})
     every_s.pop(SkipTime.word, None)  # each skip times all open requests out
     every_s.update(profile_of(system).every_s)
     return generate_schedule(config.seed, kinds, config.time_limit_s, pattern=pattern, every_s=every_s).steps

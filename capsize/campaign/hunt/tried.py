@@ -10,6 +10,7 @@ from typing import Any
 
 from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.history import store
+from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.families import family_of
@@ -45,6 +46,7 @@ class Tried:
     """The faults whose heal has worked at least once."""
     unhealed_runs: Counter[str] = field(default_factory=Counter[str])
     """By fault, the runs in which its heal failed."""
+    crash_points: KnownPoints = field(default_factory=KnownPoints, kw_only=True)
 
     def add(self, run: Path, workload: str) -> list[str]:
         """Count a stored run; return a sentence for each thing that is left out from now on. Raises StoreError."""
@@ -72,7 +74,9 @@ class Tried:
     def add_faults(self, run: Path) -> list[str]:
         """Count only the faults of a stored run; return a sentence for each that turns out not to work."""
         reasons: dict[str, str] = {}
-        faults = read_timeline(run / store.HISTORY).faults.values()
+        timeline = read_timeline(run / store.HISTORY)
+        faults = timeline.faults.values()
+        self.crash_points += KnownPoints.of(timeline)
         self.healed.update(fault.name for fault in faults if fault.landed and fault.healed)
         self.unhealed_runs.update({fault.name for fault in faults if fault.healed is False})
         never_healed = {
@@ -109,6 +113,8 @@ class Tried:
         if families:
             kinds = count(len(self.landed), "kind")
             rows.append(("faults", f"{families.total():,} landed, of {kinds}: {_list_counts(families)}"))
+        if self.crash_points.seen:
+            rows.append(("points", str(self.crash_points)))
         if left_out := [*self.left_out_workloads, *self.left_out_faults]:
             rows.append(("note", f"did not work with this system: {', '.join(left_out)}; hunt.json has the reasons"))
         return rows
@@ -126,6 +132,7 @@ class Tried:
             "left_out_workloads": dict(self.left_out_workloads),
             "healed": sorted(self.healed),
             "unhealed_runs": dict(self.unhealed_runs),
+            "crash_points": self.crash_points.to_json(),
         }
 
     @classmethod
@@ -142,6 +149,7 @@ class Tried:
             dict(data["left_out_workloads"]),
             set(data.get("healed", ())),
             Counter(data.get("unhealed_runs", {})),
+            crash_points=KnownPoints.from_json(data.get("crash_points")),
         )
 
 

@@ -105,6 +105,7 @@ FAULT_TABLE: Mapping[str, FaultFacts] = {
     "crash-after-append": _KILL,
     "crash-before-reply": _KILL,
     "crash-in-write": _KILL,
+    "crash-point": _KILL,
     "stop": _KILL,
     "hand-over": _KILL,
     "kill-after-snapshot": replace(_KILL, snapshots=True),
@@ -163,6 +164,7 @@ FAULT_TABLE: Mapping[str, FaultFacts] = {
     "power-loss:all": _POWER_LOSS,
     "power-loss:renames": _POWER_LOSS,
     "power-loss-after-append": _POWER_LOSS,
+    "crash-point:power": _POWER_LOSS,
     "torn-tail": FaultFacts(
         "files",
         _RESTARTS,

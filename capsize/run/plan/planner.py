@@ -31,18 +31,20 @@ from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.store import read_given
 from capsize.nemesis.brisk import bring_forward, paced, put_last
+from capsize.nemesis.crash_points.steps import at_known_failpoint
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, choose, find
+from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.partition import Partition
-from capsize.nemesis.faults.process import CrashInWrite
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.faults.upgrade import Upgrade
 from capsize.nemesis.outage import add_outages
 from capsize.nemesis.rollout import add_rollout, other_kinds
 from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse, step_of
 from capsize.nemesis.target import asks_for_status, check_target
-from capsize.nemesis.trigger import BecomesLeader, Failpoint
+from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.plan import requirements, time_faults
+from capsize.run.plan.crash_points import default_intervals_s, fit_crashes
 from capsize.run.plan.defaults import (
     BRISK_ELECTIONS,
     DefaultFaults,
@@ -92,8 +94,8 @@ class RunPlan:
     @property
     def needs(self) -> frozenset[str]:
         """The capabilities that the scheduled faults need of the backend; those of all named faults if none is yet."""
-        faults = [step.fault for step in self.schedule.steps] or self.faults
-        return frozenset[str]().union(*(fault.needs for fault in faults))
+        needs = [step.needs for step in self.schedule.steps] or [fault.needs for fault in self.faults]
+        return frozenset[str]().union(*needs)
 
 
 def plan_run(config: RunConfig) -> RunPlan:
@@ -116,7 +118,8 @@ def plan_run(config: RunConfig) -> RunPlan:
     plan = replace(plan, upgraded=upgraded, default_faults=default_faults)
     if config.schedule:
         text = read_given(Path(config.schedule), "--schedule")
-        plan = _validate(replace(plan, schedule=parse(text, where=config.schedule, nodes=_node_names(plan))))
+        given = parse(text, where=config.schedule, nodes=_node_names(plan))
+        plan = _validate(replace(plan, schedule=_at_known_failpoints(given, plan.system)))
     elif default_faults is None:
         plan = _generate_schedule(plan, config.faults)
     if config.disk == "auto" and "fuse" in plan.needs:  # only capsize's own file system can do these faults
@@ -150,7 +153,7 @@ def _choose_default_faults(
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the default faults for this backend, and why others are left out. Raises Refused if there is none."""
     chosen, left_out = _choose_possible(faults.groups, plan, backend)
-    if all(find(name).is_outage for name in chosen):
+    if all(find(name).is_outage or issubclass(find(name), AtCrashPoint) for name in chosen):
         outages = [(name,) for name in chosen]
         chosen, left_out = _choose_possible([*faults.fallback, *outages], plan, backend)
     if time_faults.timer_lengths_s(plan.workload) and SkipTime.word not in chosen:
@@ -321,6 +324,8 @@ def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
     requirements.check_pattern(config, faults)
     short = [kind for kind in other_kinds(faults) if not kind.is_outage]
     every_s = profile_of(plan.system).every_s
+    if plan.default_faults is not None:
+        every_s = {**default_intervals_s(plan.system), **every_s}
     generated = generate_schedule(config.seed, short, config.time_limit_s, pattern=config.pattern, every_s=every_s)
     if plan.default_faults is not None:
         steps = bring_forward(generated.steps, ESSENTIAL_FAULTS)
@@ -340,6 +345,7 @@ def _adapt_schedule(plan: RunPlan, schedule: Schedule) -> RunPlan:
     if config.pattern.mix == "brisk":
         schedule = replace(schedule, steps=tuple(paced(step, system, config.timeout_s) for step in schedule.steps))
     schedule = aim_schedule(schedule, plan.faults, system)
+    schedule = fit_crashes(schedule, config, system, optional=plan.default_faults is not None)
     # Triggered faults would fall into the times without faults that these patterns promise.
     if config.pattern.mix not in ("turns", "brisk") and not config.pattern.quiet_period:
         schedule = add_triggered_faults(schedule, system)
@@ -354,7 +360,7 @@ def aim_schedule(schedule: Schedule, faults: Sequence[type[Fault]], system: Syst
 
     Faults that make sense on the leader only keep their target. Random failpoints become ones that the system has.
     """
-    schedule = replace(schedule, steps=tuple(_at_known_failpoint(step, system) for step in schedule.steps))
+    schedule = _at_known_failpoints(schedule, system)
     if "status" in system.capabilities():
         return _extend_past_elections(schedule, system.election_s)
     free = {fault.word for fault in faults if not fault.needs_status()}
@@ -369,15 +375,8 @@ def aim_schedule(schedule: Schedule, faults: Sequence[type[Fault]], system: Syst
     )
 
 
-def _at_known_failpoint(step: Step, system: System) -> Step:
-    """Move a `crash-in-write` from a failpoint that the system lacks to one that it has, if there is one."""
-    is_random = step.kind.partition("@")[0] == CrashInWrite.word
-    if not is_random or not isinstance(step.when, Failpoint) or "failpoints" not in system.capabilities():
-        return step
-    known = [place for place in system.failpoints() if place in CrashInWrite.places]
-    if not known or step.when.place in known:
-        return step
-    return replace(step, when=replace(step.when, place=known[step.nth % len(known)]))
+def _at_known_failpoints(schedule: Schedule, system: System) -> Schedule:
+    return replace(schedule, steps=tuple(at_known_failpoint(step, system) for step in schedule.steps))
 
 
 def _extend_past_elections(schedule: Schedule, election_s: float) -> Schedule:

@@ -15,7 +15,7 @@ from capsize.history.cluster import rollbacks
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Schedule
 from capsize.nemesis.target import asks_for_status
-from capsize.nemesis.trigger import Failpoint
+from capsize.nemesis.trigger import POINT_SYNTAX, Failpoint
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.workloads import Workload
 from capsize.workloads.registry import SYSTEM_SPECS
@@ -83,8 +83,10 @@ def check_hooks(config: RunConfig, system: System, schedule: Schedule) -> None:
         if "status" not in hooks and any(asks_for_status(each) for each in targets):
             why = why_without(system, ["status"]) or f"the adapter of {config.system} has no status()"
             raise Refused(f"{flag}: {step.kind} hits the leader, but {why}")
-        needed = step.fault.hooks.union(*(trigger.hooks for trigger in step.triggers))
+        needed = step.fault.hooks.union(*(trigger.needed_hooks for trigger in step.triggers))
         missing = [hook for hook in OPTIONAL if hook in needed and hook not in hooks]
+        if isinstance(when, Failpoint) and " " in when.place and "failpoints" in missing:
+            raise UsageError(f"{flag}: {when.place!r} is not a crash point; expected {POINT_SYNTAX}")
         if missing:
             why = why_without(system, missing)
             page = "systems" if why and not is_users_own(config.system) else "hooks"
@@ -92,7 +94,7 @@ def check_hooks(config: RunConfig, system: System, schedule: Schedule) -> None:
                 f"{flag}: {step.kind} needs {', '.join(missing)}, which the adapter of {config.system} does not have"
                 f"{f': {why}' if why else ''} (docs/reference/{page}.md)"
             )
-        if isinstance(when, Failpoint) and when.place not in system.failpoints():
+        if isinstance(when, Failpoint) and not when.is_on_disk and when.place not in system.failpoints():
             raise no_such(f"failpoint of {config.system}", when.place, system.failpoints(), flag=flag)
 
 
@@ -127,11 +129,11 @@ def check_backend(
     """
     able, refused = backend.capabilities(), refusals(system.refuses(backend.name), backend)
     for step in schedule.steps:
-        for need in sorted(step.fault.needs - able):
+        for need in sorted(step.needs - able):
             why = backend.why_not(need).removeprefix(f"{backend.name}: ")
             raise Refused(f"--faults: {step.kind} needs {need}, which {backend.name} cannot do here: {why}")
         tolerated = {"power"} if step.fault.word == "fail-fsync" and not is_default else set[str]()
-        for need in sorted((step.fault.needs - tolerated) & refused.keys()):
+        for need in sorted((step.needs - tolerated) & refused.keys()):
             raise Refused(
                 f"--faults: {step.kind} needs {need}, which {config.system} does not have on {backend.name}: "
                 f"{refused[need]}"

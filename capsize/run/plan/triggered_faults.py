@@ -64,7 +64,7 @@ def add_triggered_faults(schedule: Schedule, system: System) -> Schedule:
 
 def _aim_at_one_node(fault: Fault) -> Fault | None:
     """Return the fault that hits one node in the same way; None for other kinds of faults."""
-    if fault.is_outage:
+    if fault.is_outage or fault.beside_s:
         return None
     if isinstance(fault, Kill):
         return Kill("same")

@@ -1,0 +1,32 @@
+"""The runs of a hunt that work through the crash points, beside the faults that lead to them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from capsize.campaign.hunt.rhythm import Rhythm
+from capsize.history.cluster.crash_points import KnownPoints
+from capsize.history.cluster.fault_table import fault_facts
+from capsize.nemesis.faults.crash_point import KillAtPoint, PowerLossAtPoint
+from capsize.seed import stream
+
+CRASHES = (KillAtPoint.word, PowerLossAtPoint.word)
+CRASH_RUN_EVERY = 3
+CRASH_RHYTHM = Rhythm("2-4.5", gap_s=4.0)
+"""Nodes fall far behind, and between two faults each node can be spared."""
+OPENERS = (("kill-leader", "kill"), ("wipe-rejoin", "isolate-leader", "partition"), ("partition", "kill"))
+"""They cause elections, catch-up and joining. Of each group, the first one that the hunt has."""
+CAUSING_LAYERS = ("process", "power", "links", "members", "request")
+
+
+def crash_run_faults(faults: Sequence[str], known: KnownPoints, number: int, seed: int) -> list[str]:
+    """Return the faults of the hunt's run `number` at crash points. Runs side by side aim at different points."""
+    crashes = [name for name in CRASHES if name in faults]
+    chosen = [crashes[number % len(crashes)]]
+    chosen += [name for name in OPENERS[number % len(OPENERS)] if name in faults][:1]
+    causes = [cause for cause in map(known.cause_of, known.untried) if cause in faults and cause not in CRASHES]
+    if causes := [cause for cause in causes if cause and fault_facts(cause).layer in CAUSING_LAYERS]:
+        chosen.append(stream(seed, "cause", number).choice(causes))
+    if "snapshot" in faults:
+        chosen.append("snapshot")
+    return list(dict.fromkeys(chosen))

@@ -1,0 +1,1 @@
+"""Faults at crash points: before or after a file operation that capsize's own disk sees."""
