@@ -13,6 +13,7 @@ from typing import Any
 from capsize.campaign.milder_faults import milder_steps, severity, with_length
 from capsize.campaign.trial import Trial
 from capsize.history.cluster.upgrades import UPGRADES
+from capsize.nemesis.crash_points.steps import chooses_point
 from capsize.nemesis.schedule import Schedule, Step, by_time, parse
 from capsize.nemesis.trigger import ANY, After, Trigger
 from capsize.text.formatting import count
@@ -111,7 +112,8 @@ class Candidate:
         """Orders candidates by how much a reader must understand."""
         steps, nodes = self.schedule.steps, self.others.get("nodes", 0)
         harm = sum(severity(step.fault) for step in steps)
-        return len(self.kinds), len(self.settings), nodes, len(steps), harm, -len(self.skipped_operations)
+        kinds = len(self.kinds) + NAMED_KINDS * any(map(chooses_point, steps))  # any crash point stands for many
+        return kinds, len(self.settings), nodes, len(steps), harm, -len(self.skipped_operations)
 
     @cached_property
     def digest(self) -> str:

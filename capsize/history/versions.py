@@ -37,6 +37,7 @@ NEMESIS_LINES = {
     "skip-time": 5,
     "state-check": 5,
     "time-check": 6,
+    "crash-point:power": 6,
 }
 """By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
 capsize may be killed before the rollback is recorded."""

@@ -16,6 +16,7 @@ from pathlib import Path
 from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis.catalog import meaning_of
 from capsize.diagnosis.caveat import describe_caveat
+from capsize.diagnosis.crash_points import CrashText, describe_crash
 from capsize.diagnosis.group import describe_group
 from capsize.diagnosis.known_bugs import Match, matches
 from capsize.diagnosis.logged import Logged, unusual_lines, with_leaders_lines
@@ -72,6 +73,8 @@ class Summary:
     next_step: str | None = None
     nodes: Sequence[str] = ()
     history: History = field(default_factory=lambda: History.of([]), compare=False, repr=False)
+    crash: CrashText | None = None
+    """The last crash of the example's nodes at a crash point."""
 
     @property
     def rows(self) -> tuple[Row, ...]:
@@ -108,7 +111,7 @@ def summarize(
         history = summary.history
         if traces.history.group != history.group:
             traces = open_traces(folder, run.facts, history)
-        summary = _with_rows(summary, traces)
+        summary = _with_crash(_with_rows(summary, traces))
         if folder is not None:
             summary = replace(summary, logged=_logged(summary, run, folder))
         if {*_stopped(summary).texts("nodes")} == wrong_nodes(summary.all_rows):  # the rows say the same
@@ -231,6 +234,16 @@ def _with_rows(summary: Summary, traces: Traces) -> Summary:
     )
     is_evident = (is_plain or example.name == "crashed") and any(row.is_wrong for row in rows)
     return replace(summary, proof=None if is_evident else summary.proof, reasons=())
+
+
+def _with_crash(summary: Summary) -> Summary:
+    """Add the crash point of the nodes that went wrong; if none is singled out, of any node of the example."""
+    proof = [row for row in summary.all_rows if row.is_wrong or row.rank == Rank.PROOF]
+    nodes = {node for row in proof if row.is_wrong for node in row.nodes}
+    if not nodes and summary.example is not None:
+        nodes = {*facts_of(summary.example).nodes, *(node for row in proof for node in row.nodes)}
+    until_ns = max((row.time_ns for row in proof), default=summary.history.last_ns)
+    return replace(summary, crash=describe_crash(Timeline.of(summary.history), nodes or summary.nodes, until_ns))
 
 
 def _stopped(summary: Summary) -> JsonObject:

@@ -77,10 +77,13 @@ def _title(summary: Summary) -> list[str]:
 
 
 def _conclusion(summary: Summary) -> list[str]:
-    """Return the caveat, the possible cause, the first known bug, and the names of other anomalies."""
+    """Return the caveat, the crash point, the possible cause, the first known bug, and the names of other anomalies."""
     lines: list[str] = []
     if summary.caveat is not None:
         lines += wrapped("  caveat  ", summary.caveat, 2)
+    if summary.crash is not None:
+        lines += wrapped("  crash point  ", summary.crash.sentence, 2)
+        lines += _last_operations(summary.crash.operations)
     if summary.cause is not None:
         others = (
             f" (the report has {count(summary.other_causes, 'more possible cause')})" if summary.other_causes else ""
@@ -92,6 +95,14 @@ def _conclusion(summary: Summary) -> list[str]:
     names = [f"{name} (no known bug)" if summary.known else name for name in summary.others]
     names += [f"the known bug {match.bug.name}" for match in summary.known[1:]]
     return [*lines, *wrapped("  also    ", ", ".join(names), 1)]
+
+
+def _last_operations(operations: Sequence[str]) -> list[str]:
+    """Return as many of the last file operations as fit into one line, but at least two."""
+    label = "  last on disk  "
+    while len(operations) > 2 and len(label + ", ".join(operations)) > WIDTH:
+        operations = operations[1:]
+    return wrapped(label, ", ".join(operations), 2)
 
 
 def _table(summary: Summary, sentences: str) -> list[str]:

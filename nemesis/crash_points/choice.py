@@ -8,22 +8,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from capsize.history.cluster.crash_points import DEPOSED, RECOVERING, KnownPoints, operation_of
+from capsize.history.cluster.crash_points import DEPOSED, RECOVERING, KnownPoints, base_rank, operation_of
 
-SWITCHES = ("after rename", "after delete", "after truncate")
-"""Here the old state of a file is gone, while other files may still depend on it."""
-ADDITIONS = ("after create", "after write")
 TRIED_S = 6.0
 """Tried points wait this long, so that work on a timer can come first."""
 RECOVERY_RUNS = 4
 """How many runs crash a recovering node at each switch. What it switches to depends on what it has missed."""
-
-
-def base_rank(point: str) -> int:
-    """Return 0 to 2. A kill before an operation, or after a sync, leaves the same files as one at an earlier point."""
-    if point.startswith(SWITCHES):
-        return 0
-    return 1 if point.startswith(ADDITIONS) else 2
 
 
 @dataclass(frozen=True, slots=True)

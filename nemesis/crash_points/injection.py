@@ -12,12 +12,12 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from capsize.cluster.agent.results import ReachedPoint
-from capsize.history.cluster.crash_points import CRASH_POINT, DEPOSED, LEADER, RECOVERING
+from capsize.history.cluster.crash_points import CRASH_POINT, DEPOSED, LEADER, RECOVERING, SWITCHES
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import Errors
 from capsize.nemesis.crash_points.armed_disks import ArmedDisks, Points
-from capsize.nemesis.crash_points.choice import SWITCHES, Choice
+from capsize.nemesis.crash_points.choice import Choice
 from capsize.nemesis.crash_points.watch import CrashPointWatch
 from capsize.nemesis.fault import Plan
 from capsize.nemesis.faults.admin_requests import TransferLeadership

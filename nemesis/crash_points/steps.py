@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from capsize.cluster.system import System
-from capsize.history.cluster.crash_points import DEPOSED, LEADER, RECOVERING
+from capsize.history.cluster.crash_points import DEPOSED, FOLLOWER, LEADER, RECOVERING
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.process import CrashInWrite
 from capsize.nemesis.step import Step, step_of
@@ -50,22 +50,35 @@ def chooses_point(step: Step) -> bool:
     return isinstance(step.when, Failpoint) and step.when.place == ANY_POINT
 
 
+def named_point(step: Step) -> str | None:
+    """Return the crash point of a step, unless capsize finds it during the run."""
+    when = step.when
+    if isinstance(when, Failpoint) and when.is_on_disk and when.place != ANY_POINT and not when.place.endswith(LOG):
+        return when.place
+    return None
+
+
 def at_point(step: Step, point: str, state: str) -> Step:
     """Return the step for this point alone, on a node in this state."""
     node = {LEADER: "leader", RECOVERING: "recovered", DEPOSED: "recovered"}.get(state, "one")
     return replace(step, when=Failpoint(place=point, node=node), fault=replace(step.fault, target=node))
 
 
+def at_any_point(step: Step) -> Step:
+    """Return the step for a point that capsize chooses, on any node."""
+    return at_point(step, ANY_POINT, FOLLOWER)
+
+
 def at_known_failpoint(step: Step, system: System) -> Step:
-    """Move a step to the disk if the system has no failpoints, and a `crash-in-write` to one that exists."""
+    """Move a step to the disk if the system lacks its failpoint, and a `crash-in-write` to one that exists."""
     when = step.when
     if not isinstance(when, Failpoint) or when.is_on_disk:
         return step
-    has_hooks = when.hooks <= system.capabilities()
-    known = [place for place in (system.failpoints() if has_hooks else ON_DISK) if place in CrashInWrite.places]
-    if step.kind.partition("@")[0] == CrashInWrite.word and known and when.place not in known:
+    own = list(system.failpoints()) if when.hooks <= system.capabilities() else []
+    known = [place for place in own if place in CrashInWrite.places] or list(ON_DISK)
+    if step.kind.partition("@")[0] == CrashInWrite.word and when.place not in known:
         when = replace(when, place=known[step.nth % len(known)])
-    if not has_hooks and when.place in ON_DISK:
+    if when.place not in own and when.place in ON_DISK:
         within_s = when.within_s or (QUEUED_WITHIN_S if step.queue else 0.0)
         when = replace(when, place=ON_DISK[when.place], within_s=within_s)
     return replace(step, when=when)

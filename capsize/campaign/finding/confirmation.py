@@ -6,11 +6,13 @@ chance that luck does not explain them.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
+from capsize.campaign.finding.removed_points import RemovedPoints
 from capsize.campaign.finding.scenario import RealScenario
+from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.verdict import Validity
 from capsize.text.formatting import count
 
@@ -43,6 +45,15 @@ class Replay:
     """The first run that may show the bug; without one, the latest run that does not count."""
     ended_by: str | None = None
     seconds: float = 0.0
+    points: RemovedPoints = field(default_factory=RemovedPoints)
+
+    def add_points(self, of_run: KnownPoints) -> None:
+        """Take the crash points of the last real run. If a point was only rare, the runs without it prove nothing."""
+        if self.has_changed and isinstance(self.finding.scenario, RealScenario):
+            removed = set(self.points.removed)
+            self.points.add(of_run, self.finding.scenario.schedule)
+            if removed.difference(self.points.removed):
+                self.clean = self.clean_before = 0
 
     def add_exact(self, outcome: Outcome) -> None:
         """Take the outcome of a stored trial. It can show the bug, but it does not count toward a fix."""
@@ -71,7 +82,7 @@ class Replay:
         """Whether further runs are of no use."""
         if self.anomaly is not None or self.doubtful_in_a_row >= MAX_DOUBTFUL:
             return True
-        if self.needed is None:
+        if self.needed is None or self.points.needs_more_runs:
             return False
         return self.clean >= self.needed * (1 if self.may_be_fixed else UNCHANGED_FACTOR)
 
@@ -106,6 +117,8 @@ class Replay:
         """True if the fix is confirmed, False if a run failed, else "unknown"."""
         if self.anomaly is not None:
             return False
+        if self.points.needs_more_runs:
+            return "unknown"
         if self.may_be_fixed and not self.is_suspect and self.needed is not None and self.clean >= self.needed:
             return True
         return "unknown"

@@ -18,10 +18,13 @@ from capsize.checker.cluster.trouble import troubles_of
 from capsize.checker.liveness.stall import STALLS
 from capsize.checker.survival.verdict import NAME as SURVIVAL
 from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
+from capsize.diagnosis.crash_points import by_suspicion
 from capsize.history import store
+from capsize.history.cluster.crash_points import crashes_of
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Anomaly, Axis, Verdict
+from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
 from capsize.report.stored_run import StoredRun
 from capsize.run.origin.fingerprint import is_same_program
 
@@ -69,6 +72,15 @@ class Strike(NamedTuple):
     end_s: float
 
 
+class SuspectPoint(NamedTuple):
+    """A crash before the anomaly. `step` and `cause` are indexes in the schedule; the cause led to the point."""
+
+    step: int
+    point: str
+    state: str
+    cause: int | None
+
+
 @dataclass(frozen=True, slots=True)
 class Outcome:
     """The result of one run, as far as it concerns one anomaly."""
@@ -104,6 +116,8 @@ class Outcome:
     """The step after the load that the state did not survive, such as a restart."""
     survived: tuple[str, ...] = ()
     """The steps that it did survive."""
+    points: tuple[SuspectPoint, ...] = ()
+    """The crash points that may have caused the anomaly, the most suspect first."""
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -135,6 +149,7 @@ class Outcome:
         values: dict[str, Any] = {
             key: tuple(value) if isinstance(value, list) else value for key, value in data.items()
         }
+        values["points"] = tuple(SuspectPoint(*point) for point in data.get("points", ()))
         return replace(cls(**values), strikes=tuple(Strike(*strike) for strike in data["strikes"]))
 
 
@@ -183,6 +198,7 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         answers=health.successes if seen_ns is None else _count_answers(folder / store.HISTORY, seen_ns),
         served=tuple(sorted(kind for kind, outcomes in health.outcomes.items() if outcomes["ok"])),
         witness=witness_of(shown),
+        points=_suspect_points(timeline, shown, strikes),
         failed_step=next(filter(None, (JsonObject.of(each.details).text("step") for each in shown)), None),
         survived=tuple(JsonObject.of(figures).child(SURVIVAL).texts("survived")),
         fits=attempt.names if FIGURE in figures else None,
@@ -190,6 +206,22 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         fingerprint=run.facts.text("fingerprint") or None,
         legacy_fingerprint=run.facts.text("legacy_fingerprint") or None,
     )
+
+
+def _suspect_points(
+    timeline: Timeline, anomalies: Sequence[Anomaly], strikes: Sequence[Strike]
+) -> tuple[SuspectPoint, ...]:
+    """Return each point once, the most suspect first."""
+    if not anomalies:
+        return ()
+    nodes = {*facts_of(anomalies[0]).nodes, *(op.node for op in anomalies[0].operations if op.node)}
+    steps = {str(strike.step + 1): strike.step for strike in strikes}
+    crashes = [crash for id, crash in crashes_of(timeline).items() if id in steps]
+    points: dict[str, SuspectPoint] = {}
+    for crash in by_suspicion(crashes, nodes):
+        step = steps[str(crash.fault.lines[0].fault_id)]
+        points.setdefault(crash.point, SuspectPoint(step, crash.point, crash.state, steps.get(crash.cause or "")))
+    return tuple(points.values())
 
 
 def related_anomalies(name: str, verdict: Verdict) -> list[Anomaly]:

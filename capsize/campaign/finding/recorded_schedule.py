@@ -7,9 +7,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from capsize.history import store
+from capsize.history.cluster.crash_points import crashes_of
 from capsize.history.cluster.timeline import RecordedFault, Timeline
+from capsize.nemesis.crash_points.steps import at_point, chooses_point
 from capsize.nemesis.schedule import Schedule, Step, by_time
 from capsize.nemesis.trigger import Failpoint
+
+ARMED_EARLIER_S = 1.0
 
 
 def read_timeline(history: Path) -> Timeline:
@@ -53,6 +57,10 @@ def pin_targets(schedule: Schedule, history: Path) -> Schedule:
     """
     injected = _injected_faults(history)
     steps = {str(number): step for number, step in enumerate(schedule.steps, start=1)}
+    for id, crash in crashes_of(read_timeline(history)).items():
+        if id in steps and chooses_point(steps[id]):  # outside the queue, a point that does not come blocks no other
+            at_s = round(max(0.0, crash.fault.start_ns / 1e9 - ARMED_EARLIER_S), 3)
+            steps[id] = replace(at_point(steps[id], crash.point, crash.state), at_s=at_s, queue="")
     pinned = [
         _pin_target(_pin_time(step, injected[id]), injected[id].targets) for id, step in steps.items() if id in injected
     ]

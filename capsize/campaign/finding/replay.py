@@ -14,6 +14,7 @@ from capsize.campaign.finding.confirmation import Replay, weigh
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.fresh_seeds import GROUP_SIZE, run_fresh_seeds
 from capsize.campaign.finding.outcome import Outcome, observe
+from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.finding.replay_memory import ReplayMemory
 from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
 from capsize.campaign.finding.time_limit import time_limit
@@ -22,6 +23,8 @@ from capsize.campaign.trial import TrialResult
 from capsize.campaign.workers import Workers, in_order
 from capsize.credentials import note_credentials, refuse_masked
 from capsize.history import store
+from capsize.history.cluster.crash_points import KnownPoints
+from capsize.nemesis.schedule import Schedule
 from capsize.run.interrupts import EndedEarly, Interruption
 
 RUNS = "replay"
@@ -102,7 +105,8 @@ class _Session:
 
     def run_real(self) -> None:
         replay = self.replay
-        with contextlib.closing(repeat(replay.finding, self.root, RUNS, self.workers, self.interruption)) as outcomes:
+        outcomes = repeat(replay.finding, self.root, RUNS, self.workers, self.interruption, replay.points.applied_to)
+        with contextlib.closing(outcomes):
             for outcome in outcomes:
                 self._recall(outcome.fingerprint)
                 self._add(outcome)
@@ -148,6 +152,8 @@ class _Session:
 
     def _add(self, outcome: Outcome) -> None:
         self.replay.add(outcome)
+        if outcome.run:
+            self.replay.add_points(KnownPoints.of(read_timeline(self.root / RUNS / outcome.run / store.HISTORY)))
         if self.memory is not None:
             self.memory.save()
         if self.replay.is_settled:
@@ -155,16 +161,22 @@ class _Session:
 
 
 def repeat(
-    finding: Finding, root: Path, name: str, workers: Workers, interruption: Interruption
+    finding: Finding,
+    root: Path,
+    name: str,
+    workers: Workers,
+    interruption: Interruption,
+    adapt: Callable[[Schedule], Schedule] = lambda schedule: schedule,
 ) -> Generator[Outcome, None, None]:
-    """Yield the outcomes of runs on real nodes, in the order of their starts.
+    """Yield the outcomes of runs on real nodes, in the order of their starts. `adapt` may change each schedule.
 
     After the interruption, yield those of the runs that it has cut short, and then raise EndedEarly.
     """
     scenario = finding.scenario
     assert isinstance(scenario, RealScenario)
     testbed = replace(scenario.testbed(root, name), returns_cut_runs=True)
-    trials = itertools.takewhile(lambda _: not interruption.by, itertools.repeat(scenario.trial))
+    adapted = (replace(trial, schedule=adapt(trial.schedule)) for trial in itertools.repeat(scenario.trial))
+    trials = itertools.takewhile(lambda _: not interruption.by, adapted)
     with contextlib.closing(in_order(workers, testbed, trials)) as futures:
         for _, future in futures:
             yield weigh(observe(finding.anomaly, future.result(), root / name), finding)

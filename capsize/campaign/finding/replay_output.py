@@ -33,6 +33,8 @@ def sentences_of(replay: Replay) -> list[str]:
     elif finding.tally.tries:
         answer += f" (before: {finding.tally})"
     sentences = [answer, _strength(replay)]
+    if replay.points.removed:
+        sentences.append(str(replay.points))
     if replay.clean_before:
         sentences.append(f"this includes {count(replay.clean_before, 'run')} of earlier replays of the same program")
     if replay.uncounted is not None and not replay.is_suspect:

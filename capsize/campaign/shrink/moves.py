@@ -7,12 +7,17 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
 from capsize.campaign.candidate import Candidate
-from capsize.campaign.finding.outcome import Outcome
+from capsize.campaign.finding.outcome import Outcome, SuspectPoint
 from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
 from capsize.campaign.shrink.tries import Try
+from capsize.history.cluster.crash_points import DEPOSED, RECOVERING
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis import brisk
+from capsize.nemesis.crash_points.steps import at_point, chooses_point
+from capsize.nemesis.faults.crash_point import AtCrashPoint
+from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.schedule import Step, by_time
+from capsize.nemesis.target import is_one_node
 from capsize.nemesis.trigger import Failpoint, Serving
 
 LEAD_S = 1.0
@@ -28,6 +33,7 @@ WINDOW_S = 5.0
 """The faults of this time before an anomaly may have caused it together."""
 SERVING_WITHIN_S = 30.0
 SMALL_CLUSTER = 3
+MAX_POINTS = 8
 MIN_OPERATIONS = 2
 """A run needs a change and a query to prove anything."""
 MAX_CONCURRENCY, MAX_RATE, SHORT_TIMEOUT_S = 6, 600.0, 0.3
@@ -52,6 +58,34 @@ def _queued(step: Step, at_s: float) -> Step:
         queue=brisk.QUEUE if takes_turns else step.kind,
         when=step.when or Serving(at_most_s=SERVING_WITHIN_S),
     )
+
+
+def single_points(base: Candidate, failure: Try) -> Iterator[Candidate]:
+    """Yield a loop for each crash point that capsize chose before the anomaly, with the fault that led there."""
+    steps = failure.candidate.unrolled.steps
+    base = replace(base, schedule=replace(base.schedule, crash_points=None))
+    for suspect in failure.outcome.points[:MAX_POINTS]:
+        if chooses_point(steps[suspect.step]):
+            crash = at_point(steps[suspect.step], suspect.point, suspect.state)
+            yield loop(base, [crash, *_leading_to(suspect, steps)])
+
+
+def _leading_to(suspect: SuspectPoint, steps: Sequence[Step]) -> list[Step]:
+    """Return the step that led to a point, if any. It leaves its node the time to get there."""
+    if suspect.cause is None:
+        return []
+    step = steps[suspect.cause]
+    if isinstance(step.fault, AtCrashPoint):
+        if suspect.state not in (RECOVERING, DEPOSED):
+            return []
+        step = replace(step, kind=Kill.word, fault=Kill())
+    if step.fault.beside_s:
+        return [step]
+    if suspect.state == DEPOSED and is_one_node(step.fault.target):
+        step = replace(step, fault=replace(step.fault, target="leader"))
+    elif step.fault.target == "same":
+        step = replace(step, fault=replace(step.fault, target="one"))
+    return [replace(step, when=Serving(for_s=LEAD_S, at_most_s=SERVING_WITHIN_S))]
 
 
 def last_steps(failure: Try) -> Candidate:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.shrink.tries import Try
+from capsize.nemesis.crash_points.steps import chooses_point, named_point
 
 AS_GOOD = 0.5
 """A few tries cannot tell rates apart that differ by less than this factor. The simpler candidate wins then."""
@@ -40,6 +41,11 @@ class Standing:
 
 def simplest_of_the_fastest(standings: Sequence[Standing]) -> Standing:
     """Return the simplest of the candidates that fail about as often per minute as the best one."""
+    at_one_point = (each for each in standings if any(map(named_point, each.candidate.schedule.steps)))
+    if any(each.share >= RELIABLE for each in at_one_point):  # the point is the cause, which is worth more than speed
+        standings = [
+            each for each in standings if not any(map(chooses_point, each.candidate.schedule.steps))
+        ] or standings
     top = max(standing.per_minute for standing in standings)
     fastest = [standing for standing in standings if standing.per_minute >= AS_GOOD * top]
     return min(fastest, key=lambda standing: (standing.candidate.complexity, -standing.per_minute))

@@ -14,6 +14,7 @@ from capsize.campaign.shrink import moves
 from capsize.campaign.shrink.standing import RELIABLE, Standing, simplest_of_the_fastest
 from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
 from capsize.campaign.shrink.tries import Try
+from capsize.nemesis.crash_points.steps import chooses_point
 
 CONTENDER_TRIES = 3
 """A candidate that failed once gets this many tries to fail again."""
@@ -44,8 +45,10 @@ class Strategies:
     def wishes(self) -> Wishes:
         """Yield what is worth a try, the most urgent first."""
         return chain(
+            self._try_last_point(),
             self._open(),
             self._confirm_contenders(),
+            self._find_point(),
             self._change_workload(),
             self._race_without_faults(),
             self._find_faults(),
@@ -53,6 +56,21 @@ class Strategies:
             self._speed_up(),
             self._look_further(),
         )
+
+    def _try_last_point(self) -> Wishes:
+        """A node that fails right after a crash at a point probably fails because of it."""
+        outcome = self.first.outcome
+        last_steps = [strike.step for strike in outcome.strikes[-MAX_KINDS:]]
+        if outcome.points and outcome.points[0].step in last_steps:
+            yield from _once(islice(moves.single_points(self.original, self.first), 1))
+
+    def _find_point(self) -> Wishes:
+        """Try the suspect crash points one by one, in turns with other mixtures: the crashes may be innocent."""
+        if not self._is_small or any(map(chooses_point, self._best.schedule.steps)):
+            for failure in self._failures[:2]:
+                points = moves.single_points(self.original, failure)
+                is_suspect = any(chooses_point(step) for step in self._suspects.steps(self._suspects.kinds[:1]))
+                yield from _once(points if is_suspect or self._is_small else islice(points, self.turn // 2))
 
     def _open(self) -> Wishes:
         """Repeat the run, and try it without faults. That comes first if an anomaly came before any fault."""

@@ -18,6 +18,9 @@ CRASH_POINT = "crash_point"
 SIDES = ("before", "after")
 LEADER, FOLLOWER, RECOVERING, DEPOSED = "leader", "follower", "recovering", "deposed"
 """The states of a node. It is recovering until it has caught up after a fault, or deposed if it had led before."""
+SWITCHES = ("after rename", "after delete", "after truncate")
+"""Here the old state of a file is gone, while other files may still depend on it."""
+ADDITIONS = ("after create", "after write")
 FREQUENT = 0.4
 """An operation is frequent if it is seen this often, compared with the most frequent one."""
 
@@ -43,6 +46,13 @@ def crashes_of(timeline: Timeline) -> dict[str, Crash]:
             operations = tuple(seen.texts("operations"))
             crashes[id] = Crash(fault, seen.text("node"), seen.text("point"), seen.text("state"), operations, cause)
     return crashes
+
+
+def base_rank(point: str) -> int:
+    """Return 0 to 2. A kill before an operation, or after a sync, leaves the same files as one at an earlier point."""
+    if point.startswith(SWITCHES):
+        return 0
+    return 1 if point.startswith(ADDITIONS) else 2
 
 
 def operation_of(point: str) -> str:

@@ -26,6 +26,7 @@ from capsize.diagnosis.known_bugs import matches
 from capsize.diagnosis.root_cause import RootCause
 from capsize.diagnosis.root_cause.parts import parts_of
 from capsize.history.cluster.by_group import focused
+from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats import read_history
@@ -34,6 +35,7 @@ from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE, STACKS
 from capsize.history.verdict import Anomaly
 from capsize.report.client_text import unknown_reply_notes
+from capsize.report.crash_points import point_table
 from capsize.report.html.anomaly.drawings import Drawings, draw, tried
 from capsize.report.html.anomaly.witness import MAX_DRAWN, shown_anomalies, with_code
 from capsize.report.html.data import chosen, page_data
@@ -177,6 +179,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         unchecked=[*survival_notes(verdict), *timer_notes(verdict), *unchecked(verdict)],
         repeat=command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
         remarks=tried(partial(remarks, verdict, run.facts), notes, "No remarks are shown"),
+        crash_points=point_table(KnownPoints.of(Timeline.of(history))),
         logs=logs,
         log_data=Markup(embedded(logs.data if logs else [])),
         in_folder=in_folder,

@@ -12,7 +12,10 @@ from capsize.analysis.coverage_point import CoveragePoint, point_of_count, point
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
 from capsize.errors import StoreError
+from capsize.history.cluster.crash_points import KnownPoints
+from capsize.history.json_object import JsonObject
 from capsize.history.store import ISSUE
+from capsize.report.crash_points import point_table
 from capsize.report.serve.confined import Absent, Confined
 from capsize.text.formatting import command_line, visible
 
@@ -88,7 +91,9 @@ def hunt_page(store: Confined, name: str) -> dict[str, Any] | None:
             situations[point_of_count(line)] += int(line["trials"])
     for line in _lines(store, name, "generation.jsonl"):
         situations.update(points_of_result(line))
+    tried = JsonObject.of(store.object(name, HUNT)).child("tried")
     return hunt | {
+        "crash_points": point_table(KnownPoints.from_json(tried.get("crash_points"))),
         "situations": situations,
         "matrix": matrix(situations, hunt["faults"]),
         "curve": _curve(hunt["points"]),

@@ -58,6 +58,8 @@ def _lines(run: StoredRun, summary: Summary | None) -> dict[str, str | None]:
     if summary is not None:
         has_room = summary.example is not None and len(summary.rows) + len(summary.logged) <= FEW_ROWS
         observed = {visible(line.label, 80): line.text for line in summary.observed[:1] if has_room}
+        if crash := summary.crash:
+            observed["Crash point"] = visible(f"{crash.sentence}. Last on disk: {', '.join(crash.operations)}", 600)
         return {**observed, "Caveat": summary.caveat, "Possible cause": summary.cause}
     doubtful = (axis for axis, finding in verdict.axes.items() if finding.valid is not True)
     return {

@@ -1,0 +1,56 @@
+"""Names the crash point at which a failed node was crashed, and its last file operations."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
+
+from capsize.history.cluster.crash_points import DEPOSED, RECOVERING, Crash, base_rank, crashes_of
+from capsize.history.cluster.timeline import Timeline
+from capsize.text.formatting import count, seconds
+
+
+class CrashText(NamedTuple):
+    """What was done to the node, and its file operations up to the point."""
+
+    sentence: str
+    operations: tuple[str, ...]
+
+
+def by_suspicion(crashes: Sequence[Crash], nodes: Collection[str]) -> list[Crash]:
+    """Return the crashes of these nodes first, beginning with those of their last recovery.
+
+    Among equals, points at which more has changed come first, and then later ones. This only orders what is shown
+    and tried.
+    """
+    own = [crash for crash in reversed(crashes) if crash.node in nodes]
+    last_recovery: list[Crash] = []
+    for crash in (each for each in own if each.node == own[0].node):
+        last_recovery.append(crash)
+        if crash.state not in (RECOVERING, DEPOSED):
+            break
+
+    def order(crash: Crash) -> tuple[int, ...]:
+        is_rename = crash.point.startswith("after rename")
+        return crash.node not in nodes, crash not in last_recovery, base_rank(crash.point), not is_rename
+
+    return sorted(crashes[::-1], key=order)
+
+
+def describe_crash(timeline: Timeline, nodes: Collection[str], until_ns: int) -> CrashText | None:
+    """Describe the most suspect crash of these nodes, and name that node's other points: damage may stay hidden."""
+    crashes = [each for each in crashes_of(timeline).values() if each.node in nodes and each.fault.start_ns <= until_ns]
+    if not crashes:
+        return None
+    first, *others = by_suspicion(crashes, nodes)
+    sentence = f"{first.node} {_verb(first)} `{first.point}` at {seconds(first.fault.start_ns)}"
+    points = list(dict.fromkeys(each.point for each in others if each.node == first.node and each.point != first.point))
+    if points:
+        sentence += f"; also `{points[0]}`"
+    if points[1:]:
+        sentence += f" and at {count(len(points) - 1, 'more point')}"
+    return CrashText(sentence, first.operations)
+
+
+def _verb(crash: Crash) -> str:
+    return "lost its power" if crash.fault.facts.loses_unsynced else "was killed"
