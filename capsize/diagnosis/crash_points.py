@@ -23,7 +23,8 @@ def by_suspicion(crashes: Sequence[Crash], nodes: Collection[str]) -> list[Crash
     Among equals, points at which more has changed come first, and then later ones. This only orders what is shown
     and tried.
     """
-    own = [crash for crash in reversed(crashes) if crash.node in nodes]
+    latest_first = crashes[::-1]
+    own = [crash for crash in latest_first if crash.node in nodes]
     last_recovery: list[Crash] = []
     for crash in (each for each in own if each.node == own[0].node):
         last_recovery.append(crash)
@@ -34,7 +35,7 @@ def by_suspicion(crashes: Sequence[Crash], nodes: Collection[str]) -> list[Crash
         is_rename = crash.point.startswith("after rename")
         return crash.node not in nodes, crash not in last_recovery, base_rank(crash.point), not is_rename
 
-    return sorted(crashes[::-1], key=order)
+    return sorted(latest_first, key=order)
 
 
 def describe_crash(timeline: Timeline, nodes: Collection[str], until_ns: int) -> CrashText | None:

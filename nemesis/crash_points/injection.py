@@ -146,7 +146,9 @@ class CrashPointInjection(Injection):
         has_chance = False
         for name in names:
             state, is_spare = watch.state(name), self._is_spare(name)
-            if (is_hurried and state == LEADER) or not (is_spare or serves or self._is_recovering(name)):
+            if is_hurried and state == LEADER:
+                continue
+            if not is_spare and (is_hurried if self._is_recovering(name) else not serves):
                 continue
             if not self._is_recovering(name):
                 has_chance |= is_spare and is_calm

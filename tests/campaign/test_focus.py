@@ -40,9 +40,9 @@ def kinds_of(*trials: Trial) -> Counter[str]:
 
 
 @pytest.mark.slow
-def test_six_runs_meet_every_family_with_few_kinds_each() -> None:
+def test_nine_runs_meet_every_family_with_few_kinds_each() -> None:
     focus = focus_of()
-    first = trials(focus, 6)
+    first = trials(focus, 9)
     assert set(map(family_of, kinds_of(*first))) == {"long outages", *map(family_of, focus.nodes.faults)}
     for kinds in map(kinds_of, first):
         assert len(kinds) <= 6

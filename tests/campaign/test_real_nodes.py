@@ -202,14 +202,14 @@ def test_a_hunt_on_containers_draws_no_other_number_of_nodes(containers: RunConf
 def test_a_system_with_failpoints_of_its_own_is_not_struck_at_others(tmp_path: Path) -> None:
     testbed, _ = real_nodes(RunConfig(seed=1, system="pysyncobj", backend="local"), {}, tmp_path)
     assert "kill-leader" in testbed.faults
-    assert "crash-after-append" not in testbed.faults
+    assert "crash-before-reply" not in testbed.faults
 
 
 def test_what_cannot_be_had_is_refused_before_anything_starts(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match="did you mean 'vote"):
         real_nodes(RunConfig(seed=1, options={"mutant": "vote.twic"}, backend="local"), {}, tmp_path)
-    asked = RunConfig(seed=1, system="etcd", faults=("kill", "crash-in-write"), backend="local", nodes=3)
-    with pytest.raises(Refused, match="crash-in-write needs"):
+    asked = RunConfig(seed=1, system="etcd", faults=("kill", "crash-before-reply"), backend="local", nodes=3)
+    with pytest.raises(Refused, match="crash-before-reply needs"):
         real_nodes(asked, {}, tmp_path)
 
 

@@ -12,6 +12,7 @@ import pytest
 from capsize.config import DEFAULT_RUNS
 from capsize.history.cluster.fault_table import FAULT_TABLE, faults_where
 from capsize.nemesis.brisk import MIN_TIMED_S
+from capsize.nemesis.families import family_of
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import INTERVAL_S
 from capsize.nemesis.target import SYMBOLS
@@ -73,9 +74,7 @@ def test_the_page_of_faults_has_each_fault_under_the_heading_of_its_layer():
     for heading, expected in layers.items():
         assert {FAULT_TABLE[name].layer for name in sections[heading]} == expected, heading
     assert sections["Disaster recovery"] == set(faults_where(lambda facts: facts.rolls_back_to is not None))
-    assert sections["Crashes at failpoints"] == {
-        name for name, fault in BUILT_IN_FAULTS.items() if "arm" in fault.hooks
-    }
+    assert sections["Crashes at failpoints"] == {name for name in BUILT_IN_FAULTS if family_of(name) == "failpoints"}
 
 
 def test_the_pace_of_the_mix_brisk_is_that_of_the_code():

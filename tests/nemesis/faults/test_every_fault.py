@@ -108,6 +108,8 @@ class Bench:
     def play(self, name: str) -> list[Mapping[str, Any]]:
         """Inject one fault of a kind now, and return what was recorded."""
         step = generate_schedule(7, [FAULTS[name]], 20.0).steps[0]
+        if step.is_at_crash_point:  # the transfer would be a second fault
+            step = replace(step, fault=replace(step.fault, then_lead=False))
         lines: list[Mapping[str, Any]] = []
         nemesis = Nemesis(
             Schedule((replace(step, at_s=0.0, duration_s=IN_A_ROW.get(name, HOLD_S)),), 7),
