@@ -389,6 +389,12 @@ class RunConfig:
     )
     skip_faults: str = option("", "Comma-separated default faults to skip.", metavar="NAMES")
     skip_operations: str = option("", "Comma-separated operations that clients do not send.", metavar="NAMES")
+    aim: str = option(
+        "",
+        "For a Spec class: play only these scripts, such as collision or restart:renew#2, comma-separated; or none.",
+        left_out="every case with every event",
+        metavar="NAMES",
+    )
     seed: int = field(
         metadata={
             "option": Option("Seed for the faults and requests.", short="-s", left_out="random", between=(0, 2**63 - 1))

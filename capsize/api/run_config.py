@@ -30,6 +30,7 @@ class RunOptions(TypedDict, total=False):
     faults: Names | Sequence[str | type]
     skip_faults: Names
     skip_operations: Names
+    aim: Names
     seed: int
     time_limit: float
     nodes: int

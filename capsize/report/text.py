@@ -12,6 +12,7 @@ from capsize.diagnosis.known_bugs import matches
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
+from capsize.report.cases import case_notes
 from capsize.report.client_text import client_lines
 from capsize.report.survival_text import survival_notes
 from capsize.report.timers_text import timer_notes
@@ -118,6 +119,7 @@ def render(
         facts = f"{workload} · seed {seed} · {count(operations_of(verdict), 'operation')}"
         return "\n".join(failure_lines(summary, facts, ending, HEIGHT + len(of_client)))
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
+    lines += [line for note in case_notes(verdict) for line in wrapped("  cases   ", note, NOTE_LINES)]
     lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note, NOTE_LINES)]
     lines += [line for note in timer_notes(verdict) for line in wrapped("  time    ", note, NOTE_LINES)]
     if verdict.valid is True and report is not None:

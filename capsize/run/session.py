@@ -69,7 +69,6 @@ from capsize.run.teardown import (
 from capsize.run.voter_watch import VoterWatch
 from capsize.text.progress_lines import backend_line, left_out_line, warning
 from capsize.waiter import IDLE
-from capsize.workloads.framework.spec_workload import SpecWorkload
 
 logger = logging.getLogger(__name__)
 
@@ -281,8 +280,9 @@ class ClusterSession:
 
     def _record_fault(self, word: str, value: Mapping[str, Any]) -> None:
         self.recorder.nemesis(word, value)
-        if value.get("phase") == "intend" and isinstance(self.plan.workload, SpecWorkload):
-            self.plan.workload.on_fault()
+        for load in self.clients.loads:
+            if load.aimed is not None:
+                load.aimed.on_fault(value)
 
     def _prepare_survival(self) -> None:
         self.survival = SurvivalExperiment(

@@ -43,6 +43,11 @@ def spanned_events(timeline: Timeline, since_ns: int = 0) -> list[Occurrence]:
     return sorted(each for each in found if each.start_ns >= since_ns)
 
 
+def reports_base_index(timeline: Timeline) -> bool:
+    """Return whether the latest statuses say how much of the log a snapshot has replaced."""
+    return any(status.line.get("base_index") is not None for status in timeline.statuses[-20:])
+
+
 def stale_node(fault: RecordedFault) -> tuple[Event, str] | None:
     """Return the node that a fault keeps from learning of changes, and its role; None if there is none."""
     if not fault.landed or fault.facts.state is None or not fault.targets:

@@ -15,6 +15,8 @@ from capsize.checker.spec.timers import Delay
 
 MAX_WAIT_S = 10.0
 """A script waits for a timer of up to this length."""
+NEAR_DEADLINE_S = 0.25
+"""A request meets a deadline if it is this close to the time at which a timer is due."""
 
 
 class Event(StrEnum):
@@ -30,6 +32,12 @@ class Event(StrEnum):
     COLLISION = "collision"
     DEADLINE = "deadline"
     LOST_ANSWER = "lost-answer"
+
+    def is_possible(self, nodes: int, *, upgrades: bool) -> bool:
+        """Return whether the event can happen in a cluster of this size."""
+        if self is Event.UPGRADE:
+            return upgrades
+        return nodes > 1 or self not in (Event.LEADER_CHANGE, Event.INSTALLED_SNAPSHOT, *STALE)
 
 
 SPANNED = (Event.LEADER_CHANGE, Event.RESTART, Event.SNAPSHOT_RESTART, Event.INSTALLED_SNAPSHOT, Event.UPGRADE)
@@ -110,6 +118,8 @@ class Script:
     action: Action
     rival: Send | None = None
     """A command that changes what `action` does. It is sent at the same instant, or earlier to another node."""
+    follows_rival: bool = False
+    """Whether `action` may use the answer to its rival."""
     follow_up: Send | None = None
     """A further command, for state that no query shows."""
     timer: Delay | None = None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection, Iterable, Sequence
 from random import Random
 from typing import Any
@@ -18,6 +19,7 @@ from capsize.workloads.framework.spec_timers import MAX_SHORT_S, Look, TimerLoad
 from capsize.workloads.framework.spec_watchers import Watchers
 from capsize.workloads.framework.workload import LIVE_KEYS
 
+MAX_SCRIPTED_WATCHES = 10
 WATCH_SHARE = 0.5
 """The share of watches among the requests of a client that only reads; half of that if no client does."""
 
@@ -33,6 +35,7 @@ class SpecWorkload(SpecScripts):
         self._time = self._rehearsal.time
         self.timers = TimerLoad([method.name for method in self._load_queries])
         self.watchers = Watchers()
+        self._scripted_watches: deque[Value] = deque(maxlen=MAX_SCRIPTED_WATCHES)
         self._looks: dict[int, Look] = {}
         """By thread, the look that is under way."""
         if self._time.has_events and WATCH in self.definition.methods:
@@ -94,6 +97,11 @@ class SpecWorkload(SpecScripts):
         with self._lock:
             return self.watchers.is_anyone_waiting
 
+    def watch_also(self, keys: Iterable[Value]) -> None:
+        """Let the watchers follow these objects of scripts, in place of the oldest ones."""
+        with self._lock:
+            self._scripted_watches.extend([key for key in keys if key not in self._scripted_watches])
+
     def takes_rollbacks(self) -> bool:
         """Return False for a model with one state or with time: the search across a restore can check neither."""
         has_one_model = self.definition.one_state and self.definition.has_model
@@ -146,9 +154,12 @@ class SpecWorkload(SpecScripts):
         share = WATCH_SHARE if self.clients_per_node > 1 else WATCH_SHARE / 2
         if self.is_winding_down and (op := self.watchers.request(thread, (), rng)):
             return op
+        if self.only_reads(thread) and self._node_of(thread) in self._troubled:  # a follower may serve only watches
+            share = 1 - OLD_SHARE
         if rng.random() >= share:
             return None
-        return self.watchers.request(thread, [each.key for each in (*self._live, *self._old[-LIVE_KEYS:])], rng)
+        keys = [each.key for each in (*self._live, *self._old[-LIVE_KEYS:])]
+        return self.watchers.request(thread, [*keys, *self._scripted_watches], rng)
 
     def _left_out(self, target: ServerObject) -> Collection[str]:
         """Add the commands that would end a timer which must run out, or add one too many."""

@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
 from capsize.checker.liveness.tally import Tally
 from capsize.cluster.client import GRACE_S
-from capsize.errors import CapsizeError, StoreError, in_words
+from capsize.errors import CapsizeError, NotLeader, StoreError, in_words
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Value, thaw
 from capsize.history.recorder import Recorder
@@ -21,6 +21,7 @@ from capsize.run.clients.final_reads import FinalReads
 from capsize.run.clients.pace import Pace
 from capsize.run.clients.silent_groups import SilentGroups
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
+from capsize.run.scripts.aimed_load import AimedLoad
 from capsize.waiter import IDLE, Waiter
 from capsize.workloads import Workload
 
@@ -29,6 +30,10 @@ log = logging.getLogger(__name__)
 POLL_S = 0.2
 FAILING_FROM = 2
 """A client counts as without service after this many requests in a row that did not succeed."""
+FOLLOWER_PAUSE_S = 0.6
+"""A client whose node only says `not_leader` pauses this long, while another node serves."""
+LEADER_SILENT_NS = 120_000_000
+"""After this time without an answer, any node may be the next leader."""
 GroupOf = Callable[[Value], str | None]
 
 
@@ -48,6 +53,7 @@ class Load:
     `requests` are each thread's iterators of an earlier load, to continue them: no value is written twice.
     `election_s`: how much longer than `timeout_s` the workload's patient clients wait for an answer.
     `group_of` returns the Raft group of a key, if that is known; None for a system with one group.
+    `aimed` has the scripts of a class, which run beside these threads.
     """
 
     def __init__(
@@ -65,7 +71,12 @@ class Load:
         election_s: float = 0.0,
         group_of: GroupOf | None = None,
         waiter: Waiter | None = None,
+        aimed: AimedLoad | None = None,
     ) -> None:
+        self.aimed = aimed
+        self._served_ns = 0
+        """When a node last answered a kind of request that another node has refused as a follower."""
+        self._leaders_kinds: set[str] = set()
         self._group_of = group_of
         self._silent = {node: SilentGroups(workload.threads // len(nodes)) for node in nodes}
         self.workload = workload
@@ -106,6 +117,8 @@ class Load:
         for thread in range(len(self._workers)):
             self._launch(thread, self._waiter)
         threading.Thread(target=self._replace_stuck, args=(self._waiter,), name="load", daemon=True).start()
+        if self.aimed is not None:
+            self.aimed.start()
 
     def resume(self) -> None:
         """Start again after `stop`, with the same clients."""
@@ -123,10 +136,14 @@ class Load:
     def end(self) -> None:
         """Start no more operations; returns at once."""
         self._waiter.cancel()
+        if self.aimed is not None:
+            self.aimed.end()
 
     def stop(self) -> None:
         """Start no more operations, and wait until each is completed or abandoned."""
         self.end()
+        if self.aimed is not None:
+            self.aimed.stop()
         waiter, running, join_s = self._waiter.detached(), dict(self._running), self._join_s
         waiter.join(running.values(), self._timeout_s, "open requests")
         for number, worker in enumerate(self._workers):
@@ -176,7 +193,7 @@ class Load:
 
     def close(self) -> None:
         """Disconnect every client. Those that do not return in time are left behind."""
-        self._waiter.cancel()
+        self.end()
         close_clients(self._workers)
 
     def _launch(self, number: int, waiter: Waiter) -> None:
@@ -205,10 +222,17 @@ class Load:
         except Exception as error:  # a bug of capsize; without its clients, the run would test less than it says
             self.failure = error
 
+    def _may_lead(self, node: str) -> bool:
+        if self.aimed is not None and self.aimed.finds_leader:
+            return self.aimed.is_serving(node)
+        return self._clock.now_ns() - self._served_ns > LEADER_SILENT_NS
+
     def _ask(self, number: int, epoch: int, waiter: Waiter) -> None:
         worker, requests = self._workers[number], self._requests[number]
         failures = 0
         while worker.epoch == epoch:
+            if failures >= FAILING_FROM and isinstance(worker.raised, NotLeader) and self._group_of is None:
+                waiter.until(lambda: self._may_lead(worker.node), FOLLOWER_PAUSE_S, IDLE)
             missed = self._pace.skip(number) if failures else 0
             now_ns = self._clock.now_ns()
             if failures >= FAILING_FROM:
@@ -239,6 +263,10 @@ class Load:
                 self.workload.on_answer(number, request, outcome, thaw(worker.reply.result) if worker.reply else None)
             if tally := self._read_tallies.get(request.f):
                 tally.add(worker.node, outcome, call_ns, None, not_leader=False)
+            if isinstance(worker.raised, NotLeader):
+                self._leaders_kinds.add(request.f)
+            elif outcome == "ok" and request.f in self._leaders_kinds:
+                self._served_ns = self._clock.now_ns()
             failures = 0 if outcome == "ok" else failures + 1
             if outcome == "ok" and request.f not in worker.reads:
                 self.has_written = True

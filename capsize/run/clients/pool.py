@@ -16,6 +16,7 @@ from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
+from capsize.run.scripts.aimed_load import AimedLoad
 from capsize.run.scripts.clients import ScriptClients
 from capsize.run.scripts.player import Player
 from capsize.run.scripts.routing import Routing
@@ -69,13 +70,16 @@ class ClientPool:
     def new_load(self, rate: float | None = None) -> Load:
         """Return a new load, not yet started; it continues the requests of the one before."""
         plan = self._plan
+        rate = rate or plan.config.rate
+        aimed = None if self.player is None else AimedLoad(self.player, plan.config, self._clock, rate)
         load = Load(
             plan.workload,
             [node.name for node in self._cluster.client_nodes],
             make=self.connect,
             recorder=self._recorder,
             clock=self._clock,
-            rate=rate or plan.config.rate,
+            rate=rate if aimed is None else rate - aimed.rate,
+            aimed=aimed,
             timeout_s=plan.config.timeout_s,
             processes=self._processes,
             requests=self.streams.threads,
@@ -141,7 +145,8 @@ class ClientPool:
     @property
     def failure(self) -> Exception | None:
         """Why a load cannot continue, if one cannot."""
-        return next((load.failure for load in self.loads if load.failure is not None), None)
+        parts = (part for load in self.loads for part in (load, load.aimed) if part is not None)
+        return next((part.failure for part in parts if part.failure is not None), None)
 
     def close(self) -> None:
         """Disconnect all clients."""

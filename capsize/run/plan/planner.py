@@ -58,6 +58,7 @@ from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.run.plan.upgrade import blaming_then, check_upgrades, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 DEPOSED = ("leader", "leader-minority")
 """Targets that leave a majority without its leader. It elects another one."""
@@ -113,6 +114,10 @@ def plan_run(config: RunConfig) -> RunPlan:
     workload = loading.make(config.workload, config.seed, max(1, len(client_nodes)) * config.concurrency)
     workload.clients_per_node = config.concurrency
     workload.skip_operations(config.skip_operations)
+    if isinstance(workload, SpecWorkload):
+        workload.check_aim(config.aim)
+    elif config.aim:
+        raise UsageError(f"--aim: needs a Spec class, but the workload is {config.workload}")
     requirements.check_system(config, system, workload)
     plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
     plan = replace(plan, upgraded=upgraded, default_faults=default_faults)

@@ -1,0 +1,81 @@
+"""Scripts that need no fault: two requests at the same instant, and a request just when a timer is due."""
+
+from __future__ import annotations
+
+import threading
+from random import Random
+
+from capsize.checker.cases.script import NEAR_DEADLINE_S, Script, Send
+from capsize.cluster.client import in_background
+from capsize.history.operation import Invocation
+from capsize.run.scripts.player import USUAL_LATE_S, Play, Player
+from capsize.run.scripts.stock import Deck
+from capsize.workloads.framework.spec_objects import ServerObject
+
+BATCH = 24
+TWO_NODES_SHARE = 0.4
+PAUSE_S = 0.05
+SHARED_PAUSE_S = 0.25
+
+
+def play_collisions(deck: Deck, player: Player, rng: Random) -> None:
+    """Return when the player's waiter is cancelled."""
+    for _ in player.waiter.ticks(PAUSE_S):
+        player.run(_collision(script, target, player, rng) for script, target in _batch(deck, player, 2 * BATCH))
+
+
+def play_shared_collisions(player: Player, rng: Random) -> None:
+    """Like `play_collisions`, on the objects of the random load."""
+    for _ in player.waiter.ticks(SHARED_PAUSE_S):
+        with player.workload.rival_commands(rng) as lent:
+            if lent is not None and player.routing.serving():
+                _collide(*lent, player, rng)
+
+
+def play_deadlines(deck: Deck, player: Player, rng: Random) -> None:
+    """Return when the player's waiter is cancelled. Many timers are due together, which widens a server's races."""
+    for _ in player.waiter.ticks(PAUSE_S):
+        player.run(_deadline(script, target, player, rng) for script, target in _batch(deck, player, BATCH))
+
+
+def _batch(deck: Deck, player: Player, size: int) -> list[tuple[Script, ServerObject]]:
+    hand = deck.deal(size)
+    return list(zip((script for _, script in hand), player.new_objects([name for name, _ in hand]), strict=True))
+
+
+def _collision(script: Script, target: ServerObject, player: Player, rng: Random) -> Play:
+    assert script.rival is not None
+    assert isinstance(script.action, Send)
+    if (yield from player.perform(target, script.setup)):
+        first, second = (player.workload.script_request(target, each) for each in (script.rival, script.action))
+        if first is not None and second is not None:
+            _collide(target, first, second, player, rng)
+
+
+def _collide(target: ServerObject, first: Invocation, second: Invocation, player: Player, rng: Random) -> None:
+    player.pace()
+    player.pace()
+    player.waiter.until(player.routing.serving, player.timeout_s, "a node that serves")
+    if not (nodes := player.routing.serving()):
+        return
+    node = rng.choice(nodes)
+    others = [each for each in player.routing.serving(is_query=second.f in player.workload.reads) if each != node]
+    requests = [(first, node), (second, rng.choice(others) if others and rng.random() < TWO_NODES_SHARE else node)]
+    rng.shuffle(requests)
+    together = threading.Barrier(2)
+    other = in_background("collision", lambda: player.send_to(*requests[0], together))
+    player.send_to(*requests[1], together)
+    other.result()
+    player.observe(target)
+
+
+def _deadline(script: Script, target: ServerObject, player: Player, rng: Random) -> Play:
+    """Small distances from the deadline are the most frequent. A server runs its timers late, never early."""
+    assert script.timer is not None
+    if not (yield from player.perform(target, script.setup)):
+        return
+    due_s = target.due_s[script.timer]
+    yield due_s + rng.choice((-1, 1, 1)) * NEAR_DEADLINE_S * rng.random() ** 2
+    if (yield from player.perform(target, [script.action])):
+        yield due_s + USUAL_LATE_S
+        player.observe(target)
