@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from capsize.checker.models.model import SpecError
-from capsize.checker.spec.answers import ANY, EACH
+from capsize.checker.spec.answers import ANY, EACH, Including
 from capsize.checker.spec.arguments import Supply
 from capsize.checker.spec.call import Request
 from capsize.checker.spec.definition import Definition, Method, error_in
@@ -105,6 +105,12 @@ class Rehearsal:
     def kinds(self) -> set[str]:
         """The kinds of ids that answers have shown."""
         return set(self._id_paths)
+
+    @property
+    def allows_further_fields(self) -> bool:
+        """Whether some query has answered with `including`."""
+        methods = self._definition.methods
+        return any(_has_including(answer) for f, answer in self._answers if f in methods and methods[f].is_query)
 
     def ids_in(self, f: str, result: Any) -> Iterator[tuple[str, Any]]:
         """Yield what the server's answer to an `f` has where the class had ids, each after its kind. Keys are texts."""
@@ -300,6 +306,12 @@ class Rehearsal:
         nothing = Supply(self._rng, self._numbers, {})
         if not any(method.is_ready(nothing) and not method.is_query for method in methods.values()):
             raise SpecError(f"{self._definition.cls.__name__} needs a command that uses no earlier answer")
+
+
+def _has_including(answer: Any) -> bool:
+    if isinstance(answer, dict):
+        return isinstance(answer, Including) or any(map(_has_including, answer.values()))
+    return isinstance(answer, list) and any(map(_has_including, answer))
 
 
 def rehearse(definition: Definition) -> Rehearsal:

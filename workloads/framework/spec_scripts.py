@@ -38,6 +38,13 @@ class SpecScripts(SpecRequests):
         """Whether scripts can have objects of their own, and the class says what their commands do."""
         return not self.definition.one_state and any(case.changes for case in self.exploration.names)
 
+    @cached_property
+    def is_fully_modelled(self) -> bool:
+        """Whether the class judges each answer at once, and leaves nothing to a comparison of the nodes."""
+        rules = self.query_rules.values()
+        is_judged = all(rule.is_checked_under_load and not rule.compare and not rule.ordered for rule in rules)
+        return is_judged and not self._rehearsal.allows_further_fields
+
     @property
     def script_clients(self) -> int:
         """The number of clients that the scripts have on each node. A collision needs two."""

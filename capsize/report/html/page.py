@@ -49,6 +49,7 @@ from capsize.report.html.summary.first_screen import heading_of
 from capsize.report.html.summary.scene import scenes_of
 from capsize.report.html.timeline.faults import fault_rows, reads_of
 from capsize.report.html.timeline.view import shown_timeline
+from capsize.report.cases import case_table
 from capsize.report.issue import issue_of_page
 from capsize.report.logs import focus_of
 from capsize.report.stored_run import Files, StoredRun, files_in, read_stored
@@ -176,6 +177,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         summary=summary,
         known_bugs=matches(order),
         diagnosis=[(visible(label, 80), shown(text)) for label, text in clues if text],
+        cases=case_table(verdict),
         unchecked=[*survival_notes(verdict), *timer_notes(verdict), *unchecked(verdict)],
         repeat=command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
         remarks=tried(partial(remarks, verdict, run.facts), notes, "No remarks are shown"),

@@ -22,13 +22,12 @@ from capsize.run.scripts.player import Player
 from capsize.run.scripts.races import play_collisions, play_deadlines, play_shared_collisions
 from capsize.run.scripts.spanning import play_across
 from capsize.run.scripts.stale import StaleNodes, scripted_questions, shared_questions, with_missed_command
-from capsize.run.scripts.stock import Deck, Stock
+from capsize.run.scripts.stock import Deck, Stock, stock_size
 from capsize.seed import stream
 from capsize.waiter import IDLE
 
 SCRIPT_SHARE, SHARED_SHARE = 0.8, 0.1
 """The part of --rate for a class with scripts, and for one without. The random load has the rest."""
-MIN_STOCK, MAX_STOCK = 14, 48
 REFILL_S = 0.1
 SAVED_S = 2.0
 """The scripts may make up for this much time in which they could not send."""
@@ -116,9 +115,7 @@ class AimedLoad:
             return [partial(play_collisions, deck, self._paced(LEISURELY_S), rng)]
         if event is Event.DEADLINE:
             return [partial(play_deadlines, deck, urgent, rng)]
-        is_narrow = self._aim.targets is not None and len(self._aim.targets) == 1
-        size = MAX_STOCK if is_narrow else min(MAX_STOCK, max(MIN_STOCK, len(deck.cases)))
-        stock = self._stocks[event] = Stock(deck, size, self._clock)
+        stock = self._stocks[event] = Stock(deck, stock_size(deck, self._aim), self._clock)
         if event in SPANNED:
             return [partial(play_across, event, stock, self._paced(SOON_S), self._clock, rng)]
         if event in STALE:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import heapq
+import math
 import threading
 from collections.abc import Callable, Collection, Generator, Iterable, Sequence
 from dataclasses import dataclass
@@ -98,11 +99,11 @@ class Player:
                 return False
         return True
 
-    def run(self, plays: Iterable[Play]) -> None:
+    def run(self, plays: Iterable[Play], until_s: float = math.inf) -> None:
         """Begin the scripts in their order, in this thread. While one waits for a timer, the others go on."""
         waiting: list[tuple[float, int, Play]] = []
         fresh = list(enumerate(plays))[::-1]
-        while (waiting or fresh) and not self.waiter.is_cancelled:
+        while (waiting or fresh) and self.waiter.now_s() < until_s and not self.waiter.is_cancelled:
             if fresh and not (waiting and waiting[0][0] <= self.waiter.now_s()):
                 number, play = fresh.pop()
             else:

@@ -9,12 +9,14 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from random import Random
 
+from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import MAX_WAIT_S, AwaitTimer, Script
 from capsize.checker.cases.tracing import Case
 from capsize.history.clock import Clock
 from capsize.run.scripts.player import Play, Player
 from capsize.workloads.framework.spec_objects import ServerObject
 
+MIN_STOCK, MAX_STOCK = 14, 48
 FLEETING_WEIGHT = 0.1
 """For scripts whose setup waits for a timer, and for those whose state a timer soon ends."""
 
@@ -44,6 +46,13 @@ class Deck:
         """After one script for each case, the cheap cases that change the state get more."""
         _, shortest = self.cases[case][0]
         return in_hand[case] * (2 + len(shortest.setup)) * (1 if case.changes and not case.is_timer else 3)
+
+
+def stock_size(deck: Deck, aim: Aim) -> int:
+    """Return how many objects wait for one event: one for each case, and many if the run has a single aim."""
+    if aim.targets is not None and len(aim.targets) == 1:
+        return MAX_STOCK
+    return min(MAX_STOCK, max(MIN_STOCK, len(deck.cases)))
 
 
 def _weight(script: Script) -> float:
