@@ -285,6 +285,7 @@ class ClusterSession:
                 load.aimed.on_fault(value)
 
     def _prepare_survival(self) -> None:
+        assert self.clients.player is not None
         self.survival = SurvivalExperiment(
             self.plan,
             self.cluster,
@@ -293,6 +294,7 @@ class ClusterSession:
             waiter=self.waiter,
             show=self.show_only,
             has_crash=self.poller.detect_crashes,
+            player=self.clients.player,
         )
         self.survival.ask_empty_cluster()
 

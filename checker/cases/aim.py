@@ -8,7 +8,7 @@ from capsize.checker.cases.exploration import Exploration
 from capsize.checker.cases.script import Event, Script
 from capsize.errors import no_such
 
-NONE = "none"
+NO_AIM = "none"
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,7 +23,7 @@ class Aim:
         if not text:
             return cls()
         targets: list[tuple[Event, str]] = []
-        for item in [] if text == NONE else text.replace(",", " ").split():
+        for item in [] if text == NO_AIM else text.replace(",", " ").split():
             event, _, name = item.partition(":")
             if event not in list(Event):
                 raise no_such("event", event, [each.value for each in Event], flag="--aim")

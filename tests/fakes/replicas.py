@@ -8,6 +8,7 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 from fake_cluster import FakeSystem, World, cluster_of
+from scripted import player_of
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable
@@ -211,7 +212,12 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
     recorder = Recorder(folder / "history.jsonl", replicas)
     plan = SimpleNamespace(workload=workload, system=replicas, config=config)
     waiter = ReplicasWaiter(replicas)
-    experiment = SurvivalExperiment(plan, cluster, recorder, replicas, waiter=waiter, show=str, has_crash=bool)
+    player = player_of(
+        workload, NODES, lambda node, process: replicas.client(cluster.node(node), process), recorder, replicas, waiter
+    )
+    experiment = SurvivalExperiment(
+        plan, cluster, recorder, replicas, waiter=waiter, show=str, has_crash=bool, player=player
+    )
     experiment.ask_empty_cluster()
     _load(replicas, recorder, requests)
     for node in replicas.upgraded_first:

@@ -34,6 +34,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE, STACKS
 from capsize.history.verdict import Anomaly
+from capsize.report.cases import case_table
 from capsize.report.client_text import unknown_reply_notes
 from capsize.report.crash_points import point_table
 from capsize.report.html.anomaly.drawings import Drawings, draw, tried
@@ -49,7 +50,6 @@ from capsize.report.html.summary.first_screen import heading_of
 from capsize.report.html.summary.scene import scenes_of
 from capsize.report.html.timeline.faults import fault_rows, reads_of
 from capsize.report.html.timeline.view import shown_timeline
-from capsize.report.cases import case_table
 from capsize.report.issue import issue_of_page
 from capsize.report.logs import focus_of
 from capsize.report.stored_run import Files, StoredRun, files_in, read_stored

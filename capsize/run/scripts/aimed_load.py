@@ -1,4 +1,4 @@
-"""The scripts of a load: one thread for each event, and one that prepares their objects."""
+"""The scripts of a load: for each event, threads that prepare objects, and that continue their scripts."""
 
 from __future__ import annotations
 
@@ -28,10 +28,10 @@ from capsize.waiter import IDLE
 
 SCRIPT_SHARE, SHARED_SHARE = 0.8, 0.1
 """The part of --rate for a class with scripts, and for one without. The random load has the rest."""
-REFILL_S = 0.1
+REFILL_S = 0.2
 SAVED_S = 2.0
 """The scripts may make up for this much time in which they could not send."""
-LEISURELY_S, SOON_S, URGENT_S = 0.0, 0.5, 3.0
+LEISURELY_S, SOON_S, TIMED_S, URGENT_S = 0.0, 0.01, 0.2, 3.0
 """How far a thread may run ahead of the rate. Those that may run further go first."""
 
 
@@ -44,7 +44,6 @@ class AimedLoad:
         self._waiter = player.waiter.detached()
         self._player, self._workload = replace(player, waiter=self._waiter), player.workload
         self._lock, self._next_s = threading.Lock(), self._waiter.now_s()
-        self._stocks: dict[Event, Stock] = {}
         self._lost_answers: LostAnswers | None = None
         self._held: dict[object, list[str]] = {}
         self._threads = [
@@ -52,8 +51,6 @@ class AimedLoad:
             for event in filter(self._is_wanted, Event)
             for task in (self._tasks if self._workload.has_scripts else self._shared_tasks)(event, self._rng(event))
         ]
-        if self._stocks:
-            self._threads.append(threading.Thread(target=self._guarded, args=(self._refill,), daemon=True))
         self.rate = rate * (SCRIPT_SHARE if self._workload.has_scripts else SHARED_SHARE) if self._threads else 0.0
 
     def start(self) -> None:
@@ -114,14 +111,15 @@ class AimedLoad:
         if event is Event.COLLISION:
             return [partial(play_collisions, deck, self._paced(LEISURELY_S), rng)]
         if event is Event.DEADLINE:
-            return [partial(play_deadlines, deck, urgent, rng)]
-        stock = self._stocks[event] = Stock(deck, stock_size(deck, self._aim), self._clock)
+            return [partial(play_deadlines, deck, self._paced(TIMED_S), rng)]
+        stock = Stock(deck, stock_size(deck, self._aim), self._clock)
+        refill = partial(self._refill, stock, drops_expired=event not in SPANNED)
         if event in SPANNED:
-            return [partial(play_across, event, stock, self._paced(SOON_S), self._clock, rng)]
+            return [refill, partial(play_across, event, stock, self._paced(TIMED_S), self._clock, rng)]
         if event in STALE:
-            return [StaleNodes(event, partial(scripted_questions, stock), urgent, self._clock).run]
+            return [refill, StaleNodes(event, partial(scripted_questions, stock), urgent, self._clock).run]
         self._lost_answers = LostAnswers(stock, urgent)
-        return [self._lost_answers.run] * (urgent.clients.per_node - 1)
+        return [refill, *[self._lost_answers.run] * (urgent.clients.per_node - 1)]
 
     def _shared_tasks(self, event: Event, rng: Random) -> list[Callable[[], None]]:
         """Return what is possible on the objects of the random load."""
@@ -131,14 +129,12 @@ class AimedLoad:
             return [StaleNodes(event, partial(shared_questions, rng), self._paced(URGENT_S), self._clock).run]
         return []
 
-    def _refill(self) -> None:
-        """Keep the stocks full. Those for the rarest moments come first."""
+    def _refill(self, stock: Stock, *, drops_expired: bool) -> None:
         player = self._paced(SOON_S)
         for _ in self._waiter.ticks(REFILL_S):
-            stocks = sorted(self._stocks.items(), key=lambda item: item[0] in SPANNED)
-            for stock in (stock for event, stock in stocks if event not in SPANNED):
+            if drops_expired:
                 stock.take(lambda each: each.expires_s < self._waiter.now_s())
-            player.run(setup for _, stock in stocks for setup in stock.setups(player))
+            player.run(stock.setups(player))
 
     def _paced(self, ahead_s: float) -> Player:
         def pace() -> None:
@@ -149,7 +145,7 @@ class AimedLoad:
             if due_s - ahead_s > now_s:
                 self._waiter.sleep(due_s - ahead_s - now_s, IDLE)
 
-        return replace(self._player, pace=pace)
+        return replace(self._player, pace=pace, ahead_s=ahead_s)
 
     def _guarded(self, task: Callable[[], None]) -> None:
         try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import threading
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -14,7 +15,6 @@ from capsize.history.operation import Invocation, Outcome, Reply, thaw
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.waiter import IDLE, Waiter
 
-POLL_S = 0.005
 TOGETHER_S = 0.2
 """One of two simultaneous requests waits this long for the other, whose client may have to connect."""
 
@@ -44,13 +44,25 @@ class ScriptClients:
         self._connect, self._new_worker = connect, new_worker
         self._idle: dict[str, list[_Lane]] = {node: [] for node in nodes}
         self._busy: dict[str, set[_Lane]] = {node: set() for node in nodes}
+        self._queues: dict[str, dict[Waiter, float]] = {node: {} for node in nodes}
+        """The threads that wait for a client, each with its rank."""
         self._lock = threading.Lock()
 
-    def perform(self, op: Invocation, node: str, waiter: Waiter, together: threading.Barrier | None = None) -> Answer:
-        """Send one request as soon as a client is free. With `together`, it leaves at the same instant as another."""
-        while (lane := self._borrow(node, waiter)) is None:
-            if not waiter.sleep(POLL_S, IDLE):
-                return NOT_SENT
+    def perform(
+        self,
+        op: Invocation,
+        node: str,
+        waiter: Waiter,
+        together: threading.Barrier | None = None,
+        *,
+        ahead_s: float = 0,
+    ) -> Answer:
+        """Send one request when a client is free. It overtakes those that have waited for less than `ahead_s`.
+
+        With `together`, it leaves at the same instant as another request.
+        """
+        if (lane := self._borrow(node, waiter, ahead_s)) is None:
+            return NOT_SENT
         try:
             lane.together, worker = together, lane.worker
             outcome = worker.perform(op)
@@ -63,13 +75,12 @@ class ScriptClients:
                 if lane in self._busy[node]:
                     self._busy[node].remove(lane)
                     self._idle[node].append(lane)
+                self._wake_next(node)
 
-    def disconnect(self, node: str | None = None) -> None:
-        """Close the idle clients of a node that has restarted, or of all nodes. New ones connect when needed."""
+    def disconnect(self) -> None:
+        """Close the idle clients, as after a restart. New ones connect when they are needed."""
         with self._lock:
-            nodes = [each for each in self._idle if node in (None, each)]
-            lanes = [lane for each in nodes for lane in self._idle[each]]
-            self._idle.update({each: [] for each in nodes})
+            lanes = [idle.pop() for idle in self._idle.values() for _ in range(len(idle))]
         close_clients([lane.worker for lane in lanes])
 
     def close(self) -> None:
@@ -83,14 +94,30 @@ class ScriptClients:
                     self._idle[node].append(lane)
         self.disconnect()
 
-    def _borrow(self, node: str, waiter: Waiter) -> _Lane | None:
+    def _borrow(self, node: str, waiter: Waiter, ahead_s: float) -> _Lane | None:
+        own, queue, idle = waiter.child(), self._queues[node], self._idle[node]
+        borrowed: list[_Lane] = []
+
+        def take() -> bool:
+            with self._lock:
+                is_next = min(queue, key=queue.__getitem__) is own
+                if is_next and len(self._busy[node]) < self.per_node and not own.is_cancelled:
+                    borrowed.append(idle.pop() if idle else _Lane(self._connect, partial(self._new_worker, node)))
+                    self._busy[node].update(borrowed)
+            return bool(borrowed)
+
         with self._lock:
-            if waiter.is_cancelled or len(self._busy[node]) >= self.per_node:
-                return None
-            idle = self._idle[node]
-            lane = idle.pop() if idle else _Lane(self._connect, partial(self._new_worker, node))
-            self._busy[node].add(lane)
-            return lane
+            queue[own] = own.now_s() - ahead_s
+        try:
+            return borrowed[0] if own.until(take, math.inf, IDLE) else None
+        finally:
+            with self._lock:
+                del queue[own]
+                self._wake_next(node)
+
+    def _wake_next(self, node: str) -> None:
+        if queue := self._queues[node]:
+            min(queue, key=queue.__getitem__).wake()
 
 
 class _Lane:

@@ -39,6 +39,8 @@ class Player:
     waiter: Waiter
     timeout_s: float
     pace: Callable[[], object] = bool
+    ahead_s: float = 0.0
+    """How urgent its requests are: see `ScriptClients.perform`."""
 
     def new_objects(self, names: Sequence[str]) -> list[ServerObject]:
         """Return an unused object for each name of a script. A class with one state has only the object 0."""
@@ -51,7 +53,7 @@ class Player:
         """Send a request to one node, once. The caller of two requests that go `together` paces them."""
         if together is None:
             self.pace()
-        answer = self.clients.perform(op, node, self.waiter, together)
+        answer = self.clients.perform(op, node, self.waiter, together, ahead_s=self.ahead_s)
         self.workload.on_answer(-1, op, answer.outcome, answer.result)
         return answer
 

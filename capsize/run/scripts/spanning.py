@@ -32,7 +32,9 @@ def play_across(event: Event, stock: Stock, player: Player, clock: Clock, rng: R
         finish_all(stock.take(due.__contains__), player, rng, prefer=nodes)
 
 
-def finish_all(prepared: list[Prepared], player: Player, rng: Random, *, prefer: Collection[str] = (), until_s: float = math.inf) -> None:
+def finish_all(
+    prepared: list[Prepared], player: Player, rng: Random, *, prefer: Collection[str] = (), until_s: float = math.inf
+) -> None:
     """Continue scripts: the newest object first, and the others in random order. Servers share counters."""
     older = prepared[:-1]
     player.run((each.finish(player, prefer=prefer) for each in prepared[-1:] + rng.sample(older, len(older))), until_s)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -21,6 +21,8 @@ MAX_FAILURES = 3
 """After this many requests in a row without any response, a node is asked again only in the next round."""
 STATUS_FIELDS = ("leader", "term", "commit_index", "applied_index", "last_index")
 
+Send = Callable[[str, Invocation], Any]
+
 
 class NotConnected(ConnectionError):
     """The client could not connect, so it has sent nothing."""
@@ -35,11 +37,13 @@ class Asker:
         self._clients: dict[str, Client] = {}
         self._processes = itertools.count(2 * READY_PROCESS)
 
-    def ask_all(self, queries: Sequence[Invocation]) -> Round:
-        """Ask all nodes at once. The round gets its time when it is recorded."""
+    def ask_all(self, queries: Sequence[Invocation], send: Send | None = None) -> Round:
+        """Ask all nodes at once, through `send` if it is given. The round gets its time when it is recorded."""
         statuses = self._statuses()
         nodes = sorted(self.nodes)[:1] if self._cluster.system.client_routes else sorted(self.nodes)
-        tasks = {node: in_background(f"state-{node}", partial(self._ask, node, queries)) for node in nodes}
+        tasks = {
+            node: in_background(f"state-{node}", partial(self._ask, node, queries, send or self.send)) for node in nodes
+        }
         answers: dict[Invocation, dict[str, Any]] = {}
         errors: dict[str, str] = {}
         for node, task in tasks.items():
@@ -89,7 +93,7 @@ class Asker:
         if (client := self._clients.pop(node, None)) is not None:
             client.close()
 
-    def _ask(self, node: str, queries: Sequence[Invocation]) -> tuple[dict[Invocation, Any], str | None]:
+    def _ask(self, node: str, queries: Sequence[Invocation], send: Send) -> tuple[dict[Invocation, Any], str | None]:
         answers: dict[Invocation, Any] = {}
         last_error, failures = None, 0
         for query in queries:
@@ -98,7 +102,7 @@ class Asker:
             rule = self._rules.get(query.f, QueryRule())
             try:
                 if not rule.local or self._has_replica(node, query):
-                    answers[query], failures = self.send(node, query), 0
+                    answers[query], failures = send(node, query), 0
             except Exception as error:  # a client may raise anything
                 last_error = error_text(error)
                 failures = 0 if isinstance(error, DefiniteError) else failures + 1

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
+from capsize.checker.cases.aim import NO_AIM
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Cause, Causes, repeat_s
 from capsize.checker.survival.observations import Mismatch
@@ -13,12 +14,13 @@ from capsize.cluster.cluster import Cluster
 from capsize.errors import Declined
 from capsize.history.clock import Clock
 from capsize.history.cluster.roster import Roster
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Value, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.plan.planner import RunPlan
+from capsize.run.scripts.player import Player
 from capsize.run.survival.commands import Commands
 from capsize.run.survival.observer import Observer
+from capsize.run.survival.scripted import StepScripts
 from capsize.run.survival.steps import Steps
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_requests import SPARE_KEYS
@@ -50,6 +52,7 @@ class SurvivalExperiment:
         waiter: Waiter,
         show: Callable[[str], object],
         has_crash: Callable[[], object],
+        player: Player,
     ) -> None:
         assert isinstance(plan.workload, SpecWorkload)
         self._plan, self._workload, self._cluster, self._recorder = plan, plan.workload, cluster, recorder
@@ -57,6 +60,8 @@ class SurvivalExperiment:
         self._observer = Observer(plan, cluster, recorder, clock, waiter, show, has_crash)
         self._commands = Commands(self._workload, self._observer.requests, clock, waiter)
         self._steps = Steps(plan, cluster, waiter, self._observer.wait_for_service)
+        self._scripts = StepScripts(player, plan.config, clock)
+        self._has_scripts = self._workload.has_scripts and plan.config.aim != NO_AIM
         self._unused = () if self._workload.definition.one_state else UNUSED_KEYS
         self._keys: list[Value] = []
         self._taken: list[Step] = []
@@ -74,7 +79,8 @@ class SurvivalExperiment:
     def run(self) -> bool:
         """Compare the nodes, and take the steps until one fails. Return whether further requests make sense."""
         observer = self._observer
-        exempt = Roster(Timeline(self._recorder.nemesis_lines)).excused()
+        with self._recorder.live.timeline() as timeline:
+            exempt = Roster(timeline).excused()
         if all(node.name in exempt for node in self._cluster.client_nodes):
             self.skip(f"no node could be asked: {exempt[min(exempt)].reason}")
             return False
@@ -89,18 +95,23 @@ class SurvivalExperiment:
                 if exempt:  # the other nodes alone may have no quorum
                     observer.begin(step, skipped=f"of {min(exempt)}: {exempt[min(exempt)].reason}")
                 else:
-                    is_fit = self._fill() and self._compare(self._take(step))
+                    is_fit = self._prepare(step) and self._compare(self._take(step))
             if observer.is_over or self._proves_a_change():
                 return False
+            if is_fit:
+                self._scripts.finish()
             if is_fit and set(self._taken) & set(RESTARTS):  # some state shows in no query
                 is_fit = self._compare(self._send_further(), is_last=True)
             return is_fit
         finally:
             observer.disconnect()
+            self._scripts.close()
 
     def _order(self) -> Iterable[Step]:
         """The first restart replays the log. After a snapshot it would not, and could show no bug of the replay."""
-        yield from (Step.LEADER_CHANGE, Step.RESTART, Step.SNAPSHOT)
+        if not self._has_tested_leader_change():
+            yield Step.LEADER_CHANGE
+        yield from (Step.RESTART, Step.SNAPSHOT)
         if Step.SNAPSHOT in self._taken:
             yield Step.SNAPSHOT_RESTART
         cluster = self._cluster
@@ -112,6 +123,13 @@ class SurvivalExperiment:
             yield Step.UPGRADE
         elif not all(rule.is_checked_under_load for rule in self._workload.query_rules.values()):
             self._observer.begin(Step.UPGRADE, skipped="all nodes were upgraded during the load")
+
+    def _has_tested_leader_change(self) -> bool:
+        """Return whether the load of a default run has asked all that this step would."""
+        if not (self._has_scripts and self._workload.is_fully_modelled and self._plan.config.has_default_faults):
+            return False
+        with self._recorder.live.timeline() as timeline:
+            return len({leader.node for leader in timeline.leaders} - {None}) > 1
 
     def _describe(self) -> Settings:
         cluster, workload = self._cluster, self._workload
@@ -143,9 +161,23 @@ class SurvivalExperiment:
         """Wait until the answers have settled; return whether further steps make sense."""
         if stage is None:
             return True
-        assessment = self._observer.watch(stage, is_last=is_last)
+        assessment = self._observer.watch(stage, at_once=is_last or self._workload.is_fully_modelled)
         self._changes += assessment.changes
         return assessment.result in SETTLED and not self._observer.is_over
+
+    def _prepare(self, step: Step) -> bool:
+        """Give the objects state that the step could lose; return whether further steps make sense."""
+        if not self._has_scripts:
+            return self._fill()
+        if step is Step.SNAPSHOT_RESTART or self._changes:  # new commands would disturb the search for their cause
+            return True
+        if not self._workload.is_fully_modelled and not self._fill():
+            return False
+        self._show("scripts")
+        self._scripts.finish()
+        keys = self._scripts.prepare(step)
+        self._observer.ask_about(keys)
+        return self._compare(self._observer.begin(Step.COMMANDS, keys=thaw(keys)))
 
     def _fill(self) -> bool:
         """Send commands while there is no state to lose, and once if some kind of query shows none."""

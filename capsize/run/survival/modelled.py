@@ -71,6 +71,8 @@ class ModelledAnswers:
                 self._recorded[key] = repr(local)
             else:
                 answers = [each for each in answers if each not in local]
+            if not is_wrong:  # the first answers to the other queries are operations already
+                answers = [each for each in answers if each in local]
             self._requests.settled_queries([(query, node) for query, node, _ in _distinct(answers)])
             if len(_distinct(local)) > len({query for query, _, _ in local}):  # one node may now be behind another
                 self._judged.pop(key, None)

@@ -30,7 +30,6 @@ from capsize.checker.survival.stages import (
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.history.clock import Clock
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Value
 from capsize.history.recorder import Recorder
@@ -70,7 +69,6 @@ class Observer:
         self._empty: list[Stage] = []
         self._latest = Round(0, {})
         """The last round as it was recorded, with its ignored fields."""
-        self._timeline, self._lines_read = Timeline(), 0
         self._has_crashed = self._has_failed = False
 
     @property
@@ -116,16 +114,14 @@ class Observer:
 
     def comparison(self) -> Comparison:
         """Return the comparison of all rounds so far."""
-        lines = self._recorder.nemesis_lines[self._lines_read :]
-        self._lines_read += len(lines)
-        for line in lines:
-            self._timeline.add(line)
-        has_trouble = trouble_after_heal(self._timeline) is not None
+        with self._recorder.live.timeline() as timeline:
+            has_trouble = trouble_after_heal(timeline) is not None
         return Comparison(self._seen, None if self._modelled is None else self._modelled.model, has_trouble=has_trouble)
 
     def begin(self, step: Step, **facts: Any) -> Stage:
         """Record that a step is over, or was `skipped`."""
         line = {"step": step.value, **facts}
+        self.requests.begin_stage()
         if self._modelled is not None and step in (Step.COMMANDS, Step.CONTROL):
             self._modelled.after_commands()
         return self._seen.add(Stage(step, self._record(STEP, line), JsonObject(line)))
@@ -135,10 +131,10 @@ class Observer:
         self._asker.close()
 
     # -- how long a stage lasts --------------------------------------------------------------------------------------
-    def watch(self, stage: Stage, *, is_last: bool = False) -> Assessment:
+    def watch(self, stage: Stage, *, at_once: bool = False) -> Assessment:
         """Ask until the answers have settled, or the time is over. The model's answers then become operations.
 
-        No step follows the last stage, so it need not wait for late effects.
+        With `at_once`, it does not wait for late effects of commands: no later comparison could mistake them.
         """
         settings = self._seen.settings
         longest_s = 2 * max(LOCAL_FACTOR * settings.settle_s, settings.catch_up_s)
@@ -149,7 +145,7 @@ class Observer:
             if assessment.result is Result.UNEXPLAINED:
                 self._record_answers(assessment.queries)
             elif assessment.result in (Result.SAME, Result.DIFFERENT):
-                if (is_last or self._has_waited(comparison, stage)) and self._has_heard_all(stage):
+                if (at_once or self._has_waited(comparison, stage)) and self._has_heard_all(stage):
                     break
             elif assessment.result in (Result.DIVERGED, Result.BEHIND):
                 break
@@ -172,10 +168,11 @@ class Observer:
     def wait_for_service(self, restarted: Node) -> None:
         """Wait until a restarted node responds and the cluster answers, as an operator would in a rolling upgrade."""
         self.disconnect()
+        self.requests.begin_stage()
         answered = [query for query in self._queries if _answering(self._latest.answers, frozen(query))]
 
         def is_done() -> bool:
-            heard = self._asker.ask_all(answered[:1])
+            heard = self._asker.ask_all(answered[:1], self.requests.query)
             is_back = restarted.name not in heard.errors or restarted.name in heard.statuses
             serves = any(_answering(heard.answers, query) for query in heard.answers)
             return (serves and is_back) or not restarted.process().alive
@@ -224,7 +221,7 @@ class Observer:
 
     # -- recording ----------------------------------------------------------------------------------------------------
     def _ask(self, *, is_judged: bool = False) -> Round:
-        heard = self._asker.ask_all(self._queries)
+        heard = self._asker.ask_all(self._queries, self.requests.query if is_judged else None)
         if self._modelled is not None and is_judged:
             heard = self._modelled.judge(heard)
         self._latest = replace(heard, time_ns=self._record(ANSWERS, heard.to_json(self._latest.answers)))

@@ -1,4 +1,4 @@
-"""The requests to the idle cluster that are operations of the history: all commands, and the settled answers."""
+"""The requests to the idle cluster that are operations of the history: commands, first answers and settled ones."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from capsize.checker.spec.arguments import Arguments
 from capsize.checker.survival.by_model import FIRST_PROCESS, SETTLED
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history.columns import History
-from capsize.history.formats.jsonl import GrowingHistory
 from capsize.history.operation import Invocation, Outcome, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.clients.worker import error_text
@@ -23,13 +22,13 @@ class RecordedRequests:
 
     def __init__(self, asker: Asker, recorder: Recorder, workload: Workload) -> None:
         self._asker, self._recorder, self._workload = asker, recorder, workload
-        self._history = GrowingHistory(recorder.path)
+        self._answered: set[tuple[str, Invocation]] = set()
         self._numbers = itertools.count(FIRST_PROCESS)
         self._processes: dict[tuple[str, int], int] = {}
 
     def history(self) -> History:
         """Return all that the run has recorded so far."""
-        return self._history.read()
+        return self._recorder.live.history()
 
     def command(self, op: Invocation) -> tuple[Outcome, Any]:
         """Send a command to the first node that does not refuse it; return the outcome and the JSON answer."""
@@ -42,6 +41,22 @@ class RecordedRequests:
                 return outcome, result
             nodes.append(nodes.pop(0))
         return "fail", None
+
+    def begin_stage(self) -> None:
+        """Let the next answer of each node to each query count as its first."""
+        self._answered.clear()
+
+    def query(self, node: str, query: Invocation) -> Any:
+        """Like `Asker.send`. A query that is not local is an operation until the node has answered it once.
+
+        So a wrong first answer after a restart counts, even if the second one is right.
+        """
+        if not self._workload.query_rules[query.f].is_checked_under_load or (node, query) in self._answered:
+            return self._asker.send(node, query)
+        self._recorder.invoke(self._process(node), query, node)
+        _, result = self._complete(query, node, raises=True)
+        self._answered.add((node, query))
+        return result
 
     def settled_queries(self, queries: Sequence[tuple[Invocation, str]]) -> None:
         """Ask each query of its node. All are called before the first returns, so no node must keep up with another."""
@@ -57,7 +72,7 @@ class RecordedRequests:
             self._processes[node, lane] = next(self._numbers)
         return self._processes[node, lane]
 
-    def _complete(self, op: Invocation, node: str, lane: int = 0) -> tuple[Outcome, Any]:
+    def _complete(self, op: Invocation, node: str, lane: int = 0, *, raises: bool = False) -> tuple[Outcome, Any]:
         process, is_query = self._process(node, lane), op.f in self._workload.reads
         try:
             result = self._asker.send(node, op)
@@ -67,6 +82,8 @@ class RecordedRequests:
             self._recorder.complete(process, op, node, outcome, error=error_text(error), meta=meta)
             if outcome == "info":
                 del self._processes[node, lane]
+            if raises:
+                raise
             return outcome, None
         self._recorder.complete(process, op, node, "ok", result=freeze(result), meta=SETTLED if is_query else None)
         return "ok", result
