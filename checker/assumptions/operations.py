@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -203,9 +204,9 @@ def _unseen_changes(key: Key) -> Mask:
     shown = key.shown
     changes = (key.columns.outcome != FAIL) & ~key.observes & ~key.changed_nothing
     values = [typed(written(op)) if is_change else None for op, is_change in zip(key.operations, changes, strict=True)]
+    writers = Counter(values)
     is_seen = [
-        isinstance(value, tuple) and len(value) == 1 and value[0] in shown and values.count(value) == 1
-        for value in values
+        isinstance(value, tuple) and len(value) == 1 and value[0] in shown and writers[value] == 1 for value in values
     ]
     unseen: Mask = key.ok & changes & (~np.array(is_seen, dtype=bool) | key.amounts | key.history.has_f(["delete"]))
     return unseen

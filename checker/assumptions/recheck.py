@@ -42,6 +42,8 @@ ELEMENTS_A_STEP = 30
 """Reading this many elements of sets and lists costs a step."""
 PENDING_A_STEP = 16
 """This many unknown outcomes cost one more step for each operation of a register with repeated values."""
+MAX_OVERLAPS = 10_000_000
+"""Pairs of answered operations that are open together. Engines in Python may visit each pair, which no step counts."""
 
 
 class OutOfSteps(Exception):
@@ -144,6 +146,8 @@ class Recheck:
         """Return the outcome of each key."""
         self._spend(STEPS_TO_BEGIN + len(edited) + self._elements(edited) // ELEMENTS_A_STEP)
         model = self.model
+        if not self._has_only_registers(edited) and _overlaps(edited) > MAX_OVERLAPS:
+            raise OutOfSteps
         if any(f.startswith(UNAPPLIED) for f in edited.words):
             model = WithUnapplied(as_delivered(model, edited))
         outcomes = check_keys(edited, model, self._budget(edited)) if len(edited) else []
@@ -184,8 +188,11 @@ class Recheck:
         last = first_true(len(answered) - 1, lambda at: not self.holds(until(history, int(answered[at]))))
         return int(answered[last])
 
+    def _has_only_registers(self, history: History) -> bool:
+        return self.model.name in PLAIN_WRITES and not history.has_f(["incr", "append"]).any()
+
     def _budget(self, history: History) -> Budget:
-        if self.model.name not in PLAIN_WRITES or history.has_f(["incr", "append"]).any():
+        if not self._has_only_registers(history):
             return Budget(steps=STEPS_EACH)
         return Budget(steps=STEPS_EACH, bytes=BYTES_TO_BEGIN + BYTES_EACH * len(history))
 
@@ -200,6 +207,12 @@ class Recheck:
         stride = max(1, len(codes) // 16)
         answers = map(history.table.__getitem__, codes[::stride].tolist())
         return stride * sum(len(answer) for answer in answers if isinstance(answer, tuple))
+
+
+def _overlaps(history: History) -> int:
+    answered = history.columns.outcome == OK
+    calls, returns = np.sort(history.columns.call[answered]), np.sort(history.columns.ret[answered])
+    return int((np.arange(len(calls)) - np.searchsorted(returns, calls)).sum())
 
 
 def until(history: History, index: int) -> History:

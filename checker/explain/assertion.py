@@ -145,6 +145,9 @@ def _needed(failure: Failure, model: Model[Any], budget: SearchBudget) -> list[I
     pinned = [item for value in ids for item in by_id[value]] if len(ids) <= 2 else []
     pinned += [item for item in queries if (item.checked.f, item.checked.value) == (wrong.f, wrong.value)][-1:]
 
+    def gives_up() -> bool:
+        return replay.transitions.steps > SEARCH_STEPS * budget.left // 2
+
     def reduce(order: list[Item], groups: list[list[Item]]) -> list[Item]:
         def rest(kept: list[list[Item]]) -> list[Item]:
             staying = set(map(id, kept))
@@ -152,8 +155,6 @@ def _needed(failure: Failure, model: Model[Any], budget: SearchBudget) -> list[I
             return [item for item in order if id(item) not in dropped]
 
         def attempt(kept: list[list[Item]]) -> list[list[Item]] | None:
-            if replay.transitions.steps > SEARCH_STEPS * budget.left // 2:
-                return None
             try:
                 same = replay.failure(rest(kept), failure.wrong)
             except Exception:  # the user's model need not cope with an id that no operation has created
@@ -161,7 +162,7 @@ def _needed(failure: Failure, model: Model[Any], budget: SearchBudget) -> list[I
                 return None
             return kept if same is not None and same.why == failure.why else None
 
-        return rest(smallest(groups, attempt, size=len(groups)))
+        return rest(smallest(groups, attempt, size=len(groups), gives_up=gives_up))
 
     order = reduce(list(failure.order), [[item] for item in queries])
     order = _without_loops(order, pinned, replay)
@@ -175,13 +176,15 @@ def _without_loops(order: list[Item], pinned: list[Item], replay: _Replay) -> li
     """Return `order` without the stretches that end in the state in which they began, such as a refused request."""
     kept: list[Item] = []
     states = [frozenset({0})]
-    start = 0
+    lengths = {states[0]: 0}
     for item in order:
         kept.append(item)
         states.append(frozenset(replay.after([item], states[-1])))
         if item in pinned:
-            start = len(kept)
-        length = states.index(states[-1], start)
+            lengths.clear()
+        length = lengths.setdefault(states[-1], len(kept))
+        for state in states[length + 1 : -1]:
+            del lengths[state]
         del kept[length:], states[length + 1 :]
     return kept
 

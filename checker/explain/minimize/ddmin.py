@@ -49,6 +49,10 @@ class SearchBudget:
         """Subtract `steps`."""
         self.left -= steps
 
+    def is_empty(self) -> bool:
+        """Return whether no steps are left."""
+        return self.left <= 0
+
     def impossible(self, operations: Sequence[Operation], model: Model[Any]) -> bool:
         """Return whether the general engine proves that there is no order; False also if the steps run out."""
         if self.left <= 0 or not operations:
@@ -64,12 +68,15 @@ class SearchBudget:
         return isinstance(outcome, Illegal)
 
 
-def smallest(items: list[T], attempt: Callable[[list[T]], list[T] | None], *, size: int = 0) -> list[T]:
+def smallest(
+    items: list[T], attempt: Callable[[list[T]], list[T] | None], *, size: int = 0, gives_up: Callable[[], bool] | None = None
+) -> list[T]:
     """Return a part of `items` from which nothing can be left out: delta debugging, from halves to single items.
 
     `attempt` gets `items` without some of them. It returns the items that are still needed, or None if the rest is not
     enough. `size` is how many to leave out at first, half of them by default (Zeller & Hildebrandt, "Simplifying and
-    Isolating Failure-Inducing Input", 2002).
+    Isolating Failure-Inducing Input", 2002). `gives_up` ends the search, because even preparing an attempt takes a
+    pass over the items.
 
     >>> smallest([1, 2, 3, 4, 5], lambda some: some if {2, 5} <= set(some) else None)
     [2, 5]
@@ -78,6 +85,8 @@ def smallest(items: list[T], attempt: Callable[[list[T]], list[T] | None], *, si
     while size:
         position = 0
         while position < len(items):
+            if gives_up is not None and gives_up():
+                return items
             fewer = attempt(items[:position] + items[position + size :])
             if fewer is not None and len(fewer) < len(items):
                 items = fewer

@@ -54,7 +54,7 @@ def narrowed(
         return None
     if type(model) in CONTAINERS:
         values = list({typed(value): value for item in items for value in _values(item.checked)}.values())
-        values = smallest(values, lambda some: some if impossible(_restricted(items, some)) else None)
+        values = smallest(values, lambda some: some if impossible(_restricted(items, some)) else None, gives_up=budget.is_empty)
         items = _restricted(items, values)
     ends = sorted(item.checked.ret for item in items if item.checked.ret is not None)
     end = bisect_left(ends, True, key=lambda ret: impossible(cut_off(items, ret)))
@@ -62,8 +62,8 @@ def narrowed(
     if type(model) is Queue:
         before: list[Item] = []
         while len(items) != len(before):
-            before, items = items, _without_needless(items, matched(items), impossible)
-    items = _without_needless(items, [[item] for item in items if model.observes(item.checked)], impossible)
+            before, items = items, _without_needless(items, matched(items), impossible, budget)
+    items = _without_needless(items, [[item] for item in items if model.observes(item.checked)], impossible, budget)
     return tuple(items) if budget.confirmed([item.checked for item in items], model) else None
 
 
@@ -100,7 +100,7 @@ def _values(op: Operation) -> tuple[Value, ...]:
 
 
 def _without_needless(
-    items: list[Item], groups: Sequence[list[Item]], impossible: Callable[[Sequence[Item]], bool]
+    items: list[Item], groups: Sequence[list[Item]], impossible: Callable[[Sequence[Item]], bool], budget: SearchBudget
 ) -> list[Item]:
     """Return `items` without as many of the groups as possible."""
 
@@ -108,7 +108,7 @@ def _without_needless(
         removed = {id(item) for group in groups for item in group} - {id(item) for group in kept for item in group}
         return [item for item in items if id(item) not in removed]
 
-    return without(smallest(list(groups), lambda some: some if impossible(without(some)) else None))
+    return without(smallest(list(groups), lambda some: some if impossible(without(some)) else None, gives_up=budget.is_empty))
 
 
 def matched(items: Sequence[Item]) -> list[list[Item]]:

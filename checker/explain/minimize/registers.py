@@ -114,15 +114,13 @@ class _Shrinking:
         whole = kept
 
         def attempt(some: list[Kept]) -> list[Kept] | None:
-            if self.budget.left <= 0:
-                return None
             settled = self._settled(some, whole)
             return settled if len(settled) < len(kept) and self.impossible(settled, known=known) else None
 
         before: list[Kept] = []
         while kept != before and self.budget.left > 0:
             before = kept
-            kept = smallest(kept, attempt)
+            kept = smallest(kept, attempt, gives_up=self.budget.is_empty)
             kept = self._without_preconditions(kept, known=known)
         return kept
 
