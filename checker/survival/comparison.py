@@ -14,16 +14,16 @@ from typing import Any
 
 from capsize.checker.spec.answers import without_ignored
 from capsize.checker.survival.by_model import ModelOfRun, Role
-from capsize.checker.survival.differences import MISSING, Difference, differences, is_scalar
-from capsize.checker.survival.exemptions import Exemptions, Why
+from capsize.checker.survival.differences import BLANKS, MISSING, Difference, differences, is_scalar
+from capsize.checker.survival.exemptions import Exemptions
 from capsize.checker.survival.observations import Mismatch, Observations
+from capsize.checker.survival.rules import Why
 from capsize.checker.survival.stages import Refusal, Round, Stage, Step
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Value, thaw
 
 LOCAL_FACTOR = 2
 """A local answer may come from a cache or another Raft group than the status, so it gets more time to settle."""
-BLANKS: tuple[Any, ...] = (MISSING, None, [], {})
 
 
 class Result(Enum):
@@ -288,6 +288,23 @@ class Comparison:
         return [
             query for query, by_node in heard.answers.items() if self.exemptions.shows_state(query, heard, min(by_node))
         ]
+
+    def passing_changes(self, stage: Stage) -> list[Mismatch]:
+        """Return how the first answers after a step differed from those before it, if the last ones no longer do.
+
+        Local answers may lag, and the model judges queries with a body, so both are left out.
+        """
+        before, changes = self.seen.before(stage), list[Mismatch]()
+        for query, by_node in before.answers.items():
+            rule = self._settings.rule(query)
+            for node, old in by_node.items() if not (rule.local or rule.has_body) else ():
+                given = (heard.answers[query][node] for heard in stage.rounds if node in heard.answers.get(query, {}))
+                answers = [answer for answer in given if not isinstance(answer, Refusal)] or [old]
+                lasting = {each.shape for each in self.seen.differences(old, answers[-1])}
+                passing = (each for each in self.seen.differences(old, answers[0]) if each.shape not in lasting)
+                changes += [Mismatch(stage, query, each, (node,), (node,), before) for each in passing]
+        answered = (each for each in changes if each.right_nodes[0] in stage.last.answers.get(each.query, {}))
+        return [each for each in answered if self.exemptions.why(each) is None]
 
     def refused_with_state(self, heard: Round) -> list[Invocation]:
         """Return a query about each object that all nodes refuse, although the model says that it has state to show.

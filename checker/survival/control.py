@@ -17,8 +17,9 @@ from typing import Any
 
 from capsize.checker.survival.comparison import LOCAL_FACTOR, Comparison
 from capsize.checker.survival.differences import MISSING, parts_of
-from capsize.checker.survival.exemptions import Why, has_other_keys
+from capsize.checker.survival.exemptions import has_other_keys
 from capsize.checker.survival.observations import Field, Mismatch, Observations
+from capsize.checker.survival.rules import Why
 from capsize.checker.survival.stages import Refusal, Round, Stage, Step
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value, freeze, thaw
@@ -68,6 +69,9 @@ class Causes:
         self._moved: dict[Stage, set[Field]] = {}
         self._causes: dict[Mismatch, Cause | Why] = {}
         self._added = {change.field for change in changes if self._is_added_by_release(change)}
+        self._rising = {
+            each.field for each in changes if each.stage.step is Step.LEADER_CHANGE and _rises_a_little(each)
+        }
 
     def of(self, change: Mismatch) -> Cause | Why:
         """Return the cause of a change."""
@@ -116,7 +120,8 @@ class Causes:
     def _of_common_field(self, change: Mismatch) -> Cause | Why | None:
         """Return the cause if all objects changed alike, and one that had no state at the step has their value too.
 
-        If commands move that value, it may be state that all objects share.
+        If commands move that value, it may be state that all objects share. But a number that even a change of leader
+        raises, when no node replays anything, counts the entries of the log. It must not go back or double.
         """
         if not self._seen.is_common(change):
             return None
@@ -134,7 +139,8 @@ class Causes:
             return None
         if change.field in self._comparison.exemptions.ticking:
             return Why.BY_ITSELF
-        return Why.SERVER if new_values == old_values else Cause.UNCLEAR
+        counts_entries = change.field in self._rising and _rises_a_little(change)
+        return Why.SERVER if counts_entries or new_values == old_values else Cause.UNCLEAR
 
     def _is_added_by_release(self, change: Mismatch) -> bool:
         """Return whether the upgrade added a key that the new release also gives to a new object."""
@@ -167,8 +173,10 @@ class Causes:
         if not (has_timers or needs_repeat or clone.watch_s > MAX_WATCH_S):
             return self._by_still_clone(change, watch, clone)
         if watch.has_moved(within_s=control.watched_s / 2) or change.stage.step is Step.UPGRADE:
-            return Cause.UNCLEAR
-        return self._by_repeat(change, watch, control)
+            cause = Cause.UNCLEAR
+        else:
+            cause = self._by_repeat(change, watch, control)
+        return Why.BY_ITSELF if cause is Cause.UNCLEAR and watch.gets_new_values() else cause
 
     def _by_still_clone(self, change: Mismatch, watch: _Watch, clone: Clone) -> Cause:
         """A bug need not show again in the clone: it may depend on a snapshot, or on a fault during the load."""
@@ -200,6 +208,20 @@ class Causes:
         return self._moved[control]
 
 
+def _rises_a_little(change: Mismatch) -> bool:
+    """Return whether a whole number has grown by less than half. JSON often has 64-bit numbers as texts."""
+    old, new = str(change.difference.left), str(change.difference.right)
+    return old.isdecimal() and new.isdecimal() and 0 < 2 * (int(new) - int(old)) < int(old)
+
+
+def _is_later(value: Any, earlier: Sequence[Any]) -> bool:
+    """Return whether a value can be an id or a time that was made after all these: a higher number, or a new text."""
+    if isinstance(value, str):
+        return value not in earlier and any(map(str.isdigit, value))
+    numbers = [each for each in earlier if type(each) in (int, float)]
+    return type(value) in (int, float) and value > max([0, *numbers])
+
+
 def repeat_s(comparison: Comparison, change: Mismatch) -> float:
     """Return how long the answers get to settle after the repeated step."""
     settings = comparison.seen.settings
@@ -224,6 +246,7 @@ class _Watch:
         path = (repr(change.query.value), *change.difference.right_path)
         self._pattern = _pattern(path, [old, new], list(self._documents.values()), by_index=by_index)
         self._start, self._goal = (self._progress(each) for each in (old, new))
+        self._originals = old, new
         self._series = {heard: self._progress(document) for heard, document in self._documents.items()}
         self._furthest = min(self._series, key=self._series.__getitem__, default=clone.control.last)
         """The first round in which the clone was as far from the goal as it ever was."""
@@ -247,6 +270,19 @@ class _Watch:
         """Return whether the clone has got at least as far by itself as the original did."""
         least, latest = self._series.get(self._furthest, 0), self._series.get(self._clone.control.last, 0)
         return self._start < self._goal and least < self._goal <= latest
+
+    def gets_new_values(self) -> bool:
+        """Return whether the clone got new ids or times by itself, in as many places as the original at the step.
+
+        A timer that sets such values never gives both objects the same one.
+        """
+        old, new = (_find([document], self._pattern) for document in self._originals)
+        if not self._documents or not _is_later(self._change.difference.right, old):
+            return False
+        documents = list(self._documents.values())
+        first, last = (_find([document], self._pattern) for document in (documents[0], documents[-1]))
+        in_clone = sum(_is_later(value, [*new, *first]) for value in last)
+        return in_clone >= sum(_is_later(value, old) for value in new)
 
     def had_something_to_lose(self) -> bool:
         """Return whether the commands gave the clone a state in which the change could have shown."""

@@ -26,6 +26,7 @@ class Missing(Enum):
 
 
 MISSING = Missing.MISSING
+BLANKS: tuple[Any, ...] = (MISSING, None, [], {})
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,14 +7,14 @@ and the field changed. `control.py` has the experiments that need further comman
 from __future__ import annotations
 
 from collections.abc import Iterator
-from enum import StrEnum
 from functools import cached_property
 from itertools import combinations, pairwise
-from typing import Any
 
 from capsize.checker.survival.differences import MISSING, Difference, Path, field_of, is_scalar
 from capsize.checker.survival.observations import Field, Mismatch, Observations
+from capsize.checker.survival.rules import Why
 from capsize.checker.survival.stages import WITH_COMMANDS, Refusal, Round, Stage, Step
+from capsize.checker.survival.version_4 import Version4Rules
 from capsize.history.operation import Invocation
 
 MIN_NODES = MIN_PLACES = 3
@@ -23,32 +23,27 @@ TELLING_LENGTH = 5
 """From this length on, two nodes are unlikely to give a list in the same order by chance."""
 
 
-class Why(StrEnum):
-    """Why a difference does not count."""
-
-    DECLARED = "declared"
-    BY_ITSELF = "changes by itself"
-    PER_NODE = "each node has its own"
-    SERVER = "describes the server"
-    ORDER = "has no fixed order"
-    RELEASE = "differs between the releases"
-
-
 class Exemptions:
     """Answers for the rounds so far: make new exempts after each round."""
 
     def __init__(self, seen: Observations) -> None:
         self._seen, self._settings = seen, seen.settings
+        line = seen.settings.version_4
+        self._version_4 = None if line is None else Version4Rules(seen, line)
 
     def why(self, mismatch: Mismatch) -> Why | None:
         """Return why a mismatch does not count; None if it does."""
         if self.is_declared_state(mismatch):
             return None
+        why = self._by_experiment(mismatch)
+        return self._version_4.why(mismatch) if why is None and self._version_4 is not None else why
+
+    def _by_experiment(self, mismatch: Mismatch) -> Why | None:
         if mismatch.difference.is_order:
             if self._settings.rule(mismatch.query).ordered is False:
                 return Why.DECLARED
             return Why.ORDER if mismatch.field in self._shuffled else None
-        if self._keeps_changing(mismatch):
+        if self._keeps_changing(mismatch) or (mismatch.query.f, mismatch.difference.right_path) in self._noisy_places:
             return Why.BY_ITSELF
         if (mismatch.query.f, mismatch.difference.right_path) in self._own_from_start or self._is_own(mismatch):
             return Why.PER_NODE
@@ -139,6 +134,43 @@ class Exemptions:
         }
         return len(late_values) > 1
 
+    @cached_property
+    def _noisy_places(self) -> set[tuple[str, Path]]:
+        """The places that depend on the request, like a duration that is mostly 0.
+
+        In single answers they left the value of an object without commands, and came back to it. That proves it for the
+        unused object. For another one, it must happen on two nodes, each time while no other node shows a change.
+        """
+        noisy: set[tuple[str, Path]] = set()
+        nodes: dict[tuple[str, Path], set[str]] = {}
+        for stage in self._seen.stages:
+            for rounds in zip(stage.rounds, stage.rounds[1:], stage.rounds[2:], strict=False):
+                for query, node, difference, is_alone in self._outliers(*rounds):
+                    place = query.f, difference.right_path
+                    empty = self._seen.without_state(query, rounds[0], node)
+                    is_from_empty = difference.left in self._seen.values_in(empty, difference.field)
+                    if query.key == self._settings.unused:
+                        noisy.add(place)
+                    elif is_alone and is_from_empty and not self._may_be_behind(stage, rounds[1], query, node):
+                        nodes.setdefault(place, set()).add(node)
+        return noisy | {place for place, its_nodes in nodes.items() if len(its_nodes) > 1}
+
+    def _outliers(self, first: Round, middle: Round, last: Round) -> Iterator[tuple[Invocation, str, Difference, bool]]:
+        """Yield the values that only the middle round has, each with whether the other nodes' answers kept theirs."""
+        there, back = (
+            {(query, node, each.right_path): each for query, node, each in self._seen.changes(*pair) if _is_value(each)}
+            for pair in ((first, middle), (middle, last))
+        )
+        for (query, node, path), difference in there.items():
+            if (query, node, path) in back and back[query, node, path].right == difference.left:
+                others = [(query, other, path) for other in middle.answers[query] if other != node]
+                yield (
+                    query,
+                    node,
+                    difference,
+                    bool(others) and not any(each in there or each in back for each in others),
+                )
+
     # -- the node -----------------------------------------------------------------------------------------------------
     @cached_property
     def _own_from_start(self) -> set[tuple[str, Path]]:
@@ -188,7 +220,9 @@ class Exemptions:
         at_start = self._seen.values_in(empty, mismatch.difference.field)
         if not at_start or (isinstance(left, int) and isinstance(right, int) and right < left):
             return False
-        entries = [_entries_with(heard, value) for heard, _, value in (*mismatch.sides, (start, node, at_start[0]))]
+        entries = [
+            heard.status_entries_with(value) for heard, _, value in (*mismatch.sides, (start, node, at_start[0]))
+        ]
         return bool(set.intersection(*entries))
 
     # -- order --------------------------------------------------------------------------------------------------------
@@ -232,7 +266,7 @@ class Exemptions:
         answer, empty = heard.answer(query, node), self._seen.without_state(query, heard, node)
         if isinstance(answer, Refusal):
             return False
-        no_state = self._ticking_places | self._own_from_start | self._of_key
+        no_state = self._ticking_places | self._noisy_places | self._own_from_start | self._of_key
         differences = self._seen.differences(empty, answer)
         return any(not each.is_order and (query.f, each.right_path) not in no_state for each in differences)
 
@@ -257,7 +291,3 @@ def _is_value(difference: Difference) -> bool:
     """Return whether both sides have a single value."""
     sides = difference.left, difference.right
     return all(is_scalar(side) and side is not MISSING and not isinstance(side, Refusal) for side in sides)
-
-
-def _entries_with(heard: Round, value: Any) -> set[str]:
-    return {name for status in heard.statuses.values() for name, entry in status.items() if str(entry) == str(value)}

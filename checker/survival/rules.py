@@ -1,13 +1,26 @@
-"""What a class declares about the answers to one of its queries."""
+"""What a class declares about the answers to one of its queries, and why else a field may be left out."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 from typing import Any
 
 from capsize.checker.spec.answers import without_ignored
 from capsize.history.json_object import JsonObject
+
+
+class Why(StrEnum):
+    """Why a difference does not count."""
+
+    DECLARED = "declared"
+    BY_ITSELF = "changes by itself"
+    PER_NODE = "each node has its own"
+    SERVER = "describes the server"
+    ORDER = "has no fixed order"
+    RELEASE = "differs between the releases"
+    BLANK = "null, empty or missing"
 
 
 @dataclass(frozen=True, slots=True)

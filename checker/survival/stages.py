@@ -74,6 +74,8 @@ class Settings:
     """The keys that had a command with an unknown outcome."""
     upgraded: Sequence[str] | None = None
     """The nodes that were upgraded during the load; None without `--then`."""
+    version_4: JsonObject | None = None
+    """The whole line, if release 0.7 wrote it."""
 
     def rule(self, query: Invocation) -> QueryRule:
         """Return the rule for a query."""
@@ -91,7 +93,7 @@ class Settings:
 
     def to_json(self) -> dict[str, Any]:
         """Return the value of the line."""
-        return asdict(self)
+        return {name: value for name, value in asdict(self).items() if name != "version_4"}
 
     @classmethod
     def from_json(cls, stored: JsonObject) -> Settings:
@@ -106,6 +108,7 @@ class Settings:
             unused=stored.get("unused"),
             uncertain=stored.array("uncertain"),
             upgraded=None if stored.get("upgraded") is None else stored.texts("upgraded"),
+            version_4=stored if stored.get("rules") is None else None,
         )
 
 
@@ -168,6 +171,10 @@ class Round:
         """Return how far a node knew its log to be committed; None if its status does not say."""
         index: int | None = self.statuses.get(node, {}).get("commit_index")
         return index
+
+    def status_entries_with(self, value: Any) -> set[str]:
+        """Return the names under which some node's status has this value."""
+        return {name for status in self.statuses.values() for name, entry in status.items() if str(entry) == str(value)}
 
     def answer(self, query: Invocation, node: str) -> Any:
         """Return the answer of a node, or else that of another node; None if no node answered."""

@@ -18,9 +18,8 @@ from capsize.checker.survival.anomaly import anomaly_of, name_to_declare
 from capsize.checker.survival.by_model import ModelOfRun, Role
 from capsize.checker.survival.comparison import Assessment, Comparison, Guess, Result
 from capsize.checker.survival.control import Cause, Causes
-from capsize.checker.survival.exemptions import Why
 from capsize.checker.survival.observations import Mismatch, Observations
-from capsize.checker.survival.rules import QueryRule
+from capsize.checker.survival.rules import QueryRule, Why
 from capsize.checker.survival.stages import (
     SETTINGS,
     STEP_NAMES,
@@ -140,6 +139,8 @@ class _Judgement:
     def _gap(self) -> str | None:
         if self._was_cut_short:
             return "the run ended while it checked that the state survives"
+        if self._seen.settings.version_4 is not None:  # that release sent no commands to empty objects
+            return None
         if self._assessments and not any(self._comparison.queries_with_state(each.last) for each in self._assessments):
             return f"comparing the state proved nothing: {NO_STATE}; add a query that shows the state"
         return None
@@ -184,6 +185,11 @@ class _Judgement:
         elif stage.step not in WITH_COMMANDS:
             self._unchecked[_subject(stage)] = f"before it, {NO_STATE}"
         self._unchecked |= self._unanswered_parts(stage)
+        if passing := sorted({each.name for each in self._comparison.passing_changes(stage)}):
+            self._unchecked[f"the first answers after {STEP_NAMES[stage.step]}"] = (
+                f"{joined(passing[:MAX_NAMED])} changed and came back, which may be a stale read; "
+                "give the query a body to check that"
+            )
 
     def _doubt_about(self, mismatch: Mismatch) -> str | None:
         """Return why a settled mismatch is neither exempt nor proved."""

@@ -4,8 +4,7 @@ import pytest
 from recorded_stages import SETTLE_S, SILENT, UNUSED, ask, at, comparison_of, lasting, step
 
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, Cause, Causes
-from capsize.checker.survival.exemptions import Why
-from capsize.checker.survival.rules import QueryRule
+from capsize.checker.survival.rules import QueryRule, Why
 from capsize.checker.survival.stages import Refusal
 
 CLONE, WATCH_S, GONE = 7, PERIODIC_S, Refusal("404")
@@ -265,3 +264,39 @@ def test_a_key_that_the_upgrade_adds_may_not_get_another_value_at_another_step()
     steps = step("load", at(0, {0: {"x": 1}, 1: {}})), lasting("restart", 5, {0: {"x": 0}, 1: {}})
     later = lasting("upgrade", 5, {0: {"x": 0}, 1: {"x": 1}}), stays({"x": 1}, of=1), stays({"x": 1})
     assert causes(*steps, *later, upgraded=["n1"]) == [Cause.STEP]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "in_clone", "by_itself"),
+    [
+        (None, "job7", (None, "job9"), True),
+        (100, 104, (130, 134), True),
+        (None, "failed", (None, "done"), False),
+        (104, 100, (130, 134), False),
+        (5, 10, (5, 6), False),
+        ([0, 0], [104, 105], ([0, 0], [134, 0]), False),
+    ],
+)
+def test_a_timer_may_give_the_clone_another_id_or_time(old, new, in_clone, by_itself):
+    watched = control({0: in_clone[0], 1: in_clone[1], WATCH_S: in_clone[1]})
+    assert cause(old, new, watched, again(in_clone[1])) is (Why.BY_ITSELF if by_itself else Cause.UNCLEAR)
+
+
+def test_new_times_do_not_hide_what_the_repeated_step_shows():
+    assert cause(100, 104, control({0: 130, 1: 134, WATCH_S: 134}), again(200)) is Cause.STEP
+
+
+@pytest.mark.parametrize(
+    ("revisions", "expected"),
+    [
+        ((50, 51, 52), Why.SERVER),
+        (("50", "51", "52"), Why.SERVER),
+        ((50, 50, 51), Cause.UNCLEAR),
+        ((50, 51, 49), Cause.UNCLEAR),
+        ((50, 51, 102), Cause.UNCLEAR),
+    ],
+)
+def test_a_common_number_counts_entries_if_a_change_of_leader_raises_it(revisions, expected):
+    values = zip(("load", "leader-change", "restart", "control"), (*revisions, 200), strict=True)
+    steps = [lasting(name, SETTLE_S, {0: value, UNUSED: value}) for name, value in values]
+    assert causes(*steps, unused=UNUSED)[-1] is expected

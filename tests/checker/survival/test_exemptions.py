@@ -3,8 +3,7 @@
 import pytest
 from recorded_stages import SILENT, UNUSED, ask, at, comparison_of, step
 
-from capsize.checker.survival.exemptions import Why
-from capsize.checker.survival.rules import QueryRule
+from capsize.checker.survival.rules import QueryRule, Why
 from capsize.checker.survival.stages import Refusal
 
 
@@ -251,3 +250,24 @@ def test_a_clock_outside_lists_may_tick_on_another_node():
     load = series("load", {seconds: {"idle": seconds} for seconds in TICKS})
     later = series("leader-change", {seconds: ({"idle": 0}, {"idle": 8 + seconds}) for seconds in (0, 1)})
     assert why(load, later) == {"idle": Why.BY_ITSELF}
+
+
+TWO_OUTLIERS = [0, (1, 0, 0), 0, (0, 1, 0), 0]
+
+
+@pytest.mark.parametrize(
+    ("key", "values", "is_local", "exemption"),
+    [
+        (UNUSED, [0, (1, 0, 0), 0], False, Why.BY_ITSELF),
+        (UNUSED, [0, 1, 2], False, None),
+        (0, TWO_OUTLIERS, False, Why.BY_ITSELF),
+        (0, TWO_OUTLIERS, True, None),
+        (0, [0, (1, 0, 0), 0, (1, 0, 0), 0], False, None),
+        (0, [0, 1, 0], False, None),
+        (0, [5, (0, 5, 5), 5, (5, 0, 5), 5], False, None),
+    ],
+)
+def test_a_place_is_noise_if_single_answers_leave_its_empty_value(key, values, is_local, exemption):
+    rounds = (at(seconds, {0: 0, UNUSED: 0, key: value}, applied=None) for seconds, value in enumerate(values))
+    rules = {"get": QueryRule(local=is_local)}
+    assert why(step("load", *rounds), once("restart", {0: 3}), rules=rules) == {"": exemption}

@@ -731,6 +731,14 @@ def countdown_on_first_node(self):
     return {"ttl": 4000 - int(self.now) if self.jobs and self.on.node == "n1" else 0}
 
 
+def set_by_timer(old, new, after_s=6):
+    return in_each_job(lambda s, job: {"end": (old if s.now < job["at"] + after_s else new)(job)})
+
+
+def took_ms(share):
+    return lambda s: {"took_ms": int(random.Random(s.now).random() < share)}
+
+
 BY_ITSELF, PER_NODE, SERVER = "changes by itself", "each node has its own", "describes the server"
 RELEASE, NO_ORDER = "differs between the releases", "has no fixed order"
 SOUND = {
@@ -767,6 +775,14 @@ SOUND = {
         for ttl_s in (3.5, 6, 7.5)
     },
     "a count of jobs that expire": (Open, variant(Expiring, ttl_s=6, show=count_of_jobs), {"show.count": BY_ITSELF}),
+    "a timer sets an id": (Open, set_by_timer(lambda _: None, lambda job: job["id"]), {"show.jobs.*.end": BY_ITSELF}),
+    "a timer moves a time": (
+        Open,
+        set_by_timer(lambda job: job["at"], lambda job: job["at"] + 4, 4),
+        {"show.jobs.*.end": BY_ITSELF},
+    ),
+    "a revision of the server": (Open, with_fields(lambda s: {"rev": 2 * s.on.index + 7}), {"show.rev": SERVER}),
+    "a duration that is mostly 0": (Open, with_fields(took_ms(0.2)), None),
     "an auction closes": (Open, Auction, {"show.open": BY_ITSELF}),
     "the node and its start time": (
         one_state(Open),
@@ -829,6 +845,14 @@ SOUND = {
     ),
     "ANY beside further fields": (Partly, partly(lambda s: {"clock": s.on.cluster.now}), {"show.clock": BY_ITSELF}),
 }
+UNCHECKED = {
+    "only leaders answer": ["that the nodes agree"],
+    "followers refuse without saying why": ["that the nodes agree"],
+    "the state loads slowly": [
+        "the first answers after a restart",
+        "the first answers after a restart from a snapshot",
+    ],
+}
 
 
 @pytest.mark.parametrize("case", SOUND)
@@ -839,7 +863,7 @@ def test_a_sound_server_survives_all_steps_and_its_ignored_fields_are_listed(cas
     figures = verdict.figures["survival"]
     assert verdict.valid is True, verdict.axes
     assert (set(figures["survived"]), finished.is_fit) == (set(STEPS), True)
-    assert list(figures["unchecked"]) == ["that the nodes agree"] * issubclass(server, OnlyLeaderAnswers)
+    assert list(figures["unchecked"]) == UNCHECKED.get(case, [])
     assert ignored in (None, figures["ignored"])
     assert all(text in " ".join(survival_notes(verdict)) for text in ("a restart from a snapshot", *figures["ignored"]))
 
@@ -872,9 +896,9 @@ GUESSES = {
         with_fields(lambda s: {"disk": s.on.node == "n2" and bool(s.cluster.log)}),
         'ignore=["disk"]',
     ),
-    "a number of the whole server changes": (
+    "a number of the whole server goes back": (
         Open,
-        with_fields(lambda s: {"revision": 2 * s.on.index + 7}),
+        with_fields(lambda s: {"revision": 2 * s.on.index + 7 - 9 * s.cluster.restarts}),
         'compare=["revision"]',
     ),
     "no command moves the field of one state": (
@@ -937,8 +961,16 @@ def test_what_is_not_proved_is_unknown_and_says_what_would_settle_it(case, tmp_p
 @pytest.mark.parametrize(
     ("server", "options", "valid"),
     [
-        (with_fields(lambda s: {"revision": 2 * s.on.index + 7}), {"compare": ["revision"]}, False),
-        (with_fields(lambda s: {"revision": 2 * s.on.index + 7}), {"ignore": ["revision"]}, True),
+        (
+            with_fields(lambda s: {"revision": 2 * s.on.index + 7 - 9 * s.cluster.restarts}),
+            {"compare": ["revision"]},
+            False,
+        ),
+        (
+            with_fields(lambda s: {"revision": 2 * s.on.index + 7 - 9 * s.cluster.restarts}),
+            {"ignore": ["revision"]},
+            True,
+        ),
         (with_fields(null_after_restart), {"compare": ["*"]}, False),
         (Reverses, {"ordered": True}, False),
         (Reverses, {"ordered": False}, True),
