@@ -66,6 +66,7 @@ class Causes:
     def __init__(self, comparison: Comparison, changes: Sequence[Mismatch]) -> None:
         """`changes` are the settled mismatches of all stages in which the nodes agree."""
         self._comparison, self._seen, self._settings = comparison, comparison.seen, comparison.seen.settings
+        self._changes = changes
         self._moved: dict[Stage, set[Field]] = {}
         self._causes: dict[Mismatch, Cause | Why] = {}
         self._added = {change.field for change in changes if self._is_added_by_release(change)}
@@ -85,6 +86,8 @@ class Causes:
         may_be_late = thaw(change.query.key) in self._settings.uncertain and not self._seen.follows_restart(
             change.stage
         )
+        if may_be_late and self._settings.version_4 is not None and self._was_tried_in_vain(change):
+            return Cause.LATE_COMMAND
         if self._settings.rule(change.query).compares(change.difference.right_path):
             if not may_be_late:  # no request outlives all processes
                 return Cause.STEP
@@ -111,6 +114,11 @@ class Causes:
                 if freeze(each["of"]) == change.query.key:
                     return Clone(control, freeze(each["key"]), each["watch_s"])
         return None
+
+    def _was_tried_in_vain(self, change: Mismatch) -> bool:
+        """Return whether a control followed, and the step changed the field only once. Release 0.7 tried no more."""
+        alike = (each for each in self._changes if (each.stage.step, each.field) == (change.stage.step, change.field))
+        return bool(self._controls(change)) and all(each.stage is change.stage for each in alike)
 
     def _controls(self, change: Mismatch) -> list[Stage]:
         later = self._seen.stages[self._seen.stages.index(change.stage) :]

@@ -69,7 +69,11 @@ class SearchBudget:
 
 
 def smallest(
-    items: list[T], attempt: Callable[[list[T]], list[T] | None], *, size: int = 0, gives_up: Callable[[], bool] | None = None
+    items: list[T],
+    attempt: Callable[[list[T]], list[T] | None],
+    *,
+    size: int = 0,
+    gives_up: Callable[[], bool] | None = None,
 ) -> list[T]:
     """Return a part of `items` from which nothing can be left out: delta debugging, from halves to single items.
 

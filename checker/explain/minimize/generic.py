@@ -54,7 +54,9 @@ def narrowed(
         return None
     if type(model) in CONTAINERS:
         values = list({typed(value): value for item in items for value in _values(item.checked)}.values())
-        values = smallest(values, lambda some: some if impossible(_restricted(items, some)) else None, gives_up=budget.is_empty)
+        values = smallest(
+            values, lambda some: some if impossible(_restricted(items, some)) else None, gives_up=budget.is_empty
+        )
         items = _restricted(items, values)
     ends = sorted(item.checked.ret for item in items if item.checked.ret is not None)
     end = bisect_left(ends, True, key=lambda ret: impossible(cut_off(items, ret)))
@@ -108,7 +110,9 @@ def _without_needless(
         removed = {id(item) for group in groups for item in group} - {id(item) for group in kept for item in group}
         return [item for item in items if id(item) not in removed]
 
-    return without(smallest(list(groups), lambda some: some if impossible(without(some)) else None, gives_up=budget.is_empty))
+    return without(
+        smallest(list(groups), lambda some: some if impossible(without(some)) else None, gives_up=budget.is_empty)
+    )
 
 
 def matched(items: Sequence[Item]) -> list[list[Item]]:

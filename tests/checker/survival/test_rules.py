@@ -30,4 +30,4 @@ def test_only_a_linearizable_query_with_a_body_is_checked_under_load(has_body, l
 def test_a_query_of_version_4_that_is_not_ordered_has_declared_nothing():
     stored = JsonObject({"settle_s": 5, "catch_up_s": 30, "local": ["own"], "ordered": ["get"], "upgraded": None})
     rules = {"own": QueryRule(local=True), "get": QueryRule(ordered=True)}
-    assert Settings.from_json(stored) == Settings(5, 30, rules, uncertain=[])
+    assert Settings.from_json(stored) == Settings(5, 30, rules, uncertain=[], version_4=stored)

@@ -1,7 +1,7 @@
 """A run of release 0.7 stays valid without the evidence that it never collected. A later run needs that evidence."""
 
 import pytest
-from recorded_stages import NODES, at, history_of, step
+from recorded_stages import NODES, at, history_of, lasting, step
 
 from capsize.checker.survival.rules import QueryRule
 from capsize.checker.survival.verdict import check_survival
@@ -18,7 +18,11 @@ def validities(*steps, rules=None, **settings):
 def changed(old, new, after="restart"):
     return [
         step(name, at(0, {key: {"count": key, **fields} for key in keys}, status={"term": term}))
-        for name, fields, keys, term in (("start", old, [0], 1), ("load", old, [0, 1, 2], 2), (after, new, [0, 1, 2], 3))
+        for name, fields, keys, term in (
+            ("start", old, [0], 1),
+            ("load", old, [0, 1, 2], 2),
+            (after, new, [0, 1, 2], 3),
+        )
     ]
 
 
@@ -56,3 +60,10 @@ def test_one_change_on_all_idle_nodes_showed_a_clock():
 
 def test_its_queries_need_not_show_any_state():
     assert validities(step("start", at(0, {0: []})), step("load", at(0, {0: []}))) == (True, "unknown")
+
+
+@pytest.mark.parametrize(("uncertain", "again", "valid"), [([0], 6, True), ([0], 7, "unknown"), ([], 6, "unknown")])
+def test_a_late_command_explains_a_single_change(uncertain, again, valid):
+    values = ("load", 5), ("leader-change", 6), ("control", 6), ("leader-change", again)
+    steps = [lasting(name, 5, {0: value}) for name, value in values]
+    assert validities(*steps, uncertain=uncertain) == (valid, "unknown")
