@@ -24,7 +24,7 @@ from capsize.doctor.leadership import ELECTION_S
 from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import AdapterError, DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Outcome, Value, thaw
-from capsize.history.unknown_replies import UnknownReply, patterns_of, unknown_reply
+from capsize.history.unknown_replies import UnknownReply, may_be_answer, patterns_of, unknown_reply
 
 CHECK = "replies"
 MAX_REQUESTS, SAMPLE_S = 200, 5.0
@@ -238,7 +238,8 @@ class Experiment:
 
     def _note_served(self, sent: Sequence[Exchange]) -> None:
         for each in sent:
-            self._note([each], Situation.NO_KEY if self._cluster.is_map and each.op.f == "read" else Situation.SERVED)
+            situation = Situation.NO_KEY if self._cluster.is_map and each.op.f == "read" else Situation.SERVED
+            self._note([each], situation if may_be_answer(each.error) else Situation.NO_QUORUM)
 
     def _note(self, sent: Iterable[Exchange], situation: Situation) -> None:
         self._seen += [(each.unknown, situation) for each in sent if each.unknown is not None]

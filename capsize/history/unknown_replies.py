@@ -14,6 +14,8 @@ from typing import NamedTuple
 MARKED = re.compile(r"(.*) \(not in REPLIES of (\S+)\)", re.DOTALL)
 UNDECIDED = "MEANING"
 MEANINGS = "ok, absent, not-leader, fail or info"
+NO_SERVICE = ("502", "503", "504", "UNAVAILABLE")
+"""HTTP and gRPC define these statuses for a server that cannot serve."""
 MAX_LENGTH = 160
 MAX_CODES = 3
 """A number that takes more values in otherwise equal replies is no error code."""
@@ -40,6 +42,12 @@ def unknown_reply(error: BaseException | str | None) -> UnknownReply | None:
     """Return the reply that the client did not understand; None for any other error."""
     match = MARKED.fullmatch(str(error))
     return None if match is None else UnknownReply(match[1], match[2])
+
+
+def may_be_answer(error: BaseException | str | None) -> bool:
+    """Return whether an error is an unknown reply that may be a success, or the application's refusal."""
+    reply = unknown_reply(error)
+    return reply is not None and not reply.text.startswith(NO_SERVICE)
 
 
 def patterns_of(texts: Iterable[str]) -> dict[str, str]:

@@ -14,6 +14,7 @@ from capsize.history.cluster.fault_table import faults_where
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import NEMESIS, freeze
 from capsize.history.previous import CHANGES, previous_of
+from capsize.history.unknown_replies import may_be_answer
 
 FIRST = 1
 """The version of a file that states none, and of every file that uses nothing below."""
@@ -53,6 +54,8 @@ REFUSABLE_PROBES = 4
 """Of a history with a probe that the server may refuse. Earlier readers take its failure as proof of a stall."""
 STALE_CLIENTS = 5
 """Of a history in which only a client in a new process was served. Earlier readers report a stall."""
+UNKNOWN_REPLIES = 6
+"""Of a history with a reply that its client did not know. Earlier readers may take an answer for a stall."""
 TRIAL_OPTIONS = {
     "waits_for_checks": 2,
     "exact_faults": 2,
@@ -75,6 +78,8 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
     4
     """
     if event.get("process") != NEMESIS:
+        if "error" in event and may_be_answer(event["error"]):
+            return UNKNOWN_REPLIES
         result = event.get("result")
         if result is not None and event["f"] in CHANGES and previous_of(freeze(result)):
             return ANSWERS_OF_WRITES
@@ -82,6 +87,8 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
     value = JsonObject.of(event.get("value"))
     if value.text("phase") == "skip":
         return FIRST
+    if may_be_answer(value.text("error")):
+        return UNKNOWN_REPLIES
     if value.text("doubt") == "may-be-refused":
         return REFUSABLE_PROBES
     if event.get("f") == "new-process" and value.get("served"):

@@ -31,6 +31,7 @@ from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import Line, RecordedFault, Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
+from capsize.history.unknown_replies import may_be_answer
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.text.joining import joined
 
@@ -165,6 +166,8 @@ def _liveness(timeline: Timeline, final: FinalReads, harness: Finding) -> Findin
         return Finding("unknown", ("the run was interrupted before a final read was answered",))
     if not final.sent:
         return Finding("unknown", ("no final read was asked",))
+    if final.unknown_reply is not None:
+        return Finding("unknown", (f"the client understood no reply to a final read, such as {final.unknown_reply}",))
     if harness.valid is not True:
         return Finding("unknown", ("no final read was answered, but the tool itself had a problem (see harness)",))
     limits = Limits.of(timeline)
@@ -231,6 +234,8 @@ class FinalReads:
     """When each node first answered a final read."""
     last_ns: int
     """When the last final read ended."""
+    unknown_reply: str | None
+    """A reply that the client did not know, and that may have been an answer."""
 
 
 def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
@@ -246,7 +251,7 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
         everything.discard(None)
     asked: set[tuple[str, Any]] = set()
     broke: set[str] = set()
-    last_ns = 0
+    last_ns, unknown_reply = 0, None
     if began is not None:
         for row in np.flatnonzero(history.columns.call_ns >= began):
             op = history.operation(int(row))
@@ -255,6 +260,7 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
             asked.add((op.node, op.key))
             last_ns = max(last_ns, op.return_ns or op.call_ns)
             broke.add(str(op.error) if op.meta.get("broke") else "")
+            unknown_reply = op.error if may_be_answer(op.error) else unknown_reply
             keys = everything if op.key is None else {typed(op.key)}  # without a key it read everything
             if op.outcome == "ok" and op.return_ns is not None:
                 answered[op.node] |= keys
@@ -269,7 +275,9 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     missing = {node: len(everything) - len(answered[node]) - len(excused[node]) for node in where}
     counts = sum(len(answered[node]) for node in where), sum(map(len, excused.values())), len(asked)
     error = "" if "" in broke else "; ".join(broke)
-    return FinalReads(len(everything), len(everything) * len(where), *counts, error, missing, served.values(), last_ns)
+    return FinalReads(
+        len(everything), len(everything) * len(where), *counts, error, missing, served.values(), last_ns, unknown_reply
+    )
 
 
 def _before_survival(history: History) -> History:

@@ -25,7 +25,7 @@ from capsize.history.cluster.roster import VOTERS
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
-from capsize.history.unknown_replies import unknown_reply
+from capsize.history.unknown_replies import may_be_answer
 
 MODE = "liveness-mode"
 SERVED, STALLED, UNDECIDED = "served", "stalled", "undecided"
@@ -110,6 +110,9 @@ class Service:
         for probe in probes:
             if probe.broke and probe.node in stall.nodes:  # the node may have served it
                 return f"the adapter's client broke in a probe of {probe.node}: {probe.error}"
+        for probe in {probe.node: probe for probe in probes if probe.node in stall.nodes}.values():
+            if may_be_answer(probe.error):
+                return f"the client does not know whether {probe.node} has served its last probe: {probe.error}"
         vitals = Vitals(self.timeline, stall.start_ns, stall.end_ns)
         down = sorted(vitals.down.intersection(stall.nodes))
         roster = self.majorities.roster
@@ -136,8 +139,6 @@ def _doubt_of_probes(nodes: Collection[str], probes: Sequence[Probe], deadline_n
             if probe.doubt == UNSENT:
                 advice = "if it starts slowly, set reconnects = true under [client]"
                 return f"the client program did not start for the probes of {probe.node} ({probe.error}); {advice}"
-            if unknown_reply(probe.error) is not None:
-                return f"the client does not know whether this reply is the application's refusal: {probe.error}"
             return f"{MAY_BE_HONEST}, and set answers_refusals in the workload; it got: {probe.error}"
     return None
 

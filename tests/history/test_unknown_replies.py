@@ -1,6 +1,7 @@
 """Each reply that a client did not know gets one line."""
 
 from capsize.history.unknown_replies import UnknownReply, count_unknown_replies
+from capsize.history.versions import version_of_event
 
 
 def counted(*texts):
@@ -19,3 +20,9 @@ def test_error_codes_stay_apart():
 
 def test_a_long_reply_is_cut():
     assert counted("500 " + "x" * 10**6) == {"500 " + "x" * 156 + "*": 1}
+
+
+def test_earlier_releases_refuse_a_history_with_an_unknown_reply():
+    error = {"error": str(UnknownReply("409 held", "c.go"))}
+    events = [{"process": 1, "f": "lock", **error}, {"process": "nemesis", "f": "write-probe", "value": error}]
+    assert list(map(version_of_event, events)) == [6, 6]

@@ -17,7 +17,7 @@ from capsize.checker.liveness.duty import BLIND_WRITES, MIN_FAILED, NEED_A_VALUE
 from capsize.checker.liveness.tally import Tally
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Outcome, Value, freeze, keys_of
-from capsize.history.unknown_replies import unknown_reply
+from capsize.history.unknown_replies import may_be_answer
 from capsize.run.clients.worker import error_text
 from capsize.run.liveness.change_kinds import MIN_REFUSALS, ChangeKinds
 
@@ -144,7 +144,7 @@ class Duties:
             return False
         with self._lock:
             is_usual = isinstance(error, DefiniteError) and _signature(str(error)) in self._passing_errors[f]
-            return unknown_reply(error) is not None or (is_usual and self._changes.kinds[f].refusals > 0)
+            return may_be_answer(error) or (is_usual and self._changes.kinds[f].refusals > 0)
 
     def _is_always_answered(self, f: str) -> bool:
         """Return whether the workload promises an answer, and its client has not reported refusals as failures."""
@@ -286,7 +286,7 @@ class Duties:
         That is assumed unless the workload's last requests failed in the same way. Errors are compared, not read.
         """
         with self._lock:
-            if self._answers_refusals and duty.f is not None and not duty.is_read and unknown_reply(error) is not None:
+            if self._answers_refusals and duty.f is not None and not duty.is_read and may_be_answer(error):
                 signature, errors = _signature(str(error)), self._failures.get(duty, Failures(0)).errors
                 return signature in self._passing_errors[duty.f] or errors[signature] < MIN_FAILED
             if duty.f is None or self._cannot_be_refused(duty) or self._must_be_answered(duty, error):

@@ -31,7 +31,6 @@ from capsize.errors import CapsizeError, DefiniteError, NotLeader, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
-from capsize.history.unknown_replies import unknown_reply
 from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.worker import MakeClient, error_text, is_client_bug
@@ -302,9 +301,6 @@ class Probes:
         """Return why a failed probe proves nothing; None if it counts."""
         if sent.asked_ns is None:
             return UNSENT if self.starts_programs and not is_answer(sent.error) else None
-        is_of_used_object = request.record is not Record.NOTHING and self.cluster.probe_requests.answers_refusals
-        if is_of_used_object and unknown_reply(sent.error) is not None:
-            return MAY_BE_REFUSED
         if not request.may_be_refused or isinstance(sent.error, NotLeader):
             return None
         is_silent = not isinstance(sent.error, DefiniteError) and self.duties.answers_no_change(node)

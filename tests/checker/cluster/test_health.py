@@ -371,6 +371,14 @@ def test_trouble_matters_only_while_final_reads_are_missed(end: list[Event], at_
     assert valid(LOAD, [nemesis("stood-still", at_s, {"for_s": 1})], end, DONE, axis=Axis.HARNESS) == expected
 
 
+@pytest.mark.parametrize(
+    ("error", "expected"), [("400 empty (not in REPLIES of c.go)", "unknown"), ("400 empty", False)]
+)
+def test_an_unknown_reply_to_a_final_read_may_have_been_an_answer(error: str, expected: object) -> None:
+    call, failure = op(1, "read", 6, "fail", final=True)
+    assert valid(LOAD, FINAL[:2], [call, failure | {"error": error}], DONE, axis=Axis.LIVENESS) == expected
+
+
 @pytest.mark.parametrize(("second", "expected"), [({"broke": True}, "unknown"), ({}, True)])
 def test_the_client_is_to_blame_only_if_it_broke_in_every_final_read(second: Event, expected: object) -> None:
     reads = op(1, "read", 6, "fail", final=True) + op(2, "read", 6.1, "fail", final=True)

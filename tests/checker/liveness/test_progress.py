@@ -282,6 +282,14 @@ def test_the_last_write_must_succeed() -> None:
     assert judged(probes(NODES, 31, 40, final=True), probes(NODES, 40, 41, final=True, outcome="ok")).valid is True
 
 
+@pytest.mark.parametrize(
+    ("reply", "valid"), [("409 held", "unknown"), ("200 replaced", "unknown"), ("503 busy", False)]
+)
+def test_an_unknown_reply_proves_a_stall_only_by_its_status(reply: str, valid: object) -> None:
+    unknown = probes(NODES, 31, 61, final=True, outcome="info", error=f"{reply} (not in REPLIES of client.py)")
+    assert judged(unknown, vitals(40)).valid == valid
+
+
 BROKE = {"outcome": "info", "error": "KeyError: 'index'", "broke": True}
 LAST_WRITE = probes(["n2"], 31, 32, final=True, outcome="ok")
 

@@ -10,15 +10,10 @@ from fake_cluster import FakeClient, FakeNode, FakeSystem, World, cluster_of
 
 from capsize.checker.liveness.duty import Duty
 from capsize.cluster.agent.polling import wait_until
-from capsize.cluster.protocols.json_lines import NotKnown
 from capsize.errors import DefiniteError
 from capsize.history.clock import MonotonicClock
-from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
-from capsize.history.unknown_replies import UnknownReply
 from capsize.run.liveness.attempts import Attempts
-from capsize.run.liveness.probe_choice import ProbeRequest, Record
-from capsize.run.liveness.probe_client import Sent
 from capsize.run.liveness.write_probes import Probes, choose_limits
 
 
@@ -132,14 +127,3 @@ def test_no_single_node_owes_service_if_the_client_chooses_the_node(probes):
     assert probes.nodes_owe
     probes.cluster.system.client_routes = True
     assert not probes.nodes_owe
-
-
-def test_an_unknown_reply_about_a_used_object_proves_no_stall(probes):
-    def doubt(record, error):
-        return probes._doubt(ProbeRequest(Invocation("lock", 0), record), "n1", Sent(1, NotKnown(str(error))))
-
-    held = UnknownReply("409 held", "client.py")
-    assert doubt(Record.OPERATION, held) is None
-    probes.cluster.probe_requests.answers_refusals = True
-    assert doubt(Record.OPERATION, held) == "may-be-refused"
-    assert (doubt(Record.NOTHING, held), doubt(Record.OPERATION, "409 held")) == (None, None)
