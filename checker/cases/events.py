@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from capsize.checker.cases.script import Event
 from capsize.checker.survival.stages import RESTARTS, STEP, Step
+from capsize.history.cluster.fault_table import FaultFacts
 from capsize.history.cluster.node_status import Status, integer
 from capsize.history.cluster.timeline import RecordedFault, Timeline, names
 
@@ -41,6 +42,17 @@ def spanned_events(timeline: Timeline, since_ns: int = 0) -> list[Occurrence]:
         for node in latest.keys() & restart.nodes:
             found.append(Occurrence(Event.SNAPSHOT_RESTART, (node,), latest[node], restart.end_ns))
     return sorted(each for each in found if each.start_ns >= since_ns)
+
+
+def can_cause(facts: FaultFacts, event: Event) -> bool:
+    """Return whether a fault may bring an event about."""
+    if event in (Event.RESTART, Event.SNAPSHOT_RESTART, Event.UPGRADE):
+        return facts.kills
+    if event is Event.DEPOSED_LEADER:
+        return facts.state not in (None, "down")
+    if event in (Event.LAGGING_FOLLOWER, Event.INSTALLED_SNAPSHOT):
+        return facts.state is not None
+    return event in (Event.LEADER_CHANGE, Event.LOST_ANSWER) and not facts.is_harmless
 
 
 def reports_base_index(timeline: Timeline) -> bool:

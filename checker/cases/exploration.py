@@ -106,28 +106,26 @@ class Exploration:
                 self._pair_tries[pair] += MAX_PAIR_TRIES // 2 if is_found else 1
 
     def _add_pair(self, position: Position, rival: Action, action: Action) -> bool:
+        """Add a script for the cases of `action` before and after its rival; return False if the order is irrelevant."""
         if not isinstance(rival, Send) or not isinstance(action, Send):
             return False
-        cases = [case for case in self._cases_if_order_matters(position, rival, action) if case in self.names]
-        self._has_rival.update(cases)
-        self._pairs += [replace(self._script(position, case, action), rival=rival) for case in cases]
-        return bool(cases)
-
-    def _cases_if_order_matters(self, position: Position, rival: Send, action: Send) -> list[Case]:
-        """Return the cases of `action` before and after its rival; none if both orders come to the same."""
         play = self._dry_run.play
         of_rival, of_action = (self._dry_run.arguments(position, each) for each in (rival, action))
         rival_first, action_first = play(position, rival, of_rival), play(position, action, of_action)
         if rival_first is None or action_first is None:
-            return []
+            return False
         action_last, rival_last = play(rival_first, action, of_action), play(action_first, rival, of_rival)
         if action_last is None or rival_last is None:
-            return []
-        if action_first.answer == action_last.answer and action_last.state == rival_last.state:
-            is_lost_update = action_first.cases[-1].changes and action_last.state != rival_first.state
-            if not is_lost_update:  # two increments commute, but a race may still lose one
-                return []
-        return list(dict.fromkeys([action_first.cases[-1], action_last.cases[-1]]))
+            return False
+        is_decisive = action_first.answer != action_last.answer
+        may_be_lost = action_last.state != rival_first.state  # two increments commute, but a race may lose one
+        if not is_decisive and not may_be_lost and action_last.state == rival_last.state:
+            return False
+        for case in dict.fromkeys([action_first.cases[-1], action_last.cases[-1]]):
+            if case in self.names:
+                self._has_rival.add(case)
+                self._pairs.append(replace(self._script(position, case, action), rival=rival, is_decisive=is_decisive))
+        return True
 
 
 def _name_cases(cases: set[Case], methods: list[str]) -> dict[Case, str]:

@@ -118,6 +118,8 @@ class Script:
     action: Action
     rival: Send | None = None
     """A command that changes what `action` does. It is sent at the same instant, or earlier to another node."""
+    is_decisive: bool = False
+    """Whether the rival changes the answer to `action`, so that this one answer can show a wrong order."""
     follows_rival: bool = False
     """Whether `action` may use the answer to its rival."""
     follow_up: Send | None = None

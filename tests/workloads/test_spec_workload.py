@@ -8,6 +8,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from leases import Lease
 
 from capsize.api.run_config import run_config
 from capsize.checker.linearizability import check_linearizable
@@ -18,6 +19,7 @@ from capsize.history.extras import dump_json
 from capsize.history.operation import Invocation, Operation, freeze
 from capsize.spec import ANY, Spec, command, query, seen, unique
 from capsize.workloads.framework import loading
+from capsize.workloads.framework.spec_objects import ServerObject
 from capsize.workloads.framework.spec_workload import workload_of
 
 ROOT = Path(__file__).parents[2]
@@ -224,3 +226,43 @@ def test_a_probe_takes_a_new_object_if_the_class_would_refuse_it_again():
 
     locks, jobs = workload_of(Lock)(1, 1), workload_of(BENCH["Jobs"])(1, 1)
     assert [len({each.probe_change(READY_KEY, 1).key for _ in range(3)}) for each in (locks, jobs)] == [3, 1]
+
+
+def test_seen_never_collects_the_constant_of_a_refusal():
+    workload = workload_of(Lease)(1, 1)
+    for f, token in (("get", 0), ("acquire", 7), ("acquire", 0)):
+        workload.on_answer(0, Invocation(f, 0, {"ttl": 3600} if f == "acquire" else {}), "ok", {"token": token})
+    assert set(sent(workload, "release", "token")) == {7}
+
+
+def test_the_random_load_prefers_the_ids_that_are_alive():
+    class Sessions(Spec, one_state=True):
+        def __init__(self):
+            self.alive = set()
+
+        @command
+        def begin(self):
+            self.alive.add(session := self.new_id("session"))
+            return session
+
+        @command(session=seen("session"))
+        def end(self, session):
+            self.alive.discard(session)
+
+        @query
+        def count(self):
+            return len(self.alive)
+
+    workload = workload_of(Sessions)(1, 1)
+    for session in range(1, 41):
+        workload.on_answer(0, Invocation("begin", 0, {}), "ok", session)
+    for session in range(5, 41):
+        workload.on_answer(0, Invocation("end", 0, {"session": session}), "ok", None)
+    ended = sent(workload, "end", "session")
+    assert sum(session < 5 for session in ended) > len(ended) / 2
+
+
+def test_one_kind_of_timer_does_not_crowd_out_another():
+    target = ServerObject(0)
+    target.timers["publish"] = 50
+    assert (target.takes_timer("publish"), target.takes_timer("subscribe")) == (False, True)

@@ -28,6 +28,8 @@ VERSION = 2
 """Readers of version 1 compute another fingerprint, and let one simulated run confirm a fix."""
 VERSION_AFTER_0_7 = 3
 """With a masked option, or a fingerprint of other files. Readers of version 2 would take the program for changed."""
+VERSION_WITH_AIM = 4
+"""Readers of version 3 would send a random load, and take its clean runs for a fix."""
 MIN_FRESH_SEEDS = 24
 """Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
 UNMEASURED_FRESH_SEEDS = 59
@@ -119,10 +121,11 @@ class Finding:
         """Return the content of its file in `folder`."""
         directory, scenario = self.scenario.anchored(self.directory)
         lacks_credentials = any(is_masked(masked(str(value))) for value in scenario.settings.values())
+        has_aim = isinstance(self.scenario, RealScenario) and bool(self.scenario.config.aim)
         is_newer = lacks_credentials or SEPARATOR in (self.fingerprint or "")
         data = {
             "capsize": MARK,
-            "version": VERSION_AFTER_0_7 if is_newer else VERSION,
+            "version": VERSION_WITH_AIM if has_aim else VERSION_AFTER_0_7 if is_newer else VERSION,
             "anomaly": self.anomaly,
             "came_back": self.tally.came_back,
             "tries": self.tally.tries,

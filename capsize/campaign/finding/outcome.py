@@ -13,6 +13,7 @@ from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.finding.suspicion import suspicion_of
 from capsize.campaign.trial import TrialResult
 from capsize.checker.assumptions.fit import FIGURE, Attempt
+from capsize.checker.cases.script import Event
 from capsize.checker.cluster import self_reports
 from capsize.checker.cluster.trouble import troubles_of
 from capsize.checker.liveness.stall import STALLS
@@ -21,6 +22,7 @@ from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
 from capsize.diagnosis.crash_points import by_suspicion
 from capsize.history import store
 from capsize.history.cluster.crash_points import crashes_of
+from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
@@ -118,6 +120,8 @@ class Outcome:
     """The steps that it did survive."""
     points: tuple[SuspectPoint, ...] = ()
     """The crash points that may have caused the anomaly, the most suspect first."""
+    script: str | None = None
+    """The script on whose object the anomaly showed, as --aim names it."""
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -199,6 +203,7 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         served=tuple(sorted(kind for kind, outcomes in health.outcomes.items() if outcomes["ok"])),
         witness=witness_of(shown),
         points=_suspect_points(timeline, shown, strikes),
+        script=_failed_script(timeline, shown),
         failed_step=next(filter(None, (JsonObject.of(each.details).text("step") for each in shown)), None),
         survived=tuple(JsonObject.of(figures).child(SURVIVAL).texts("survived")),
         fits=attempt.names if FIGURE in figures else None,
@@ -222,6 +227,12 @@ def _suspect_points(
         step = steps[str(crash.fault.lines[0].fault_id)]
         points.setdefault(crash.point, SuspectPoint(step, crash.point, crash.state, steps.get(crash.cause or "")))
     return tuple(points.values())
+
+
+def _failed_script(timeline: Timeline, anomalies: Sequence[Anomaly]) -> str | None:
+    scripts = scripted_objects(timeline)
+    names = (scripts.get(op.key, "") for anomaly in anomalies for op in anomaly.operations)
+    return next((name for name in names if name.partition(":")[0] in list(Event)), None)
 
 
 def related_anomalies(name: str, verdict: Verdict) -> list[Anomaly]:

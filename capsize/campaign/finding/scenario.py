@@ -62,6 +62,8 @@ class RealScenario:
         varied = {name for name, values in system.drawn.items() if len(values) > 1 and name not in config.then}
         settings = {name: value for name, value in config.options.items() if name in varied}
         others = {name: getattr(config, name) for name in LOAD_FIELDS}
+        if config.aim:
+            others["aim"] = config.aim
         if not system.node_count:
             others["nodes"] = config.nodes
         fixed = replace(config, options={name: value for name, value in config.options.items() if name not in varied})

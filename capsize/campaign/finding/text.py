@@ -56,6 +56,8 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
     lines.append(("with", ", ".join([*others, count(config.nodes, "node"), f"the workload {config.workload}"])))
     if config.skip_operations:
         lines.append(("load", f"leaves out these operations: {config.skip_operations.replace(',', ', ')}"))
+    if config.aim:
+        lines.append(("load", f"plays only these scripts, each on many objects: {config.aim.replace(',', ', ')}"))
     if finding.causes:
         best, *weaker = finding.causes
         rest = f" (or {count(len(weaker), 'other cause')})" if weaker else ""

@@ -10,7 +10,10 @@ from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.outcome import Outcome, SuspectPoint
 from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
 from capsize.campaign.shrink.tries import Try
+from capsize.checker.cases.events import can_cause
+from capsize.checker.cases.script import Event
 from capsize.history.cluster.crash_points import DEPOSED, RECOVERING
+from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis import brisk
 from capsize.nemesis.crash_points.steps import at_point, chooses_point
@@ -88,6 +91,20 @@ def _leading_to(suspect: SuspectPoint, steps: Sequence[Step]) -> list[Step]:
     return [replace(step, when=Serving(for_s=LEAD_S, at_most_s=SERVING_WITHIN_S))]
 
 
+def one_script(failure: Try) -> Candidate:
+    """Return the script that failed, alone and on many objects, under a loop of the fault that was its event."""
+    outcome, steps = failure.outcome, failure.candidate.unrolled.steps
+    assert outcome.script is not None
+    base, event = failure.candidate.with_options(aim=outcome.script), Event(outcome.script.partition(":")[0])
+    struck = [steps[strike.step] for strike in outcome.strikes]
+    causes = [step for step in struck if can_cause(fault_facts(step.fault.word), event)][-1:]
+    if outcome.seen_s is None or not causes:  # the steps after the load come without any fault
+        return replace(without_faults(base), time_limit_s=MIN_LOAD_S if outcome.seen_s is None else LOOP_S)
+    if event in (Event.SNAPSHOT_RESTART, Event.INSTALLED_SNAPSHOT):
+        causes = [step for step in struck if fault_facts(step.fault.word).is_harmless][-1:] + causes
+    return loop(base, causes)
+
+
 def last_steps(failure: Try) -> Candidate:
     """Return the faults just before the anomaly in a loop, with the overlaps and distances that they had."""
     strikes, steps = failure.outcome.strikes, failure.candidate.unrolled.steps
@@ -145,7 +162,8 @@ def under_load_alone(base: Candidate, seen_s: float) -> Candidate:
 
 def with_workload(base: Candidate, workload: str) -> Candidate:
     """Return `base` with another workload, and all of its operations."""
-    return base.with_options(workload=workload, skip_operations="")
+    other = base.with_options(workload=workload, skip_operations="")
+    return other.with_options(aim="") if base.aim else other
 
 
 def concentrations(best: Candidate, suspects: Suspects) -> Iterator[Candidate]:

@@ -44,6 +44,7 @@ class AimedLoad:
         self._waiter = player.waiter.detached()
         self._player, self._workload = replace(player, waiter=self._waiter), player.workload
         self._lock, self._next_s = threading.Lock(), self._waiter.now_s()
+        self._stocks: list[Stock] = []
         self._lost_answers: LostAnswers | None = None
         self._held: dict[object, list[str]] = {}
         self._threads = [
@@ -84,6 +85,8 @@ class AimedLoad:
         """Take the value of a fault's line, in the thread of that fault."""
         value = JsonObject.of(line)
         facts, phase = fault_facts(value.child("fault").text("fault")), value.text("phase")
+        for stock in self._stocks if facts.skips_time and phase == "inject" else ():
+            stock.note_skip(value.child("fault").number("seconds") or 0.0)
         if self._waiter.is_cancelled or facts.is_harmless or facts.skips_time:
             return
         if phase == "intend" and self._lost_answers is not None:
@@ -113,6 +116,7 @@ class AimedLoad:
         if event is Event.DEADLINE:
             return [partial(play_deadlines, deck, self._paced(TIMED_S), rng)]
         stock = Stock(deck, stock_size(deck, self._aim), self._clock)
+        self._stocks.append(stock)
         refill = partial(self._refill, stock, drops_expired=event not in SPANNED)
         if event in SPANNED:
             return [refill, partial(play_across, event, stock, self._paced(TIMED_S), self._clock, rng)]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import heapq
 import math
 import threading
-from collections.abc import Callable, Collection, Generator, Iterable, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from capsize.checker.cases.script import Action, AwaitTimer, Send
@@ -24,7 +24,7 @@ POLL_S = 0.02
 USUAL_LATE_S = 0.6
 """A setup expects a timer to have run this long after it was due. If it has not, the script just takes another case."""
 
-Play = Generator[float, None, object]
+Play = Iterator[float]
 """A script under way. It yields the times, on the waiter's clock, at which it wants to continue."""
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import threading
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
@@ -22,7 +23,7 @@ from capsize.waiter import IDLE
 from capsize.workloads.framework.spec_objects import ServerObject
 
 POLL_S = 0.02
-MAX_QUESTIONS = 48
+MAX_QUESTIONS = 32
 """For one fault."""
 RETURN_NS = 3 * 10**9
 """A node that was killed gets this time to accept connections again."""
@@ -53,8 +54,10 @@ def with_missed_command(script: Script) -> Script:
 
 def scripted_questions(stock: Stock, player: Player, node: str, asked: Counter[Case | None]) -> Iterator[Question]:
     """The `Questions` of a class with scripts."""
-    turns = Counter(asked)
-    while prepared := stock.prepared:
+    turns, known_to_node = Counter(asked), set(stock.prepared)
+    while prepared := [each for each in stock.prepared if each in known_to_node] or stock.prepared:
+        if player.waiter.is_cancelled:
+            return
         chosen = min(prepared, key=lambda each: (turns[each.script.case], not each.script.case.changes))
         script, target = chosen.script, chosen.target
         stock.take([chosen].__contains__)
@@ -86,7 +89,8 @@ class StaleNodes:
         self._asked = Counter[Case | None]()
         self._served: set[str] = set()
         self._lock = threading.Lock()
-        self._is_changing = False
+        self._changing = player.waiter.child()
+        """Is cancelled when the current fault gets no further questions."""
 
     def run(self) -> None:
         """Return when the player's waiter is cancelled."""
@@ -101,18 +105,17 @@ class StaleNodes:
 
     def _serve(self, fault: RecordedFault, node: str) -> None:
         player, waiting, sent = self._player, deque[Question](), list[Question]()
-        self._is_changing = True
+        self._changing = player.waiter.child()
+        questions = self._questions(replace(player, waiter=self._changing), node, self._asked)
         askers = [
             in_background("stale node", partial(self._ask, fault, node, waiting, sent, only_queries=number == 0))
             for number in range(player.clients.per_node)
         ]
         try:
-            for _, question in zip(range(MAX_QUESTIONS), self._questions(player, node, self._asked), strict=False):
+            for question in itertools.islice(questions, MAX_QUESTIONS):
                 waiting.append(question)
-                if self._is_over(fault, 0):
-                    break
         finally:
-            self._is_changing = False
+            self._changing.cancel()
         for asker in askers:
             asker.result()
         for target in dict.fromkeys(each.target for each in sent if each.op.f not in player.workload.reads):
@@ -123,7 +126,11 @@ class StaleNodes:
     ) -> None:
         """Ask with one client. Commands may hang at a node that is cut off, so one client is kept for queries."""
         player, is_down = self._player, fault.facts.state == "down"
-        while (waiting or self._is_changing) and not self._is_over(fault, RETURN_NS if is_down else STILL_STALE_NS):
+        while waiting or not self._changing.is_cancelled:
+            if self._is_over(fault, 0):
+                self._changing.cancel()
+            if self._is_over(fault, RETURN_NS if is_down else STILL_STALE_NS):
+                return
             is_away = is_down and fault.time_ns("heal") is None
             question = None if is_away else self._take(waiting, only_queries=only_queries)
             if question is not None and player.send_to(question.op, node).was_sent:

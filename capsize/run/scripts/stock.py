@@ -17,6 +17,7 @@ from capsize.run.scripts.player import Play, Player
 from capsize.workloads.framework.spec_objects import ServerObject
 
 MIN_STOCK, MAX_STOCK = 14, 48
+DECISIVE_WEIGHT = 5
 FLEETING_WEIGHT = 0.1
 """For scripts whose setup waits for a timer, and for those whose state a timer soon ends."""
 
@@ -58,7 +59,8 @@ def stock_size(deck: Deck, aim: Aim) -> int:
 def _weight(script: Script) -> float:
     waits = sum(isinstance(action, AwaitTimer) for action in script.setup)
     is_fleeting = script.timer is not None and script.timer.seconds <= MAX_WAIT_S
-    return FLEETING_WEIGHT ** (2 * waits + is_fleeting) / (2 + len(script.setup))
+    weight = FLEETING_WEIGHT ** (2 * waits + is_fleeting) / (2 + len(script.setup))
+    return weight * DECISIVE_WEIGHT if script.is_decisive else weight
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -116,6 +118,11 @@ class Stock:
             taken = list(filter(wanted, self._prepared))[:most]
             self._prepared = [each for each in self._prepared if each not in taken]
             return taken
+
+    def note_skip(self, seconds: float) -> None:
+        """Bring the timers of all objects forward, because the nodes' clocks have skipped."""
+        for each in self.prepared:
+            each.target.due_s = {delay: due_s - seconds for delay, due_s in each.target.due_s.copy().items()}
 
     def _prepare(self, player: Player, script: Script, target: ServerObject) -> Play:
         if not script.setup:  # the history shows since when the object is empty

@@ -1,0 +1,140 @@
+"""The cases of a class, and the scripts that reach them."""
+
+import itertools
+from random import Random
+
+import pytest
+from leases import Lease
+
+from capsize.checker.cases.aim import Aim
+from capsize.checker.cases.exploration import explore
+from capsize.checker.cases.script import Event
+from capsize.checker.spec.arguments import Supply
+from capsize.checker.spec.definition import Definition
+from capsize.errors import UsageError
+from capsize.spec import Spec, command, query, seen, unique
+
+
+@pytest.fixture(scope="module")
+def lease():
+    return explore(Definition.of(Lease))
+
+
+class Queue(Spec):
+    """Each way through a command has an answer of its own, so a plain instance can judge the scripts."""
+
+    def __init__(self):
+        self.waiting, self.claimed, self.failures = [], None, 0
+
+    @command(name=unique("job {}"))
+    def submit(self, name):
+        if len(self.waiting) == 25:
+            return {"way": "full"}
+        self.waiting.append(name)
+        return {"way": "submitted"}
+
+    @command
+    def claim(self):
+        if self.claimed or not self.waiting:
+            return {"way": "nothing"}
+        self.claimed = self.waiting.pop(0)
+        return {"way": "claimed", "job": self.claimed}
+
+    @command(job=seen("claim.job"))
+    def fail(self, job):
+        if job != self.claimed:
+            return {"way": "not claimed"}
+        self.claimed, self.failures = None, self.failures + 1
+        if self.failures == 5:
+            return {"way": "dead"}
+        self.waiting.insert(0, job)
+        return {"way": "again"}
+
+    @query
+    def size(self):
+        return {"way": "size", "size": len(self.waiting)}
+
+
+def way_of(script):
+    queue, jobs, numbers = Queue(), [], itertools.count()
+    for action in (*script.setup, script.action):
+        answer = getattr(queue, action.method.name)(**action.resolve(Supply(Random(0), numbers, {"claim.job": jobs})))
+        if "job" in answer and answer["job"] not in jobs:
+            jobs.append(answer["job"])
+    return answer["way"]
+
+
+@pytest.mark.slow
+def test_on_a_plain_instance_the_scripts_take_every_way_and_each_case_always_the_same_one():
+    scripts = explore(Definition.of(Queue)).scripts(Event.RESTART)
+    ways = {(name.partition(".")[0], way_of(script)) for name, script in scripts.items()}
+    assert len(ways) == len(dict(ways)) == 8
+    shortest = {way_of(script): len(script.setup) for name, script in scripts.items() if name.endswith(".1")}
+    expected = {"submitted": 0, "nothing": 0, "size": 0, "claimed": 1, "again": 2, "not claimed": 3}
+    assert shortest == {**expected, "dead": 10, "full": 25}
+
+
+def test_a_timer_is_a_case_and_each_of_its_lengths_has_a_setup(lease):
+    assert list(lease.names.values()) == ["acquire#1", "acquire#2", "release#1", "release#2", "get#1", "expire#1"]
+    assert str(lease.scripts(Event.RESTART)["expire#1.1"]) == "acquire(ttl=1); wait 1 s"
+    setups = {delay.seconds: list(map(str, setup)) for (_, delay), setup in lease.timer_setups.items()}
+    assert setups == {1: ["acquire(ttl=1)"], 3600: ["acquire(ttl=3600)"]}
+
+
+def test_an_old_id_is_tried_while_the_object_has_a_newer_one(lease):
+    assert any(str(each).endswith("release(token=<an older token>)") for each in lease.scripts(Event.RESTART).values())
+
+
+def test_only_requests_whose_order_matters_collide(lease):
+    pairs = {(each.rival.method.name, each.action.method.name) for each in lease.scripts(Event.COLLISION).values()}
+    assert pairs == {*itertools.product(["acquire", "release"], ["acquire", "release", "get"])} - {
+        ("acquire", "release")
+    }
+
+
+def test_only_changes_can_lose_their_answer(lease):
+    assert {name.partition(".")[0] for name in lease.scripts(Event.LOST_ANSWER)} == {"acquire#2", "release#2"}
+
+
+def test_skipped_operations_are_in_no_script():
+    exploration = explore(Definition.of(Lease), frozenset({"release"}))
+    scripts = [script for event in Event for script in exploration.scripts(event).values()]
+    assert scripts
+    assert not any("release" in f"{script} {script.follow_up}" for script in scripts)
+
+
+def test_a_class_that_raises_in_a_deep_state_keeps_its_other_cases():
+    class Fragile(Spec):
+        def __init__(self):
+            self.count = 0
+
+        @command
+        def add(self):
+            self.count += 1
+            assert self.count < 120
+
+        @query
+        def get(self):
+            return self.count
+
+    assert list(explore(Definition.of(Fragile)).names.values()) == ["add#1", "get#1"]
+
+
+@pytest.mark.parametrize(
+    ("aim", "cases"),
+    [
+        ("restart:release#2.1", {"release#2"}),
+        ("restart:release#2.99", {"release#2"}),
+        ("restart:release#9.1", {"release#1", "release#2"}),
+        ("collision, restart:get,restart:expire#1", {"get#1", "expire#1"}),
+        ("collision", set()),
+        ("none", set()),
+    ],
+)
+def test_an_aim_names_scripts_or_what_an_edit_has_left_of_them(lease, aim, cases):
+    assert {lease.names[each.case] for each in Aim.parse(aim).scripts(lease, Event.RESTART).values()} == cases
+
+
+def test_an_unknown_event_is_refused():
+    with pytest.raises(UsageError, match="collision"):
+        Aim.parse("colision")

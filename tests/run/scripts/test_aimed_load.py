@@ -1,0 +1,186 @@
+"""The scripts of a load, on three stand-in nodes with one bug each. The ordinary search judges their history."""
+
+import contextlib
+import copy
+import threading
+
+import pytest
+from scripted import player_of
+
+from capsize.checker.budget import Budget
+from capsize.checker.linearizability import check_linearizable
+from capsize.cluster.client import Client
+from capsize.config import RunConfig
+from capsize.errors import NotLeader
+from capsize.history.clock import MonotonicClock
+from capsize.history.cluster.script_lines import scripted_objects
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.operation import Reply
+from capsize.history.recorder import Recorder
+from capsize.run.scripts.aimed_load import AimedLoad
+from capsize.spec import Spec, command, query, seen
+from capsize.waiter import IDLE, Waiter
+from capsize.workloads.framework.spec_workload import workload_of
+
+pytestmark = pytest.mark.slow
+NODES = ("n1", "n2", "n3")
+HANG_S = 60
+
+
+class Lock(Spec):
+    def __init__(self):
+        self.token = 0
+
+    @command
+    def acquire(self):
+        if self.token:
+            return 0
+        self.token = self.new_id("token", increasing=True)
+        return self.token
+
+    @command(token=seen("token"))
+    def release(self, token):
+        if token != self.token:
+            return False
+        self.token = 0
+        return True
+
+    @query
+    def get(self):
+        return self.token
+
+
+class OneLock(Lock, one_state=True):
+    pass
+
+
+class Nodes:
+    """Only the leader serves."""
+
+    def __init__(self, folder, bug, aim, spec):
+        self.bug, self.leader, self.tokens, self.counter, self.stale = bug, "n1", {}, 0, {}
+        self.loses_answers, self.requests, self.lock = False, [], threading.Lock()
+        self.workload, clock = workload_of(spec)(1, 9), MonotonicClock()
+        self.recorder = Recorder(folder / "history.jsonl", clock)
+        self.player = player_of(self.workload, NODES, self.connect, self.recorder, clock, Waiter())
+        self.player.observe(self.player.new_objects(["first"])[0])
+        self.load = AimedLoad(self.player, RunConfig(seed=1, nodes=3, aim=aim), clock, 2000)
+
+    def connect(self, node, process):
+        answer = self.answer
+
+        class Asking(Client):
+            def invoke(self, op):
+                return Reply(answer(node, op))
+
+        return Asking()
+
+    def answer(self, node, op):
+        self.requests.append((node, op.f))
+        if node != self.leader:
+            if self.bug == "stale" and op.f == "release" and self.stale.get(op.key) == op.value["token"]:
+                return True
+            raise NotLeader("not the leader")
+        was_free = not self.tokens.get(op.key)
+        Waiter().sleep(0.002, IDLE)
+        with self.lock:
+            result = token = self.tokens.get(op.key, 0)
+            if op.f == "acquire" and (not token or (self.bug == "race" and was_free)):
+                result = self.tokens[op.key] = self.counter = self.counter + 1
+            elif op.f == "acquire":
+                result = 0
+            elif op.f == "release" and (result := token == op.value["token"]):
+                self.tokens[op.key] = 0
+            if self.loses_answers and op.f != "get":
+                if self.bug == "half-done" and op.f == "release":
+                    self.tokens[op.key] = token + 10**6
+                raise TimeoutError
+            return result
+
+    @contextlib.contextmanager
+    def fault(self, name, targets):
+        facts = {"id": len(self.recorder.nemesis_lines), "targets": targets, "fault": {"fault": name}, "landed": True}
+
+        def record(*phases):
+            for phase in phases:
+                line = {**facts, "phase": phase, "detail": {"leader": targets[0]}}
+                self.recorder.nemesis(name, line)
+                self.load.on_fault(line)
+
+        record("intend", "inject", "probe")
+        yield
+        record("heal", "heal-probe")
+
+    def collide(self):
+        self.player.send(self.workload.next_command(0))
+
+    def restart(self):
+        with self.fault("kill-all", NODES), self.lock:
+            if self.bug == "counter":
+                self.counter = max(self.tokens.values(), default=0)
+
+    def depose(self):
+        old, self.stale = self.leader, copy.copy(self.tokens)
+        self.leader = "n2" if old == "n1" else "n1"
+        with self.fault("partition", [old]):
+            Waiter().sleep(0.3, IDLE)
+
+    def lose_answers(self):
+        self.loses_answers = True
+        with self.fault("lose-replies", [self.leader]):
+            Waiter().sleep(0.05, IDLE)
+            self.loses_answers = False
+
+    def verdict(self):
+        return check_linearizable(self.recorder.live.history(), self.workload.model(), budget=Budget())
+
+    def run(self, events, is_enough):
+        def repeat_events():
+            for event in events:
+                Waiter().sleep(0.5, IDLE)
+                event(self)
+            return is_enough()
+
+        self.load.start()
+        try:
+            assert Waiter().until(repeat_events, HANG_S, IDLE)
+        finally:
+            self.load.stop()
+            self.recorder.close()
+        assert self.load.failure is None
+
+
+BUGS = {
+    "race": ("collision", Nodes.collide),
+    "counter": ("restart", Nodes.restart),
+    "stale": ("deposed-leader", Nodes.depose),
+    "half-done": ("lost-answer", Nodes.lose_answers),
+}
+
+
+@pytest.mark.parametrize("bug", BUGS)
+def test_the_scripts_of_an_event_find_the_bug_that_needs_it(tmp_path, bug):
+    aim, event = BUGS[bug]
+    nodes = Nodes(tmp_path, bug, aim, Lock)
+    nodes.run([event], lambda: nodes.verdict().valid is False)
+    scripts = scripted_objects(Timeline(nodes.recorder.nemesis_lines))
+    assert scripts[nodes.verdict().anomalies[0].operations[0].key].startswith(aim)
+
+
+def test_a_class_with_one_state_gets_collisions(tmp_path):
+    nodes = Nodes(tmp_path, "race", "", OneLock)
+    nodes.run([Nodes.collide], lambda: nodes.verdict().valid is False)
+    assert list(nodes.recorder.keys.values()) == [0]
+
+
+def test_sound_nodes_stay_valid_and_no_final_read_is_owed_to_a_script(tmp_path):
+    nodes = Nodes(tmp_path, None, "", Lock)
+    nodes.run([Nodes.restart, Nodes.depose, Nodes.lose_answers], lambda: len(nodes.requests) > 1000)
+    assert nodes.verdict().valid is True
+    assert not nodes.recorder.keys
+
+
+def test_few_requests_go_to_followers(tmp_path):
+    nodes = Nodes(tmp_path, None, "", Lock)
+    nodes.run([Nodes.collide], lambda: len(nodes.requests) > 500)
+    assert sum(node != "n1" for node, _ in nodes.requests) < 25

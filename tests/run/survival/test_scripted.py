@@ -1,0 +1,53 @@
+"""What the scripts and the first answers show about the steps of an idle cluster, in virtual time."""
+
+import pytest
+from replicas import run
+
+from capsize.spec import Spec, command, query
+
+pytestmark = pytest.mark.slow
+
+
+class Seats(Spec):
+    """No query shows whether the seats are sold out."""
+
+    def __init__(self):
+        self.sold, self.total = 0, 0
+
+    @command
+    def buy(self):
+        if self.sold == 30:
+            return "sold out"
+        self.sold += 1
+        self.total = 1
+        return "sold"
+
+    @query
+    def is_open(self):
+        return self.total
+
+
+class ReadsTooEarly(Seats):
+    def is_open(self):
+        if self.total and getattr(self.on, "restarts", 0) < self.on.cluster.restarts:
+            self.on.restarts = self.on.cluster.restarts
+            return 0
+        return self.total
+
+
+class ForgetsTheLimit(Seats):
+    def restarted(self):
+        self.sold %= 30
+
+
+def test_a_sound_server_passes(tmp_path):
+    assert run(Seats, Seats, tmp_path).verdict().valid is True
+
+
+def test_one_wrong_answer_after_a_restart_counts_although_the_next_one_is_right(tmp_path):
+    assert run(Seats, ReadsTooEarly, tmp_path, aim="none").verdict().valid is False
+
+
+@pytest.mark.parametrize(("aim", "valid"), [("", False), ("none", True)])
+def test_only_a_script_takes_a_deep_state_across_the_restart(tmp_path, aim, valid):
+    assert run(Seats, ForgetsTheLimit, tmp_path, aim=aim).verdict().valid is valid
