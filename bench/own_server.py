@@ -1,4 +1,4 @@
-"""Measure what default runs find in a server that is plugged in as a user's own: raftkv or hashikv.
+"""Measure what default runs find in a server that is plugged in as a user's own, from bench/planted.
 
     python bench/own_server.py raftkv --figures FILE                 # up to three default runs for each bug
     python bench/own_server.py raftkv --figures FILE --campaign      # and the rest of a default campaign
@@ -17,29 +17,37 @@ from __future__ import annotations
 
 import argparse
 import json
+import math
 import re
 import shutil
 import sys
 import tempfile
+import time
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from default_runs import SEEDS, campaign_of, make_run
+from default_runs import SEEDS, NoVerdict, campaign_of, make_run
 
+from capsize.cluster.loading.find import load
 from capsize.config import RunConfig
 
 PLANTED = Path(__file__).resolve().parent.parent / "bench" / "planted"
 SERVERS = ("raftkv", "hashikv")
+WITH_CLASS = ("leased", "brook")
+"""These have a Spec class, and run with three nodes."""
 NO_BUG = "none"
 NOT_FOUND, NOT_MEASURED = "not found", "not measured"
 
 
 def default_runs(server: str, bug: str, seeds: Sequence[int] = SEEDS) -> list[RunConfig]:
     """Return the runs of `capsize run` with these seeds."""
-    system = str(PLANTED / server / "system.toml")
-    return [RunConfig(seed=seed, system=system, backend="local", options={"bug": bug}) for seed in seeds]
+    config = RunConfig(seed=0, system=str(PLANTED / server / "system.toml"), backend="local", options={"bug": bug})
+    if server in WITH_CLASS:
+        system = str(PLANTED / server / "capsize-tests" / "system.toml")
+        config = replace(config, system=system, nodes=3, workload=load(system).workloads[0])
+    return [replace(config, seed=seed) for seed in seeds]
 
 
 def campaign_runs(server: str, bug: str) -> list[RunConfig]:
@@ -60,8 +68,8 @@ def copy_without(server: str, key: str, folder: Path) -> Path:
 class Figures:
     """The recorded runs, one JSON object a line."""
 
-    def __init__(self, path: Path, store: Path) -> None:
-        self.path, self.store = path, store
+    def __init__(self, path: Path, store: Path, python: str = sys.executable) -> None:
+        self.path, self.store, self.python = path, store, python
         self.runs: list[dict[str, Any]] = list(map(json.loads, path.read_text().splitlines())) if path.exists() else []
 
     def of(self, config: RunConfig) -> dict[str, Any] | None:
@@ -74,17 +82,24 @@ class Figures:
         if known := self.of(config):
             return known
         bug = config.options["bug"]
-        run = {"bug": bug, **make_run(config, bug, self.store)}
+        began = time.monotonic()
+        try:
+            result = make_run(config, bug, self.store, self.python)
+        except NoVerdict:
+            result = {"faults": config.faults[0], "seed": config.seed, "valid": "no verdict"}
+        run = {"bug": bug, **result, "seconds": round(time.monotonic() - began, 1)}
         self.runs.append(run)
         with self.path.open("a") as lines:
             lines.write(json.dumps(run) + "\n")
         print(json.dumps(run), file=sys.stderr)
         return run
 
-    def make_until_found(self, configs: Sequence[RunConfig]) -> None:
-        """Make one run after the other, until one is invalid."""
+    def make_until_found(self, configs: Sequence[RunConfig], seconds: float = math.inf) -> None:
+        """Make one run after the other, until one is invalid, or another as long would not fit into `seconds`."""
         for config in configs:
-            if self.make(config)["valid"] is False:
+            run = self.make(config)
+            seconds -= run.get("seconds", 0)
+            if run["valid"] is False or seconds < run.get("seconds", 0):
                 return
 
     def cell(self, configs: Sequence[RunConfig]) -> str:
@@ -114,7 +129,7 @@ def table(figures: Figures, server: str, bugs: Sequence[dict[str, str]]) -> Iter
     yield from ("| bug | kind | three default runs | default campaign |", "|---|---|---|---|")
     cells = [[figures.cell(runs(server, bug["name"])) for runs in (default_runs, campaign_runs)] for bug in bugs]
     for bug, (by_runs, by_campaign) in zip(bugs, cells, strict=True):
-        yield f"| `{bug['name']}` | {bug['kind']} | {by_runs} | {by_campaign} |"
+        yield f"| `{bug['name']}` | {bug.get('kind', '')} | {by_runs} | {by_campaign} |"
     by_runs, by_campaign = map(_total, zip(*cells, strict=True))
     yield f"| found, of {len(bugs)} | | {by_runs} | {by_campaign} |"
 
@@ -126,7 +141,7 @@ def _total(column: Sequence[str]) -> str:
 def main() -> int:
     """Make the missing runs, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("server", choices=SERVERS)
+    parser.add_argument("server", choices=(*SERVERS, *WITH_CLASS))
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
     parser.add_argument("--campaign", action="store_true")
     parser.add_argument("--control", type=int, default=0, metavar="RUNS")
@@ -134,6 +149,8 @@ def main() -> int:
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     parser.add_argument("--liveness-of", type=Path, metavar="FIRST")
     parser.add_argument("--without", metavar="KEY")
+    parser.add_argument("--python", default=sys.executable, help="the Python that has another release of capsize")
+    parser.add_argument("--seconds", type=float, default=math.inf, help="the time for each bug")
     asked = parser.parse_args()
     bugs = json.loads((PLANTED / asked.server / "bugs.json").read_text())
     series = [default_runs(asked.server, bug["name"]) for bug in bugs]
@@ -144,12 +161,12 @@ def main() -> int:
     if again is not None:
         series = list(again.values())
     with tempfile.TemporaryDirectory(prefix="capsize-own-server-") as folder:
-        figures = Figures(asked.figures, asked.store or Path(folder))
+        figures = Figures(asked.figures, asked.store or Path(folder), asked.python)
         if asked.without:
             system = str(copy_without(asked.server, asked.without, Path(folder)))
             series = [[replace(config, system=system) for config in configs] for configs in series]
         for configs in [] if asked.table else series:
-            figures.make_until_found(configs)
+            figures.make_until_found(configs, asked.seconds)
     if again is None:
         print("\n".join(table(figures, asked.server, bugs)))
     else:

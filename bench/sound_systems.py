@@ -33,15 +33,14 @@ from capsize.config import RunConfig
 FIGURES = Path(__file__).resolve().parent / "figures" / "sound_systems.jsonl"
 EXAMPLES = Path(__file__).resolve().parents[1] / "examples"
 JOBS = EXAMPLES / "jobs" / "capsize-tests"
-LEASED = Path(__file__).resolve().parent / "planted" / "leased" / "capsize-tests"
 SEEDS = range(101, 111)
 SYSTEMS = {
     "reference": RunConfig(seed=0, backend="local"),
     "etcd": RunConfig(seed=0, backend="local", system="etcd"),
-    **{server: default_runs(server, NO_BUG)[0] for server in SERVERS},
+    **{server: default_runs(server, NO_BUG)[0] for server in (*SERVERS, "leased")},
     "jobs": RunConfig(seed=0, backend="local", system=str(JOBS / "system.toml"), workload=f"{JOBS / 'spec.py'}:Jobs"),
-    "leased": RunConfig(
-        seed=0, backend="local", nodes=3, system=str(LEASED / "system.toml"), workload=f"{LEASED / 'spec.py'}:Api"
+    "timeouts": RunConfig(
+        seed=0, backend="local", system=str(JOBS / "system.toml"), workload=f"{JOBS / 'timeouts.py'}:Timeouts"
     ),
     "etcd-leases": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-leases"),
     "etcd-auth": RunConfig(seed=0, backend="local", system="etcd", workload="etcd-auth"),

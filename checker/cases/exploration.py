@@ -106,7 +106,7 @@ class Exploration:
                 self._pair_tries[pair] += MAX_PAIR_TRIES // 2 if is_found else 1
 
     def _add_pair(self, position: Position, rival: Action, action: Action) -> bool:
-        """Add a script for the cases of `action` before and after its rival; return False if the order is irrelevant."""
+        """Add a script for the cases of `action` before and after its rival; return whether their order matters."""
         if not isinstance(rival, Send) or not isinstance(action, Send):
             return False
         play = self._dry_run.play
