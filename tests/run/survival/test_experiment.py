@@ -1166,6 +1166,29 @@ def test_an_interrupted_check_without_a_difference_is_no_sign_of_a_bug(server, t
     assert {str(axis): finding.valid for axis, finding in verdict.axes.items()} == {"coverage": "unknown"}
 
 
+class LosesItsCopyWithALaterEntry(Ledger):
+    """Each node applies the first entry after a restart at once. A second later, another one deletes its local copy."""
+
+    is_lost = False
+
+    def restarted(self):
+        cluster = self.on.cluster
+        if cluster.log[-1][1] == "restarted":
+            cluster.log.append((self.on.logged_at + 1.0, "cleaned_up", None, None))
+
+    def cleaned_up(self):
+        self.is_lost = True
+
+    def inspect(self):
+        return {"total": 0} if self.is_lost else super().inspect()
+
+
+def test_the_first_new_entry_after_a_restart_does_not_end_the_comparison(tmp_path):
+    finished = run(Ledger, LosesItsCopyWithALaterEntry, tmp_path)
+    assert finished.verdict().valid is False
+    assert finished.steps()[-1] == "restart", "later commands could hide the loss"
+
+
 class DropsItsCopyLater(Ledger):
     """After a restart, only the local query answers. Its state is deleted after `drops_after_s`."""
 
