@@ -342,6 +342,7 @@ def test_an_agent_that_was_killed_is_told_by_name_and_open_orders_end(child: Chi
 
 
 def test_an_agent_that_does_not_answer_in_time_is_told(child: Child) -> None:
+    child.agent.hello()
     child.process.send_signal(signal.SIGSTOP)
     with pytest.raises(BackendError, match=r"n1: the agent did not answer 'run' within 0.1 s"):
         child.agent.run(["true"], timeout_s=-4.9)  # it has 5 s more than the command
