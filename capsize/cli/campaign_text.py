@@ -13,7 +13,7 @@ from capsize.cli.commands.run import hunt_command
 from capsize.config import RunConfig
 from capsize.diagnosis.known_bugs import matches
 from capsize.report.stored_run import StoredRun
-from capsize.report.text import faults_landed, first_line, gaps_line, headline, note_lines, operations_of, problems
+from capsize.report.text import faults_landed, first_line, gap_lines, headline, note_lines, operations_of, problems
 from capsize.text.formatting import count, terminal_line
 from capsize.text.wrapping import wrapped
 
@@ -41,7 +41,7 @@ def ending(
         lines += [f"      {line}" for line in problems(outcome.finished.verdict)[:2]] if outcome.finished else []
     if len(undecided) > MAX_UNDECIDED:
         lines.append(f"  … and {count(len(undecided) - MAX_UNDECIDED, 'more run')} without a verdict")
-    lines += gaps_line(verdicts, "; ".join(note.to_json()["summary"] for note in notes if isinstance(note, Note)))
+    lines += gap_lines(verdicts, "; ".join(note.to_json()["summary"] for note in notes if isinstance(note, Note)))
     last = f"  repeat  {repeat}"
     if code == 0:
         config = outcomes[0].config
@@ -69,7 +69,7 @@ def _failure(outcomes: Sequence[RunOutcome], planned: int, report: Sequence[str]
     ]
     failed = f"{sum(outcome.exit_code == 1 for outcome in outcomes)} of {planned} failed"
     last = wrapped("  runs    ", f"{failed}; also {', '.join(others)}" if others else failed, 1)
-    last += [*wrapped("  ignored ", str(first.ignored or ""), 1), *report]
+    last += [*wrapped("  ignored ", str(first.ignored or "")), *report]
     summary = summarize(StoredRun.with_verdict(run.verdict, StoredRun.read(run.folder).facts), folder=run.folder)
     last.append(f"  next    {summary.next_step}")
     return failure_lines(summary, f"campaign · {_name(first, several=several)} · seed {run.config.seed}", last)

@@ -35,7 +35,7 @@ def failure_lines(summary: Summary, facts: str, ending: Sequence[str], height: i
 def body_lines(summary: Summary, height: int) -> list[str]:
     """Return what stands between the headline and the next step. What is least needed goes, to fit into `height`."""
     title = _title(summary)
-    conclusion = _conclusion(summary)[: max(0, height - len(title) - MIN_ROWS - 1)]
+    conclusion = _conclusion(summary, height - len(title) - MIN_ROWS - 1)
     room = height - len(title) - len(conclusion)
     needed = min(USUAL_ROWS, sum(row.rank <= Rank.LOSS_OF_STATE for row in summary.all_rows) + 1, len(summary.all_rows))
     spare = room - needed - (1 if len(summary.all_rows) > needed else 0)
@@ -76,25 +76,32 @@ def _title(summary: Summary) -> list[str]:
     return wrapped("  ", f"{name}{key}{proof}", 3, INDENT)
 
 
-def _conclusion(summary: Summary) -> list[str]:
-    """Return the caveat, the crash point, the possible cause, the first known bug, and the names of other anomalies."""
-    lines: list[str] = []
+def _conclusion(summary: Summary, room: int) -> list[str]:
+    """Return the caveat, the crash point, the possible cause, the first known bug, and the names of other anomalies.
+
+    A note that does not fit into `room` lines is left to the report.
+    """
+    notes: list[list[str]] = []
     if summary.caveat is not None:
-        lines += wrapped("  caveat  ", summary.caveat, 2)
+        notes.append(wrapped("  caveat  ", summary.caveat))
     if summary.crash is not None:
-        lines += wrapped("  crash point  ", summary.crash.sentence, 2)
-        lines += _last_operations(summary.crash.operations)
+        notes.append([*wrapped("  crash point  ", summary.crash.sentence), *_last_operations(summary.crash.operations)])
     if summary.cause is not None:
         others = (
             f" (the report has {count(summary.other_causes, 'more possible cause')})" if summary.other_causes else ""
         )
-        lines += wrapped("  possible cause  ", summary.cause + others, 2)
+        notes.append(wrapped("  possible cause  ", summary.cause + others))
     for match in summary.known[:1]:
-        lines += wrapped("  known   ", match.sentence, 2)
-        lines += [f"          {match.link}"] if match.link else []
+        link = [f"          {match.link}"] if match.link else []
+        notes.append([*wrapped("  known   ", match.sentence), *link])
     names = [f"{name} (no known bug)" if summary.known else name for name in summary.others]
     names += [f"the known bug {match.bug.name}" for match in summary.known[1:]]
-    return [*lines, *wrapped("  also    ", ", ".join(names), 1)]
+    notes.append(wrapped("  also    ", ", ".join(names), 1))
+    lines: list[str] = []
+    for note in notes:
+        if len(lines) + len(note) <= room:
+            lines += note
+    return lines
 
 
 def _last_operations(operations: Sequence[str]) -> list[str]:

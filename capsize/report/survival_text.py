@@ -5,10 +5,8 @@ from __future__ import annotations
 from capsize.checker.survival.stages import STEP_NAMES, WITH_COMMANDS, Step
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
-from capsize.text.formatting import count, visible
+from capsize.text.formatting import count, terminal_line
 from capsize.text.joining import joined
-
-MAX_TEXT = 1000
 
 
 def survival_notes(verdict: Verdict) -> list[str]:
@@ -27,5 +25,5 @@ def survival_notes(verdict: Verdict) -> list[str]:
         by_reason.setdefault(str(why), []).append(field)
     if by_reason:
         ignored = "; ".join(f"{', '.join(fields)} ({why})" for why, fields in by_reason.items())
-        notes.append(visible(f"ignored fields: {ignored}", MAX_TEXT))
+        notes.append(terminal_line(f"ignored fields: {ignored}"))
     return notes

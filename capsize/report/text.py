@@ -22,7 +22,6 @@ from capsize.text.wrapping import wrapped
 
 ANOMALIES_SHOWN = 5
 REASONS_SHOWN = 6
-NOTE_LINES = 10
 MAX_KEYS = 50
 """Anomalies whose keys are shortened in the reasons of an axis; the reasons of later ones are never shown."""
 LOW_RATE = 0.5
@@ -47,7 +46,7 @@ def note_lines(text: str, commands: Sequence[str] = ()) -> list[str]:
     >>> note_lines("not tested: clock jumps", ["capsize run --faults clock-jump"])
     ['  note    not tested: clock jumps', '            capsize run --faults clock-jump']
     """
-    return [*wrapped("  note    ", text, NOTE_LINES), *(f"            {terminal_line(each)}" for each in commands)]
+    return [*wrapped("  note    ", text), *(f"            {terminal_line(each)}" for each in commands)]
 
 
 def operations_of(*verdicts: Verdict) -> int:
@@ -104,7 +103,7 @@ def render(
     `folder` has the run's files, and `run` is the content of its run.json. `notes` are further lines.
     """
     run = run or {}
-    ending = [*wrapped("  upgrade ", upgrade_text(verdict), 1 if verdict.valid is False else NOTE_LINES), *notes]
+    ending = [*wrapped("  upgrade ", upgrade_text(verdict), 1 if verdict.valid is False else None), *notes]
     of_client = client_lines(verdict, run)
     ending += [*slow_probe_lines(verdict), *of_client]
     if report is not None:
@@ -119,24 +118,24 @@ def render(
         facts = f"{workload} · seed {seed} · {count(operations_of(verdict), 'operation')}"
         return "\n".join(failure_lines(summary, facts, ending, HEIGHT + len(of_client)))
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
-    lines += [line for note in case_notes(verdict) for line in wrapped("  cases   ", note, NOTE_LINES)]
-    lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note, NOTE_LINES)]
-    lines += [line for note in timer_notes(verdict) for line in wrapped("  time    ", note, NOTE_LINES)]
+    lines += [line for note in case_notes(verdict) for line in wrapped("  cases   ", note)]
+    lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note)]
+    lines += [line for note in timer_notes(verdict) for line in wrapped("  time    ", note)]
     if verdict.valid is True and report is not None:
         lines += [line for note in warnings(verdict, run) for line in note_lines(note)]
         untested = JsonObject.of(verdict.figures.get("untested"))
-        lines += gaps_line([verdict], untested.text("brief") or untested.text("summary"))
+        lines += gap_lines([verdict], untested.text("brief") or untested.text("summary"))
     else:
         lines += [line for note in (*unchecked(verdict), *remarks(verdict, run)) for line in note_lines(note)]
         lines += untested_lines(verdict)
     return "\n".join(map(terminal_line, [*lines, *ending]))
 
 
-def gaps_line(verdicts: Sequence[Verdict], untested: str) -> list[str]:
-    """Return one line on the checks that did not run and on what was not tested; the report has the reasons."""
+def gap_lines(verdicts: Sequence[Verdict], untested: str) -> list[str]:
+    """Return one note on the checks that did not run and on what was not tested; the report has the reasons."""
     checks = dict.fromkeys(check for verdict in verdicts for check, _ in _unchecked(verdict))
     gaps = [f"not checked: {', '.join(checks)}" if checks else None, untested]
-    return wrapped("  note    ", "; ".join(filter(None, gaps)), 1)
+    return note_lines("; ".join(filter(None, gaps)))
 
 
 def slow_probe_lines(verdict: Verdict) -> list[str]:
@@ -276,7 +275,7 @@ def unchecked(verdict: Verdict) -> list[str]:
     checks: dict[str, list[str]] = {}
     for check, why in _unchecked(verdict):
         checks.setdefault(str(why), []).append(check)
-    return [visible(f"not checked: {joined(names)}, because {why}", 600) for why, names in checks.items()]
+    return [terminal_line(f"not checked: {joined(names)}, because {why}") for why, names in checks.items()]
 
 
 def _unchecked(verdict: Verdict) -> list[tuple[str, Any]]:

@@ -147,6 +147,13 @@ MARKUP += ["[a](b)", "~~c~~", "&lt;", "http://a.example", "\uffff", "\ufffe", "\
 FOREIGN = st.lists(st.sampled_from(MARKUP) | st.text(max_size=4), min_size=1, max_size=6).map("".join)
 
 
+@pytest.mark.parametrize("note", ["caveat", "cause"])
+@pytest.mark.parametrize(("words", "shown"), [(50, 50), (400, 0)])
+def test_a_note_on_a_failure_is_whole_or_left_to_the_report(note: str, words: int, shown: int) -> None:
+    summary = replace(summary_of(invalid(LOST)), **{note: "maybe " * words})
+    assert " ".join(failure_lines(summary, "", ["report", "next"])).count("maybe") == shown
+
+
 @st.composite
 def foreign_verdicts(draw: st.DrawFn) -> Verdict:
     text = draw(FOREIGN)

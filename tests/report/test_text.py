@@ -108,15 +108,17 @@ def test_an_unknown_verdict_names_the_checker_of_each_reason() -> None:
     assert output[-1] == f"  repeat  {REPEAT}"
 
 
-def test_a_valid_run_with_a_report_has_one_line_on_what_it_left_out() -> None:
+def test_a_valid_run_with_a_report_has_one_whole_note_on_what_it_left_out() -> None:
     valid = verdict(True, longest_gap_s=42.0)
     gaps = {
         "replicas": {"unchecked": {"digests": "no hook"}},
-        "untested": {"summary": "not tested: " + "clocks, " * 30},
+        "untested": {"summary": "not tested: " + "clocks, " * 150 + "disks"},
     }
     of = replace(valid, figures={**valid.figures, **gaps})
-    _, note, _, _ = render(of, workload="kv", seed=7, report=REPORT, repeat=REPEAT).splitlines()
-    assert ("digests" in note, "clocks" in note, len(note) <= WIDTH) == (True, True, True)
+    _, *note, _, _ = render(of, workload="kv", seed=7, report=REPORT, repeat=REPEAT).splitlines()
+    assert "digests" in note[0]
+    assert " ".join(map(str.strip, note)).endswith(gaps["untested"]["summary"])
+    assert max(map(len, note)) <= WIDTH
 
 
 def test_warnings_stay_in_the_terminal_although_there_is_a_report() -> None:

@@ -181,7 +181,7 @@ class Results:
             ending = [line for other in others[:KINDS_SHOWN] for line in wrapped("", _as_line(*other), 1)]
             ending += wrapped("  and     ", ", ".join(anomaly_name(other) for other, _ in others[KINDS_SHOWN:]), 1)
             ending += wrapped("", f"{count(len(trials), 'simulated run')} of {self.about}, {summary} ({which})", 1)
-            ending += wrapped("  note    ", "; ".join(self.notes), 2)
+            ending += wrapped("  note    ", "; ".join(self.notes))
             return failure_lines(self.diagnosed.summary, _which(alike), ending, HEIGHT - reserved)
         lines = [_as_line(name, alike) for name, alike in kinds.items()]
         lines.append(f"{count(len(trials), 'simulated run')} of {self.about}, {summary} ({which}): {sums}")

@@ -91,7 +91,7 @@ def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | N
 
     config, run = finished.config, StoredRun.read(finished.folder)
     ignored = Ignored.of(finished.verdict, ignore)
-    notes = wrapped("  ignored ", str(ignored), 2)
+    notes = wrapped("  ignored ", str(ignored))
     if again := _earlier_failure(finished):
         notes += note_lines("this seed gave INVALID before, and one valid run can be luck; repeat it a few times")
     next_steps = {
