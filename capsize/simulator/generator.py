@@ -30,7 +30,7 @@ from capsize.simulator.checks.liveness import CUT_OFF, DOWN
 from capsize.simulator.drivers.core import About
 from capsize.simulator.nemesis.supported import FAULTS
 from capsize.simulator.node import FAILPOINTS, RARE_WRITE
-from capsize.simulator.settings import REVISION, Load, Settings
+from capsize.simulator.settings import ORDERED_CANDIDATES, REVISION, Load, Settings
 
 BEGIN_S, END_S = 0.4, 0.2
 """Without faults at the beginning and at the end of the load."""
@@ -121,7 +121,7 @@ def generate_run(
             **({} if operations is None else {"most": operations, "rate": max(1.0, 1.5 * operations / limit_s)}),
         },
     }
-    if REVISION:
+    if REVISION > ORDERED_CANDIDATES:
         options["revision"] = REVISION
     options |= opt_ins.varied_settings(seed, about, fixed, size)
     options |= opt_ins.member_options(stream(seed, "members"), about, words)

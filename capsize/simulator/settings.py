@@ -9,9 +9,12 @@ from typing import Any
 from capsize.nemesis.schedule import Schedule
 from capsize.simulator.network import Disturbance
 
-REVISION = 0
+REVISION = 1
 """The revision of the simulator that new trials get. Stored trials must repeat byte for byte, so a correction that
 changes runs raises this number, and applies only if `Settings.revision` has reached it. Add no further switch."""
+ORDERED_CANDIDATES = 1
+"""The revision from which the first of a script's rival candidates gets the votes, even if it syncs before it asks.
+It changes no other run, so other trials do not state it, and earlier releases can still repeat them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -107,7 +107,7 @@ def test_a_trial_keeps_its_revision_and_an_earlier_simulator_refuses_it(monkeypa
     with monkeypatch.context() as later:
         later.setattr(generator, "REVISION", current + 1)
         new = generator.generate_run(1, about, words=())
-        assert [generator.settings_from(1, *run).revision for run in (old, new)] == [current, current + 1]
+        assert [generator.settings_from(1, *run).revision for run in (old, new)] == [0, current + 1]
     assert Trial(1, *new).as_file()["version"] == 3
     with pytest.raises(UsageError, match="newer capsize"):
         generator.settings_from(1, *new)

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
 from itertools import islice
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
 from capsize.campaign.testbeds.scripts import load_scripts, plain_trials, played, promising, trials_of
-from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
+from capsize.campaign.testbeds.simulated import SimulatedCore, close, driver, simulated_testbed
 from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import UsageError
 from capsize.simulator.scripts.parser import SCENARIO_NAMES, all_scripts, own_scripts, parse
 from capsize.simulator.scripts.player import Scripted
 from capsize.simulator.scripts.single_faults import SYNC_FAILS
+from capsize.simulator.world import World
 
 
 def core(*mutants: str, **settings: str) -> SimulatedCore:
@@ -145,6 +148,49 @@ def test_two_leaders_are_explained_by_the_restart_between_the_votes() -> None:
     assert sorted(
         candidacy.voters["n3"] for (name, _), candidacy in run.world.recorder.elected.items() if name != "n3"
     )[:2] == [1, 2]
+
+
+SYNCS_BEFORE_ASKING = """
+import json, sys
+
+nodes = {}
+
+def answer(node, now, kind, *more):
+    if kind == "hello":
+        return {"protocol": 1, "name": "syncs-before-asking", "requests": ["read", "write"]}
+    if kind == "boot":  # n1 has the longest timeout, so it becomes a candidate last
+        nodes[node] = {"timeout": 310_000 - 10_000 * more[0]["name"], "term": 0, "votes": more[0]["name"] == 3}
+    me = nodes[node]
+    if kind == "synced":
+        return {"do": [["send", 3, "vote?", "Vote"]], "wake": now + me["timeout"]}
+    if me["votes"] or kind not in ("boot", "tick"):
+        return {}
+    me["term"] += 1
+    steps = [["write", {"term": str(me["term"])}], ["sync", 1]] if kind == "tick" else []
+    return {"do": steps, "wake": now + me["timeout"], "state": {"role": "candidate", "term": me["term"]}}
+
+for line in sys.stdin:
+    print(json.dumps([answer(*event) for event in json.loads(line)]), flush=True)
+"""
+
+
+@pytest.mark.slow
+def test_the_first_candidate_asks_first_even_if_it_syncs_but_stored_trials_keep_their_order(tmp_path: Path) -> None:
+    (tmp_path / "driver.py").write_text(SYNCS_BEFORE_ASKING)
+    command = f"{sys.executable} {tmp_path / 'driver.py'}"
+
+    def first_to_ask(trial: Trial) -> int:
+        with patch.object(World, "post", autospec=True, side_effect=World.post) as post:
+            played(testbed, trial)
+        return post.call_args_list[0].args[1]
+
+    try:
+        testbed = SimulatedCore(command, driver(command).core.about, (), (), {}, None, None)
+        (trial,) = plain_trials(testbed, parse("campaign 1 2", "mine"))
+        stored = replace(trial, options={key: value for key, value in trial.options.items() if key != "revision"})
+        assert (first_to_ask(trial), first_to_ask(stored)) == (1, 2)
+    finally:
+        close(command)
 
 
 SCENARIOS = """first_election isolated_leader_returns no_quorum_no_leader write_through_five_servers figure_8

@@ -23,7 +23,7 @@ from capsize.simulator.scripts.messages import HOP_US, Router
 from capsize.simulator.scripts.nemesis import ScriptedClients, ScriptedNemesis
 from capsize.simulator.scripts.parser import REQUESTS, Action, Line, Script
 from capsize.simulator.scripts.single_faults import CUT_OFF_LINES, EARLY_MS, Decision
-from capsize.simulator.settings import Settings
+from capsize.simulator.settings import ORDERED_CANDIDATES, Settings
 from capsize.simulator.world import TICK_DELAY_US, Steps, World
 
 LINE_US = 12_000
@@ -337,6 +337,9 @@ class Scripted(Run):
                 node for node in nodes if (node.role, node.state.term) == before[node] or node.state.term < latest
             ]
             before |= _roles(behind)
+        if len(nodes) > 1 and self.settings.revision >= ORDERED_CANDIDATES:
+            # A candidate may show its new term first, and ask for votes only when it has synced its own vote.
+            yield from world.until(world.now + HOP_US)
         self._router.release_collected(nodes)
         self._router.release_late()
         self._run_clocks(self.nodes.values())
