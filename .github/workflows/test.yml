@@ -33,9 +33,9 @@ jobs:
       - run: >-
           make test ARGS='tests/checker tests/history tests/raft tests/cluster/protocols
           tests/cluster/network/test_callers.py tests/cluster/backends/test_docker_relay.py'
-      - name: Power losses on capsize's own disk, whose system calls depend on the processor
+      - name: Power losses and crash points on capsize's own disk, whose system calls depend on the processor
         if: runner.os == 'Linux' && runner.arch == 'ARM64'
-        run: .venv/bin/capsize run --backend local --disk fuse --nodes 3 --faults power-loss
+        run: .venv/bin/capsize run --backend local --disk fuse --nodes 3 --faults power-loss,crash-point
       - if: failure()
         uses: actions/upload-artifact@v7
         with: {name: "store-${{ matrix.os }}-${{ matrix.python }}", path: "store\n!store/**/latest"}

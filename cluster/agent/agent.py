@@ -265,7 +265,7 @@ class Agent:
         return time.monotonic_ns()
 
     # -- its data --------------------------------------------------------------------------------------------
-    @request("disk", within_s=30.0)
+    @request("disk", within_s=180.0)  # it starts another Python, which takes long on a slow host
     def create_disk(self, kind: str) -> dict[str, str]:
         """Replace the plain folder by a disk of the `kind` "ext4" or "fuse"; see `Disk.create`."""
         name = f"capsize-{self.label}-{self.node}"
