@@ -37,12 +37,12 @@ def client_lines(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
     for sentence, replies in unknown_reply_notes(verdict):
         if (more := len(replies) - MAX_REPLIES) > 0:
             replies[MAX_REPLIES:] = [f"… and {more:,} more, in the report"]
-        lines += [*wrapped("  client  ", sentence, 4), *(f"            {terminal_line(each)}" for each in replies)]
+        lines += [*wrapped("  client  ", sentence), *(f"            {terminal_line(each)}" for each in replies)]
     if lines:
         return [*lines, f"  doctor  {terminal_line(_doctor(run))}"]
     never = [f for f, by in HealthFigures.of(verdict.figures).outcomes.items() if not by["ok"]]
     if never and verdict.valid == "unknown" and _has_own_client(run):
-        return wrapped("  client  ", f"no {never[0]} succeeded, {_suspect(run)}", 3)
+        return wrapped("  client  ", f"no {never[0]} succeeded, {_suspect(run)}")
     return []
 
 
