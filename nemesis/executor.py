@@ -23,7 +23,7 @@ from capsize.nemesis.crash_points.injection import CrashPointInjection
 from capsize.nemesis.crash_points.watch import CrashPointWatch
 from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.membership import MembershipNotes
-from capsize.nemesis.faults.skip_time import LONGEST_S, SkipNotes, SkipTime
+from capsize.nemesis.faults.skip_time import LONGEST_S, SkipTime
 from capsize.nemesis.injection import Injection
 from capsize.nemesis.outage import fits_outage
 from capsize.nemesis.schedule import Schedule, Step
@@ -225,10 +225,6 @@ class Nemesis:
         self._by_hand.append(waiter)
         shared = replace(self._shared, waiter=waiter, steps=StepsDone(self._active, waiter), record=record)
         return self._begin(self._injection(next(self._numbers), step, shared))
-
-    def on_skip(self, listener: Callable[[float], None]) -> None:
-        """Call `listener` with the seconds of each skip of time, when the nodes have made it."""
-        self._active.notes(SkipNotes).on_skip = listener
 
     def skip_time(self, seconds: float) -> bool:
         """Skip time now, also after `stop`; return whether it landed. False if the schedule has no skips."""

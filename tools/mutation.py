@@ -59,7 +59,7 @@ TESTS = {
     **dict.fromkeys(GROUP_RULES, GROUP_TESTS),
     **dict.fromkeys(REPLAY_RULES, ("tests/campaign/finding",)),
     **dict.fromkeys(SPEC_RULES, SPEC_TESTS),
-    "checker/timers": ("tests/checker/timers",),
+    "checker/timers": ("tests/checker/timers", "tests/run/timers", "tests/analysis/test_timed_history.py"),
     **dict.fromkeys(("checker/survival", "capsize/run/survival"), ("tests/run/survival", "tests/checker/survival")),
     **dict.fromkeys(DUTY_RULES, ("tests/run/liveness/test_duties.py", "tests/run/liveness/test_probe_requests.py")),
 }

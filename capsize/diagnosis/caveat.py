@@ -5,6 +5,7 @@ and a stall may rest on an inference.
 from __future__ import annotations
 
 from capsize.checker.explain.stalls import ASSUMPTIONS
+from capsize.history.cluster.clock_changes import skips
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
@@ -25,10 +26,18 @@ def describe_caveat(history: History, anomaly: Anomaly | None, *, is_simulated: 
         if anomaly is None or not _was_answered_before(anomaly, fault.start_ns):
             caveats[fault.name] = facts.caveat
     if not caveats:
-        return _repeated_arguments(anomaly) or _inferences(anomaly)
+        sentences = _repeated_arguments(anomaly) or _inferences(anomaly), _after_skip(history, anomaly)
+        return "; ".join(filter(None, sentences)) or None
     (name, caveat), *others = caveats.items()
     sentence = f"a correct server may fail, too: {name} {caveat}"
     return f"{sentence}; the run also had {joined([name for name, _ in others])}" if others else sentence
+
+
+def _after_skip(history: History, anomaly: Anomaly | None) -> str | None:
+    """Return a sentence if the nodes' clocks had skipped. The clients' clocks never do."""
+    if all(anomaly is not None and _was_answered_before(anomaly, skip.start_ns) for skip in skips(history)):
+        return None
+    return "this came after a skip of time; to see whether it needs one, repeat the run with --skip-faults skip-time"
 
 
 def _repeated_arguments(anomaly: Anomaly | None) -> str | None:

@@ -15,7 +15,7 @@ from capsize.checker.linearizability import Linearizability
 from capsize.checker.spec.text import call_text, json_text
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import ExaminedCluster
-from capsize.doctor.timers import last_looks, time_results
+from capsize.doctor.timers import requests_after_timers, time_results
 from capsize.doctor.workload_cluster import LAG_S, WorkloadCluster
 from capsize.errors import DefiniteError, UsageError
 from capsize.history.clock import MonotonicClock
@@ -107,7 +107,7 @@ def _explore(cluster: WorkloadCluster, workload: Workload) -> list[Operation]:
                 break
         queries = workload.state_queries(list(dict.fromkeys(op.key for op in operations))[-MAX_OBJECTS:])
         if isinstance(workload, SpecWorkload) and workload.is_timed:
-            for request in last_looks(workload):
+            for request in requests_after_timers(workload, list(dict.fromkeys(op.key for op in operations))):
                 perform(request)
         time.sleep(SETTLE_S)
         for query in queries:  # the model checks a local query only now

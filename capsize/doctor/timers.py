@@ -3,25 +3,26 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
+from capsize.checker.cases.script import MAX_WAIT_S
 from capsize.checker.spec.timers import WATCH
 from capsize.doctor.check_result import CheckResult, good, note
 from capsize.history.json_object import JsonObject
-from capsize.history.operation import Invocation
+from capsize.history.operation import Invocation, Value
+from capsize.run.timers.objects import patience_s
 from capsize.text.formatting import count
-from capsize.workloads.framework.spec_timers import MAX_SHORT_S, wait_s
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 MAX_OBJECTS = 8
+MARGIN_S = 0.15
 
 
-def last_looks(workload: SpecWorkload) -> Iterator[Invocation]:
-    """Wait until the short timers have run, and then yield queries and watches about their objects."""
-    objects = workload.wind_down(MAX_OBJECTS)
-    waits_s = [wait_s(each.delay) for each in workload.timers.started(objects)]
-    time.sleep(max((each for each in waits_s if each <= MAX_SHORT_S), default=0.0))
-    keys = [each.key for each in objects]
+def requests_after_timers(workload: SpecWorkload, keys: Sequence[Value]) -> Iterator[Invocation]:
+    """Wait until the short timers have run, and then yield queries and watches about the latest of these objects."""
+    short = [delay for delay in workload.delays if delay.seconds <= MAX_WAIT_S]
+    time.sleep(max((delay.seconds + patience_s(delay) + MARGIN_S for delay in short), default=0.0))
+    keys = keys[-MAX_OBJECTS:]
     yield from workload.final_reads(keys)
     if workload.watchers.has_answers:
         yield from (Invocation(WATCH, key, 1) for key in keys)
@@ -33,7 +34,7 @@ def time_results(check: str, figures: JsonObject) -> Iterator[CheckResult]:
     if seen := timers.whole("seen"):
         yield good(check, f"{count(seen, 'timer')} ran in time")
     elif timers.whole("started"):
-        yield note(check, f"no timer was seen to run; the doctor waits only for those of up to {MAX_SHORT_S:g} s")
+        yield note(check, f"no timer was seen to run; the doctor waits only for those of up to {MAX_WAIT_S:g} s")
     if received := events.whole("received"):
         yield good(check, f"the watch got {count(received, 'event')} in order")
     elif events.array("undelivered_keys"):

@@ -24,9 +24,8 @@ from capsize.run.results import proves_stall
 from capsize.run.session import ClusterSession
 from capsize.run.stacks import collect_at_end
 from capsize.run.teardown import compare_replicas, detect_starvation, recover, unreachable
-from capsize.run.timer_wait import TimerWait
+from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
-from capsize.workloads.framework.spec_workload import SpecWorkload
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +57,7 @@ class Ending:
         self._compares_state = session.survival is not None
         self._was_stopped = "stopped" in session.record.metadata
         """Whether an anomaly has ended the load."""
+        self._time_steps = TimeSteps.of(session) if session.clients.loads else None
         self._is_fit = False
         """Whether the cluster can take further requests after the comparison of its state."""
 
@@ -67,7 +67,7 @@ class Ending:
             Step(self._session.quiesce, "the last heal", always=True),
             Step(self._recover, "a leader"),
             Step(self._send_failing_changes, "the duties"),
-            Step(self._await_timers, "timers"),
+            Step(self._await_events, "events"),
             Step(self._let_settle, "the workload to settle"),
             Step(self._read_finally, "the final reads"),
             Step(self._ask_for_duties, "the duties"),
@@ -78,6 +78,7 @@ class Ending:
             Step(self._session.poller.detect_restart_loops, "the test for restart loops"),
             Step(self._stop_watching, "the clients to close", always=True),
             Step(self._compare_state, "the comparison of the state", always=True),
+            Step(self._test_deadlines, "timers"),
             Step(self._send_remaining_changes, "the duties"),
             Step(self._close_history, "the history to close", always=True),
             Step(self._collect_evidence, "the logs", always=True),
@@ -129,12 +130,10 @@ class Ending:
         if not self._last.send(self._session.groups.current(), only_failing=only_failing):
             self._catch_up_s = 0.0  # the replicas have had their time
 
-    def _await_timers(self) -> None:
-        session, workload = self._session, self._session.plan.workload
-        has_stalled = session.liveness.has_stalled or self._last.has_failed or self._last.is_hopeless()
-        can_go_on = session.clients.loads and not self._was_stopped and not has_stalled
-        if can_go_on and isinstance(workload, SpecWorkload) and workload.is_timed:
-            TimerWait(session, workload).run()
+    def _await_events(self) -> None:
+        has_stalled = self._session.liveness.has_stalled or self._last.has_failed or self._last.is_hopeless()
+        if self._time_steps is not None and not self._was_stopped and not has_stalled:
+            self._time_steps.let_watchers_catch_up()
 
     def _let_settle(self) -> None:
         if settles_s := self._session.plan.workload.settles_s:
@@ -235,6 +234,20 @@ class Ending:
         if crashed := sorted(self._last.dead() if ignores_anomalies else session.probes.deadlines.crashed()):
             return f"the run was already invalid: {crashed[0]} had crashed"
         return None
+
+    def _test_deadlines(self) -> None:
+        """Let old and new timers run out, and then read the events on each node."""
+        if self._time_steps is None or self._why_no_comparison():
+            return
+        try:
+            if self._is_fit and not self._time_steps.restart_with_timers():
+                return
+            self._session.poller.start()
+            self._time_steps.test_deadlines()
+            self._time_steps.read_events()
+        finally:
+            self._session.poller.stop()
+            self._session.clients.close()
 
     def _send_remaining_changes(self) -> None:
         """After the comparison of the state: send each kind of change again, to each object."""

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import gc
 import itertools
+import shutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from capsize.config import LOAD_KEY, RunConfig
@@ -21,6 +23,7 @@ from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
 from capsize.run.results import write_reports
 from capsize.run.session import ClusterSession
+from capsize.run.timers.steps import TimeSteps
 from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
 
@@ -79,11 +82,40 @@ def run(
     Raises CapsizeError if there is nothing to check, for example for an unknown fault or an unavailable backend. After
     Ctrl-C or SIGTERM, the run heals, checks what it recorded, and cleans up.
     """
+    attempt = partial(_attempt, config, root, argv, listener, open_backend, campaign, on_finished, library_module)
+    try:
+        return attempt(no_skips=None)
+    except _CannotSkip as trial:  # no clock can be turned back, so the run needs a new cluster
+        shutil.rmtree(trial.folder, ignore_errors=True)
+        no_skips = trial.reason
+    return attempt(no_skips=no_skips)
+
+
+class _CannotSkip(Exception):
+    """The trial of a skip has failed, in the run with this folder."""
+
+    def __init__(self, reason: str, folder: Path) -> None:
+        super().__init__(reason)
+        self.reason, self.folder = reason, folder
+
+
+def _attempt(
+    config: RunConfig,
+    root: Path,
+    argv: Sequence[str],
+    listener: ProgressListener | None,
+    open_backend: ClusterFactory | None,
+    campaign: str,
+    on_finished: OnFinished | None,
+    library_module: str | None,
+    *,
+    no_skips: str | None,
+) -> Finished:
     with interruptible() as interruption:
         try:
             if next(_run_numbers) % RUNS_PER_COLLECTION == 0:
                 gc.collect()
-            plan = plan_run(config)
+            plan = replace(plan_run(config), no_skips=no_skips)
             record = RunRecord(plan, root, argv=argv, campaign=campaign)
             session = ClusterSession(plan, record, listener=listener, interruption=interruption)
             session.open(open_backend or create_cluster)
@@ -92,6 +124,7 @@ def run(
                 f"interrupted by {interrupted.by} before the load began; nothing was recorded, nothing is left running"
             ) from None
         try:
+            _try_skip(session)
             if plan.default_faults is not None and library_module is not None:
                 session.simulate_library(library_module)
             with session.advise_on_errors(), session.surviving_bugs():
@@ -118,6 +151,22 @@ def run(
         finally:
             session.close()
         return replace(finished, interrupted=interruption.by)
+
+
+def _try_skip(session: ClusterSession) -> None:
+    """Raise _CannotSkip if the run has skips of time, and the server cannot take them."""
+    if session.plan.no_skips is not None:
+        session.record.add_note(f"the run had no skips: {session.plan.no_skips}; time_may_jump = true keeps them")
+    objection = None
+    with session.advise_on_errors(), session.surviving_bugs(), session.waiter.measure("the trial of a skip"):
+        if (steps := TimeSteps.of(session)) is not None:
+            objection = steps.try_skip()
+    if objection is not None:
+        session.log(warning("the server cannot take a skip of time; starting again without skips"))
+        session.close()
+        if session.interruption.by:
+            raise EndedEarly(f"interrupted by {session.interruption.by} before the load began; nothing is left running")
+        raise _CannotSkip(objection, session.record.folder)
 
 
 def _make_unstarted_faults_optional(session: ClusterSession) -> None:

@@ -263,7 +263,6 @@ class ClusterSession:
             running_clock=self.watch,
             owed=lambda: self.liveness.owed(),
         )
-        self.nemesis.on_skip(workload._on_skip)  # pyright: ignore[reportPrivateUsage]
         self.liveness = LivenessMode(self.groups, active, self.nemesis.clock, self.log)
         self.poller = StatusPoller(cluster, active, self.recorder, origin_ns=self.clock.origin_ns)
         self._stack.callback(self.clients.close)

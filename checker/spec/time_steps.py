@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -20,8 +20,6 @@ class TimeUse:
 
     delays: dict[str, set[Delay]] = field(default_factory=dict[str, set[Delay]])
     """By operation, the timers that it starts."""
-    stoppers: set[str] = field(default_factory=set[str])
-    """The operations that cancel or renew a timer."""
     creators: set[str] = field(default_factory=set[str])
     """The operations that add a timer although several are pending."""
     has_events: bool = False
@@ -32,17 +30,9 @@ class TimeUse:
         for timer in timers:
             if timer.origin is None:
                 self.delays.setdefault(name, set()).add(timer.delay)
-        if sum(timer.origin is not None for timer in timers) < len(timers_of(before)):
-            self.stoppers.add(name)
         if len(timers) > len(timers_of(before)) >= FEW_TIMERS:
             self.creators.add(name)
         self.has_events |= EVENTS in vars(after)
-
-    def delays_of(self, f: str, arguments: Mapping[str, Any]) -> list[Delay]:
-        """Return the timers that a request may start: those whose length is an argument, or else all of its kind."""
-        delays = sorted(self.delays.get(f, ()), key=lambda delay: delay.seconds)
-        named = [delay for delay in delays if delay.seconds in arguments.values()]
-        return named or list(dict.fromkeys([*delays[:1], *delays[-1:]]))
 
 
 def time_steps(definition: Definition) -> dict[str, Method]:

@@ -38,6 +38,8 @@ class RunClock:
         timeline = self.timeline = Timeline.of(history)
         self.silence_s = Limits.of(timeline).silence_s
         self.skips, self.wall_shifts = skips(history), wall_shifts(history)
+        if is_earlier_run(timeline):
+            self.wall_shifts = [shift._replace(most_ns=NEVER_NS) for shift in self.wall_shifts]
         skipped = [Shift(skip.start_ns, skip.end_ns, ns(skip.seconds)) for skip in self.skips]
         drifts = [
             Shift(fault.start_ns, NEVER_NS if fault.end_ns is None else fault.end_ns, NEVER_NS)
@@ -75,8 +77,10 @@ class RunClock:
 
     def commits_promptly(self, lost: Operation, until_ns: int) -> bool:
         """Return whether nothing shows that the cluster can have held up a command whose answer was lost."""
+        if not self.timeline.leaders or is_earlier_run(self.timeline):
+            return False
         failures = bisect_left(self._failures, (until_ns,)) - bisect_left(self._failures, (lost.call_ns,))
-        return bool(self.timeline.leaders) and failures <= 1 and not overlaps(self._holdups, lost.call_ns, until_ns)
+        return failures <= 1 and not overlaps(self._holdups, lost.call_ns, until_ns)
 
     def earliest_ns(self, start_ns: int, delay: Delay) -> int:
         """Return the first moment at which any clock can have counted the delay since `start_ns`."""

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from capsize.checker.cluster.trouble import Kind, every_trouble
 from capsize.checker.liveness.limits import Limits, ns
-from capsize.checker.timers.lines import PHASE
+from capsize.checker.timers.lines import PHASE, is_earlier_run
 from capsize.history.cluster.clock_changes import NEVER_NS
 from capsize.history.cluster.timeline import Timeline, group_of_event
 from capsize.history.columns import History
@@ -31,7 +31,8 @@ def recorded_disturbances(history: History) -> Iterator[Span]:
             yield begin_ns, quiet_ns if quiet_ns is not None and begin_ns <= quiet_ns else NEVER_NS
     yield from _elections(history, ns(Limits.of(timeline).election_s) + POLL_DELAY_NS)
     for trouble in every_trouble(timeline):
-        if trouble.kind not in (Kind.COPY, Kind.CLIENTS):  # these explain why a server does not answer at all
+        is_about_service = trouble.kind in (Kind.COPY, Kind.CLIENTS)  # these explain only why there is no answer
+        if not is_about_service or is_earlier_run(timeline):
             yield trouble.start_ns, trouble.end_ns
     if history.truncated:  # what disturbed the end may be missing
         yield 0, NEVER_NS
@@ -43,7 +44,8 @@ def classify_requests(history: History, waiting: Collection[str]) -> tuple[list[
     A node may keep refusing what another node serves, in any words: it is a follower. But if a node stops or begins to
     serve, the leader may have changed. `not_leader` adds nothing to the nodes' statuses, if the run has them.
     """
-    has_statuses = bool(Timeline.of(history).leaders)
+    timeline = Timeline.of(history)
+    has_statuses, is_earlier = bool(timeline.leaders), is_earlier_run(timeline)
     steady: list[Span] = []
     disturbed: list[Span] = []
     serving, refusing = defaultdict[str, set[str | None]](set), defaultdict[str, set[str | None]](set)
@@ -51,7 +53,9 @@ def classify_requests(history: History, waiting: Collection[str]) -> tuple[list[
         if op.f in waiting:
             continue
         is_redirect = bool(op.meta.get("not_leader"))
-        if op.outcome == "ok":
+        if is_earlier:
+            is_steady = op.outcome == "ok" or is_redirect
+        elif op.outcome == "ok":
             is_steady = op.node not in refusing[op.f]
             serving[op.f].add(op.node)
             refusing[op.f].discard(op.node)

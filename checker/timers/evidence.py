@@ -37,8 +37,13 @@ def _timers(search: TimedSearch, order: Sequence[tuple[Turn, Sequence[Pending]]]
                 yield _figures(each)._replace(is_seen=seen_ns is not None, is_in_time=is_in_time)
             elif turn.move is not None and position not in turn.move.origins:
                 yield _figures(each)
+    # The load abandons objects in the middle of faults, so in a run only the deadline experiment counts.
+    timeline = search.clock.timeline
+    since_ns = timeline.began_ns(PHASE) if timeline.lines(LINE) else -NEVER_NS
     for position, each in enumerate(timers_after(search, *order[-1]) if order else ()):
-        yield _figures(each)._replace(is_overdue=_is_overdue(search, turns[-LOOK_AHEAD:], position, each))
+        yield _figures(each)._replace(
+            is_overdue=since_ns is not None and is_overdue(search, turns, position, each, since_ns)
+        )
 
 
 def _figures(each: Pending) -> TimerFigures:
@@ -58,16 +63,14 @@ def _is_in_time(search: TimedSearch, run: Turn, each: Pending, seen_ns: int) -> 
     return skipped_s <= most_s and seen_ns - ns(TOLERANCE_S) <= latest_ns < NEVER_NS
 
 
-def _is_overdue(search: TimedSearch, turns: Sequence[Turn], position: int, each: Pending) -> bool:
-    """Return whether one of the last answers shows that a timer was still waiting after its time.
-
-    The load abandons objects in the middle of faults, so in a run only the deadline experiment counts.
-    """
-    delay, timeline = each.timer.delay, search.clock.timeline
-    since_ns = timeline.began_ns(PHASE) if timeline.lines(LINE) else -NEVER_NS
-    if delay.late is None or since_ns is None:
+def is_overdue(
+    search: TimedSearch, turns: Sequence[Turn], position: int, each: Pending, since_ns: int = -NEVER_NS
+) -> bool:
+    """Return whether one of the last answers shows that a timer, which is left at the end, waited beyond its time."""
+    delay = each.timer.delay
+    if delay.late is None:
         return False
-    for turn in reversed(turns):
+    for turn in reversed(turns[-LOOK_AHEAD:]):
         origin = position if turn.move is None else turn.move.origins[position]
         if origin is None:
             break

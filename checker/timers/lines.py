@@ -14,7 +14,7 @@ PHASE = "deadlines"
 
 
 def is_earlier_run(timeline: Timeline) -> bool:
-    """Return whether a release without the deadline experiment recorded the run."""
+    """Return whether a release without the deadline experiment recorded the run. Its rules then still apply."""
     return bool(timeline.lines(limits.LINE)) and not timeline.lines(LINE)
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -30,8 +30,6 @@ class SkipNotes:
     """What the skips of one cluster share."""
 
     one_at_a_time: threading.Lock = field(default_factory=threading.Lock)
-    on_skip: Callable[[float], None] = lambda seconds: None
-    """Called when the nodes have skipped."""
 
 
 @dataclass(frozen=True)
@@ -58,11 +56,16 @@ class SkipTime(Fault):
         return cls(seconds=rng.choice(USUAL_S))
 
     @classmethod
-    def for_timers(cls, rng: random.Random, lengths_s: Sequence[float]) -> Fault:
-        """Return a skip that mostly ends shortly before or after the deadlines of recent timers of these lengths."""
+    def for_timers(cls, rng: random.Random, lengths_s: Sequence[float], *, may_go_further: bool = False) -> Fault:
+        """Return a skip that ends shortly before or after the deadlines of recent timers of these lengths.
+
+        If it `may_go_further`, it now and then has the length of some background work instead.
+        """
         reachable = [length_s for length_s in lengths_s if 0 < length_s < LONGEST_S / 12]
-        if not reachable or rng.random() < 0.1:
+        if (not reachable or rng.random() < 0.1) and may_go_further:
             return cls.draw(rng, 0)
+        if not reachable:
+            return cls(seconds=USUAL_S[0])
         (length_s,) = rng.choices(reachable, [1 if length_s <= SHORT_TIMER_S else 4 for length_s in reachable])
         if rng.random() < 0.6:
             seconds = max(length_s - rng.uniform(1.0, 4.0), length_s * rng.uniform(0.3, 0.7))
@@ -83,8 +86,6 @@ class SkipTime(Fault):
                 errors = active.on_each(plan.targets, lambda name: active.node(name).skip_time(self.seconds))
             finally:
                 still_stopped = active.on_each(plan.targets, lambda name: active.node(name).agent.clock.go_on())
-        if not errors:
-            notes.on_skip(self.seconds)
         return errors | still_stopped
 
     def probe(self, plan: Plan, active: ActiveFaults) -> Probe:

@@ -6,12 +6,9 @@ from itertools import islice
 from pathlib import Path
 from random import Random
 
-import pytest
-
 from capsize.history.operation import Invocation
 from capsize.spec import Spec, command, query
 from capsize.workloads.framework.spec_objects import MAX_TIMERS
-from capsize.workloads.framework.spec_timers import TimerLoad
 from capsize.workloads.framework.spec_watchers import MAX_FAILURES, Watchers
 from capsize.workloads.framework.spec_workload import workload_of
 
@@ -39,73 +36,10 @@ class Lock(Spec):
         return name in self.holders
 
 
-@pytest.fixture
-def lock():
-    """A workload whose clock is `now_s`."""
-    workload = workload_of(Lock)(1, 2)
-    workload.now_s, workload.idle_s = 100.0, 0.0
-    workload.timers = TimerLoad(["is_held"], lambda: workload.now_s)
-    return workload
-
-
-def take(workload, key, ttl):
-    workload.on_answer(0, Invocation("take", key, {"name": "b", "ttl": ttl}), "ok", None)
-
-
-def kinds(workload, key):
-    return {op.f for op in islice(workload.requests(0), 300) if op.key == key}
-
-
-def looks(workload):
-    """Answer the queries that are due, and return them."""
-    sent = []
-    for op in islice(workload.requests(0), 20):
-        if not workload.has_open_looks:
-            break
-        sent.append((op.key, dict(op.value)))
-        workload.on_answer(0, op, "ok", True)
-    return sent
-
-
-def test_the_nemesis_learns_the_lengths_of_the_timers(lock):
+def test_the_nemesis_learns_the_lengths_of_the_timers():
+    lock = workload_of(Lock)(1, 2)
     assert lock._timer_lengths_s() == (2, 3600)
     assert not lock.takes_rollbacks()
-
-
-def test_a_timer_runs_out_while_its_object_stays_busy(lock):
-    take(lock, 1, 2)
-    assert kinds(lock, 1) == {"ping", "is_held"}
-    lock.now_s += 3.5
-    looks(lock)
-    assert "take" in kinds(lock, 1)
-
-
-def test_the_load_looks_shortly_before_and_after_a_deadline(lock):
-    take(lock, 1, 2)
-    for now_s, count in [(101.8, 0), (101.9, 1), (102.1, 0), (102.2, 1), (103.1, 0), (103.2, 1)]:
-        lock.now_s = now_s
-        assert looks(lock) == [(1, {"name": "b"})] * count
-
-
-def test_a_timer_that_starts_just_before_a_fault_is_left_alone_and_a_skip_reaches_it(lock):
-    take(lock, 2, 3600)
-    lock.on_fault()
-    assert kinds(lock, 2) == {"is_held"}
-    lock._on_skip(3599.9)
-    assert looks(lock) == [(2, {"name": "b"})]
-
-
-def test_a_look_without_an_answer_is_sent_again(lock):
-    take(lock, 1, 2)
-    lock.now_s += 1.9
-    lock.on_answer(0, next(lock.requests(0)), "fail", None)
-    assert lock.has_open_looks
-
-
-def test_the_end_of_a_run_sends_no_command(lock):
-    take(lock, 2, 2)
-    assert [each.key for each in lock.wind_down(5)] == [2]
-    assert {op.f for op in islice(lock.requests(0), 200)} == {"is_held"}
 
 
 def test_an_object_gets_few_timers_that_can_be_pending_together():
@@ -126,14 +60,28 @@ class TestWatchers:
         watchers.note(1, Invocation("watch", 3, 1), "ok", [[4, "a"]])
         assert (self.ask(watchers, 0), self.ask(watchers, 1)) == (None, Invocation("watch", 3, 5))
         watchers.note(1, Invocation("watch", 3, 5), "ok", [[9, "b"]])
-        assert not watchers.is_anyone_waiting
+        assert not watchers.lacking_keys()
+
+    def test_each_catches_up_only_on_the_objects_that_it_has_begun(self):
+        watchers = Watchers()
+        watchers.note(0, Invocation("watch", 3, 1), "ok", [[4, "a"]])
+        watchers.note(1, Invocation("watch", 7, 1), "ok", [])
+        assert self.ask(watchers, 1) is None
+
+    def test_an_empty_answer_does_not_make_up_for_a_failure(self):
+        watchers = Watchers()
+        watchers.note(0, Invocation("watch", 3, 1), "ok", [[4, "a"]])
+        for _ in range(MAX_FAILURES):
+            watchers.note(1, Invocation("watch", 3, 1), "ok", [])
+            watchers.note(1, Invocation("watch", 3, 1), "fail", None)
+        assert self.ask(watchers, 1) is None
 
     def test_all_wait_for_an_event_that_none_has_unless_their_watches_fail(self):
         watchers = Watchers()
-        watchers.note(0, Invocation("watch", 3, 1), "ok", [])
+        watchers.note(0, Invocation("watch", 5, 1), "ok", [])
         watchers.await_events([5])
         assert self.ask(watchers, 0) == Invocation("watch", 5, 1)
         for _ in range(MAX_FAILURES):
-            assert watchers.is_anyone_waiting
+            assert watchers.lacking_keys()
             watchers.note(0, Invocation("watch", 5, 1), "fail", None)
-        assert not watchers.is_anyone_waiting
+        assert not watchers.lacking_keys()

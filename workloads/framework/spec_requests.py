@@ -76,8 +76,6 @@ class SpecRequests(Workload):
         self._keys, self._script_keys = itertools.count(live), itertools.count(SCRIPT_KEYS)
         self._troubled: set[int] = set()
         """The nodes whose last request did not succeed."""
-        self.is_winding_down = False
-        """Whether the load sends no more commands."""
 
     def requests(self, thread: int) -> Iterator[Invocation]:
         rng = stream(self.seed, "workload", self.name, thread)
@@ -251,7 +249,7 @@ class SpecRequests(Workload):
         ):
             return op
         target = rng.choice(self._live)
-        share = 0.0 if self.only_reads(thread) or self.is_winding_down else COMMAND_SHARE
+        share = 0.0 if self.only_reads(thread) else COMMAND_SHARE
         if share and self.definition.has_model and self.threads > 1:
             share = target.command_share(is_troubled=self._node_of(thread) in self._troubled)
         op = None

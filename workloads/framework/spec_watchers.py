@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from random import Random
 from typing import Any
 
@@ -11,6 +11,7 @@ from capsize.history.operation import Invocation, Outcome, Value
 
 MAX_FAILURES = 2
 """A watcher gives up on an object after this many failed watches since its last event."""
+MAX_AWAITED = 32
 
 
 class Watchers:
@@ -24,15 +25,27 @@ class Watchers:
         """The objects with an event that no watcher has received, each with the revision before that event."""
         self._failures: dict[tuple[int, Value], int] = {}
 
+    @classmethod
+    def rereading(cls, earlier: Watchers, threads: Iterable[int], keys: Collection[Value]) -> Watchers:
+        """Return new watchers that begin these objects at revision 1, and lack all that the `earlier` ones got."""
+        watchers = cls()
+        watchers._next = {thread: dict.fromkeys(keys, 1) for thread in threads}
+        watchers._newest = {key: earlier._newest.get(key, 1) for key in keys}
+        return watchers
+
     @property
     def has_answers(self) -> bool:
         """Whether any watch has succeeded."""
         return bool(self._next)
 
-    @property
-    def is_anyone_waiting(self) -> bool:
-        """Whether a watcher that gets answers still lacks an event."""
-        return any(map(self._lacking, self._next))
+    def lacking_keys(self) -> list[Value]:
+        """Return the objects of which a watcher still lacks an event."""
+        return list(dict.fromkeys(key for thread in self._next for key in self._lacking(thread)))
+
+    def latest_keys(self) -> list[Value]:
+        """Return the first watched object, which lasts longest, and those whose watches began last."""
+        keys = list(self._newest)
+        return [*keys[:1], *keys[1:][-MAX_AWAITED:]]
 
     def request(self, thread: int, keys: Iterable[Value], rng: Random) -> Invocation | None:
         """Return a watch of one of `keys`, or of an object whose events this client still lacks."""
@@ -55,22 +68,22 @@ class Watchers:
             self._newest[op.key] = max(following, self._newest.get(op.key, 1))
 
     def await_events(self, keys: Iterable[Value]) -> None:
-        """Let every watcher wait for the next event of these objects."""
+        """Let the watchers of these objects wait for their next event."""
         self._awaited = {key: self._newest.setdefault(key, 1) for key in keys}
 
-    def forget_failures(self) -> None:
-        """Give every watcher a new chance, because the faults have healed."""
+    def keep_only(self, threads: Collection[int]) -> None:
+        """Give these watchers a new chance, because the faults have healed, and forget the others."""
+        self._next = {thread: positions for thread, positions in self._next.items() if thread in threads}
         self._failures.clear()
 
     def _start(self, thread: int, key: Value) -> int:
         return self._next.get(thread, {}).get(key, 1)
 
     def _lacking(self, thread: int) -> list[Value]:
-        """Return the objects in which this watcher is behind another one, and those with an awaited event."""
-        positions = self._next.get(thread, {})
+        """Return the objects that this watcher has begun, and in which it is behind another one or awaits an event."""
         return [
             key
-            for key, newest in self._newest.items()
-            if (positions.get(key, newest) < newest or self._awaited.get(key) == newest)
+            for key, position in self._next.get(thread, {}).items()
+            if (position < self._newest[key] or self._awaited.get(key) == position)
             and self._failures.get((thread, key), 0) < MAX_FAILURES
         ]

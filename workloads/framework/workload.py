@@ -102,9 +102,6 @@ class Workload(ABC):
         """Return the lengths of the timers that its requests set. With any, a default run skips time to meet them."""
         return ()
 
-    def _on_skip(self, seconds: float) -> None:  # noqa: B027 (optional)
-        """Learn that the clocks of all nodes have just moved forward. The nemesis calls this from its own thread."""
-
     def skip_operations(self, names: str) -> None:
         """Leave the kinds of operations in a comma-separated list out of the load."""
         self.skipped_operations = frozenset(names.replace(",", " ").split())

@@ -119,7 +119,7 @@ class RealNodes(Testbed):
         if not any(step.fault.needs & {"clock", "skip"} for step in trial.schedule.steps):
             return trial
         plan = plan_run(replace(self._config_for(trial.seed, trial.options), faults=()))
-        schedule = fit_skips(trial.schedule, plan.workload)
+        schedule = fit_skips(trial.schedule, plan.workload, plan.system)
         if self.left_out:
             schedule = only_allowed(schedule, plan.config, plan.system, plan.workload)
         return replace(trial, schedule=schedule)

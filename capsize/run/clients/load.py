@@ -120,10 +120,10 @@ class Load:
         if self.aimed is not None:
             self.aimed.start()
 
-    def resume(self) -> None:
-        """Start again after `stop`, with the same clients."""
-        self._waiter = self._waiter.detached()
-        self.start()
+    @property
+    def workers(self) -> Sequence[Worker]:
+        """The clients, by their threads. Others may use them after `stop`."""
+        return self._workers
 
     def _replace_stuck(self, waiter: Waiter) -> None:
         """Abandon clients that do not return, and start new threads for them."""

@@ -86,6 +86,8 @@ class RunPlan:
     default_faults: DefaultFaults | None = None
     """None if the user named the faults. Otherwise the run also simulates the system's Raft library, and needs only
     those faults to land for which a slow cluster left time."""
+    no_skips: str | None = None
+    """Why the run leaves out its skips of time, after a trial on an earlier cluster."""
 
     @property
     def resolved_config(self) -> RunConfig:
@@ -339,7 +341,7 @@ def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
         if config.faults == (DEFAULT,) and profile_of(plan.system).pattern is None and not is_slow:
             steps = put_last(steps, SPARE_FAULTS[config.seed % len(SPARE_FAULTS)])
         generated = replace(generated, steps=tuple(steps))
-    generated = time_faults.fit_skips(generated, plan.workload)
+    generated = time_faults.fit_skips(generated, plan.workload, plan.system)
     generated = add_outages(generated, faults, config.nodes, config.time_limit_s, outage_length_s(config, plan.system))
     return _adapt_schedule(replace(plan, fault_names=names, faults=faults, generated=generated), generated)
 
@@ -406,6 +408,7 @@ def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
 
     Raises Refused if the user named such a fault. In a given schedule, its steps are skipped with the reason.
     """
+    plan = _without_unwanted_skips(plan)
     kinds = [kind for kind in plan.faults if kind.needs & {"clock", "skip"}]
     if not kinds or plan.generated is None:
         return plan
@@ -424,6 +427,21 @@ def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
         generated=plan.generated.only([step for step in plan.generated.steps if step.kind not in reasons]),
         schedule=plan.schedule.only([step for step in plan.schedule.steps if step.kind not in reasons]),
         left_out=(*plan.left_out, *left_out),
+    )
+
+
+def _without_unwanted_skips(plan: RunPlan) -> RunPlan:
+    """Return the plan without any skip, even a named one, if a trial or --skip-faults rules them out."""
+    why = "--skip-faults names it" if SkipTime.word in plan.config.skipped_faults else plan.no_skips
+    if why is None or "skip" not in plan.needs:
+        return plan
+    return replace(
+        plan,
+        fault_names=tuple(name for name in plan.fault_names if name != SkipTime.word),
+        faults=tuple(kind for kind in plan.faults if kind.word != SkipTime.word),
+        generated=None if plan.generated is None else time_faults.without_skips(plan.generated),
+        schedule=time_faults.without_skips(plan.schedule),
+        left_out=(*plan.left_out, f"{SkipTime.word}: {why}"),
     )
 
 

@@ -63,14 +63,20 @@ def _if_preloaded(step: Step) -> Step:
     return replace(step, fault=replace(step.fault, if_preloaded=True)) if isinstance(step.fault, ClockFault) else step
 
 
-def fit_skips(schedule: Schedule, workload: Workload) -> Schedule:
-    """Return a generated schedule with skips that meet the workload's timers."""
+def without_skips(schedule: Schedule) -> Schedule:
+    """Return the other steps of a schedule."""
+    return schedule.only([step for step in schedule.steps if not isinstance(step.fault, SkipTime)])
+
+
+def fit_skips(schedule: Schedule, workload: Workload, system: System) -> Schedule:
+    """Return a generated schedule with skips that meet the workload's timers. Longer ones need the adapter's word."""
     if not (lengths_s := timer_lengths_s(workload)):
         return schedule
 
     def fit(step: Step) -> Step:
         if not isinstance(step.fault, SkipTime):
             return step
-        return replace(step, fault=SkipTime.for_timers(stream(schedule.seed, "skip", step.nth), lengths_s))
+        rng = stream(schedule.seed, "skip", step.nth)
+        return replace(step, fault=SkipTime.for_timers(rng, lengths_s, may_go_further=system.time_may_jump is True))
 
     return replace(schedule, steps=tuple(map(fit, schedule.steps)))

@@ -55,7 +55,7 @@ class Steps:
         self._hooks = cluster.system.capabilities()
         self._wait_for_service = wait_for_service
 
-    def take(self, step: Step) -> dict[str, Any]:
+    def take(self, step: Step, before_restart: Callable[[], object] = bool) -> dict[str, Any]:
         """Take a step, and return the facts for its line. Raises Declined, with the reason, if it is impossible."""
         if FAULTS[step] in self._config.skipped_faults:
             raise Declined(f"--skip-faults names {FAULTS[step]}")
@@ -64,7 +64,10 @@ class Steps:
         if step is Step.SNAPSHOT:
             return self._snapshot()
         self._require_kept_state()
-        return self._upgrade() if step is Step.UPGRADE else self._restart()
+        if step is Step.UPGRADE:
+            return self._upgrade()
+        before_restart()
+        return self._restart()
 
     def leader(self, without: tuple[str, ...] = ()) -> Node | None:
         """Return the leader, if the nodes report one."""

@@ -234,7 +234,7 @@ def test_timers_are_run_and_noted():
         self.emit("end")
 
     time = rehearsed(Tiny, submit=submit, end=end, read=query(lambda self: 0)).time
-    assert (list(time.delays), time.stoppers, time.has_events) == (["submit"], {"submit", "a timer"}, True)
+    assert (list(time.delays), time.has_events) == (["submit"], True)
 
 
 def test_an_event_is_no_lasting_effect():
@@ -276,15 +276,6 @@ def test_a_kind_is_known_if_a_method_names_it_even_if_the_rehearsal_never_gets_t
         return self.new_id("job") if self.job else 0
 
     assert rehearsed(Tiny, submit=submit).kinds == set()
-
-
-def test_a_command_that_only_cancels_a_timer_is_noted():
-    members = {
-        "submit": lambda self: self.after(2, self.stop),
-        "stop": command(lambda self: self.cancel_timer(self.stop)),
-    }
-    members["stop"].__name__ = "stop"
-    assert "stop" in rehearsed(Tiny, **members, read=query(lambda self: 0)).time.stoppers
 
 
 def test_a_query_does_not_accumulate_and_a_command_does_from_a_certain_growth(monkeypatch):

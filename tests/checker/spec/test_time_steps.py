@@ -43,8 +43,8 @@ def start(number):
         (3, lambda self: None, TimeUse()),
         (2, start(9), TimeUse({"f": {delay(5)}})),
         (3, start(9), TimeUse({"f": {delay(5)}}, creators={"f"})),
-        (3, start(0), TimeUse({"f": {delay(5)}}, stoppers={"f"})),
-        (1, lambda self: cancel_timer(self, self.ring, (0,)), TimeUse(stoppers={"f"})),
+        (3, start(0), TimeUse({"f": {delay(5)}})),
+        (1, lambda self: cancel_timer(self, self.ring, (0,)), TimeUse()),
         (0, lambda self: setattr(self, EVENTS, [1]), TimeUse(has_events=True)),
     ],
 )
@@ -54,12 +54,6 @@ def test_a_request_shows_what_it_does_with_timers(count, change, use):
     noted.note(request, alarms(count), after)
     noted.note(request, alarms(0), alarms(0))
     assert noted == use
-
-
-def test_a_request_starts_the_timer_that_its_argument_names_or_else_any():
-    use = TimeUse({"f": {delay(1), delay(2), delay(3), delay(4)}})
-    assert use.delays_of("f", {"ttl": 2}) == [delay(2)]
-    assert use.delays_of("f", {"ttl": 9}) == [delay(1), delay(4)]
 
 
 def test_timers_and_events_are_commands_with_a_body():

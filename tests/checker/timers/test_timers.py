@@ -373,6 +373,20 @@ class TestLostCommand:
         assert names(gone(lost, 5).call(5.1, "count", result=1), Counting) == []
 
 
+@pytest.mark.parametrize(
+    "story",
+    [
+        held(refuse(acquired(), "n2", 3), 5),
+        held(acquired().line(-9, "copy-lacks", differences=["no sysctls"]), 5),
+        gone(acquired(3600).fault(1, 2, "clock-skew"), 5),
+        TestLostCommand().story(),
+    ],
+)
+def test_a_valid_run_of_an_earlier_release_stays_valid(story):
+    assert names(story) != []
+    assert names(story.line(-9, "liveness")) == []
+
+
 def test_an_increasing_id_may_have_leading_zeros():
     story = Story().call(0, "acquire", {"ttl": 2}, "009").call(1, "read", result="009")
     assert names(story.call(3, "acquire", {"ttl": 2}, "010")) == []

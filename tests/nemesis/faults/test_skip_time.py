@@ -18,7 +18,7 @@ WITH_SKIPS = Schedule((Step(1000.0, 0.0, "skip-time", 0, SkipTime()),), 1)
 
 class Cluster:
     def __init__(self, schedule=WITH_SKIPS, *, fails_in="", has_seen=True):
-        self.requests, self.phases, self.skipped = [], [], []
+        self.requests, self.phases = [], []
 
         def node(name):
             def request(what):
@@ -40,7 +40,6 @@ class Cluster:
             leader=lambda: (None, None),
             clock=MonotonicClock(),
         )
-        self.nemesis.on_skip(self.skipped.append)
 
 
 @pytest.mark.parametrize("has_seen", [True, None], ids=["up", "down"])
@@ -49,7 +48,6 @@ def test_all_nodes_stop_before_any_skips_and_all_skip_before_any_goes_on(has_see
     cluster.nemesis.stop()
     assert cluster.nemesis.skip_time(60.0)
     assert cluster.requests == ["stop"] * 3 + ["skip"] * 3 + ["go"] * 3
-    assert cluster.skipped == [60.0]
 
 
 def test_if_one_node_cannot_stop_none_skips_and_all_go_on(monkeypatch):
@@ -57,7 +55,7 @@ def test_if_one_node_cannot_stop_none_skips_and_all_go_on(monkeypatch):
     cluster = Cluster(fails_in="stop")
     assert not cluster.nemesis.skip_time(60.0)
     assert cluster.requests == ["stop"] * 3 + ["go"] * 3
-    assert (cluster.phases[:2], cluster.skipped) == (["intend", "skip"], [])
+    assert cluster.phases[:2] == ["intend", "skip"]
 
 
 def test_a_skip_that_fails_half_way_is_an_error_of_capsize():
@@ -65,7 +63,6 @@ def test_a_skip_that_fails_half_way_is_an_error_of_capsize():
     assert not cluster.nemesis.skip_time(60.0)
     assert cluster.requests[-3:] == ["go"] * 3
     assert "error" in cluster.phases
-    assert not cluster.skipped
 
 
 def test_a_skip_has_not_landed_if_a_running_node_reads_no_clock(monkeypatch):
@@ -83,7 +80,11 @@ def test_most_skips_end_shortly_before_or_after_a_long_timer():
     lengths_s = [SkipTime.for_timers(random.Random(seed), (2, 3600, 1e9)).seconds for seed in range(200)]
     assert sum(3595 < seconds < 3600 for seconds in lengths_s) > 60
     assert sum(3600 < seconds <= 3605 for seconds in lengths_s) > 30
-    assert max(lengths_s) < 100_000
+    assert max(lengths_s) <= 3605
+
+
+def test_an_adapter_may_allow_skips_beyond_the_timers():
+    assert max(SkipTime.for_timers(random.Random(seed), (2,), may_go_further=True).seconds for seed in range(99)) > 3600
 
 
 @pytest.mark.parametrize("fields", [{"seconds": 0}, {"seconds": -5}, {"seconds": 1e12}, {"target": "n1"}])

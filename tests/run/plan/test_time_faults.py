@@ -90,6 +90,15 @@ def test_a_default_run_goes_on_without_skips_that_are_unsupported_and_lists_them
     assert [reason for reason in plan.left_out if reason.startswith("skip-time") and why in reason]
 
 
+def test_a_failed_trial_or_the_option_removes_even_named_skips():
+    plan, cluster = planned("etcd", mine(Timed), faults=("skip-time", "kill"))
+    by_option = replace(plan, config=replace(plan.config, skip_faults="skip-time"))
+    for each in (replace(plan, no_skips="it counts ticks"), by_option):
+        final = plan_for_running_servers(each, cluster)
+        assert {step.kind for step in (*final.schedule.steps, *final.generated.steps)} == {"kill"}
+        assert final.left_out[-1].startswith("skip-time: ")
+
+
 def test_a_named_skip_needs_no_permission_but_a_supported_runtime():
     assert skips_of(plan_for_running_servers(*planned(mine(MyEtcd), faults=("skip-time",), lacks=["fuse"])))
     with pytest.raises(Refused, match="skip-time: it runs Erlang"):

@@ -1,0 +1,1 @@
+"""What a run does for the timers and events of a class, before and after its load."""

@@ -1,0 +1,272 @@
+"""The trial of a skip, the deadline experiment and the last watches, on lease servers of different designs."""
+
+import itertools
+from collections import defaultdict
+
+import pytest
+from nemesis_lines import skip
+from virtual_time import VirtualWaiter
+
+from capsize.checker.linearizability import check_linearizable
+from capsize.checker.liveness.limits import Limits
+from capsize.cluster.client import Client
+from capsize.errors import DefiniteError
+from capsize.history.operation import Reply
+from capsize.history.recorder import Recorder
+from capsize.run.clients.worker import Worker
+from capsize.run.scripts.clients import ScriptClients
+from capsize.run.scripts.player import Player
+from capsize.run.scripts.routing import Routing
+from capsize.run.timers.deadlines import DeadlineExperiment
+from capsize.run.timers.objects import TimedObjects
+from capsize.run.timers.skip_trial import TrialResult, try_skip
+from capsize.run.timers.watches import CatchUp
+from capsize.spec import Spec, command, query
+from capsize.waiter import Waiter
+from capsize.workloads.framework.spec_watchers import Watchers
+from capsize.workloads.framework.spec_workload import workload_of
+
+NODES = ("n1", "n2")
+LIMITS = Limits(election_s=1, is_declared=True, recovery_s=5)
+
+
+class Lease(Spec):
+    def __init__(self):
+        self.state = "new"
+
+    @command(ttl=[1, 3600])
+    def grant(self, ttl):
+        self.state = "held"
+        self.after(ttl, self.expire, late=1)
+        self.emit("granted")
+
+    def expire(self):
+        self.state = "expired"
+
+    @query
+    def read(self):
+        return self.state
+
+
+class Sound:
+    """A cluster in virtual time, with a run around it. n2 leads, and n1 refuses without `not_leader`."""
+
+    def __init__(self, folder):
+        self.time, self.skipped_s, self.processes = VirtualWaiter(), 0, itertools.count()
+        self.due_s, self.events = {}, defaultdict(list)
+        self.recorder = Recorder(folder / "history.jsonl", self.time)
+        self.recorder.nemesis("liveness", LIMITS.to_json())
+        self.recorder.nemesis("time-check", {"follows_skips": False})
+        self.recorder.nemesis("leader", {"leader": "n2"})
+        self.time.advance(1)
+        self.workload = workload_of(Lease)(1, 2)
+        routing = Routing(NODES, self.workload.definition)
+        self.recorder.listeners.append(routing.note)
+        clients = ScriptClients(NODES, 1, self.connect, self.worker)
+        self.objects = TimedObjects(
+            Player(self.workload, clients, routing, self.recorder, self.time, 5), self.time, LIMITS
+        )
+
+    def connect(self, node, process):
+        return Connection(self, node)
+
+    def worker(self, node, make):
+        reads = self.workload.reads
+        return Worker(
+            node, processes=self.processes, make=make, recorder=self.recorder, reads=reads, timeout_s=1, clock=self.time
+        )
+
+    def now_s(self):
+        return self.time.now_s() + self.skipped_s
+
+    def grant(self, key, ttl):
+        self.due_s[key] = self.now_s() + ttl
+
+    def read(self, key):
+        if key not in self.due_s:
+            return "new"
+        return "held" if self.now_s() < self.due_s[key] else "expired"
+
+    def watch(self, key, start, node):
+        return list(enumerate(self.events[key], 1))[start - 1 :]
+
+    def restart(self):
+        pass
+
+    def skip(self, seconds):
+        self.time.advance(0.01)
+        for line in skip(self.time.now_s(), 0, seconds):
+            self.recorder.nemesis(line["f"], line["value"])
+        self.skipped_s += seconds
+        self.time.advance(0.01)
+        return True
+
+    def verdict(self):
+        return check_linearizable(self.recorder.live.history(), self.workload.model())
+
+
+class Connection(Client):
+    def __init__(self, cluster, node):
+        self.cluster, self.node = cluster, node
+
+    def invoke(self, op):
+        self.cluster.time.advance(0.1 if op.f == "watch" else 0.001)
+        if op.f == "watch":
+            return Reply(self.cluster.watch(op.key, op.value, self.node))
+        if self.node != "n2":
+            raise DefiniteError("400")
+        result = getattr(self.cluster, op.f)(op.key, **dict(op.value))
+        if op.f == "grant":
+            self.cluster.events[op.key].append("granted")
+        return Reply(result)
+
+
+class CountsTicks(Sound):
+    def now_s(self):
+        return self.time.now_s()
+
+
+class TakesTheClientsTime(Sound):
+    def grant(self, key, ttl):
+        super().grant(key, ttl - self.skipped_s)
+
+
+class ChecksSignedTimes(Sound):
+    def grant(self, key, ttl):
+        if self.skipped_s > 900:
+            raise DefiniteError("403")
+        super().grant(key, ttl)
+
+
+class PurgesIdleObjects(Sound):
+    def read(self, key):
+        return "new" if self.now_s() > self.due_s[key] + 3600 else super().read(key)
+
+
+class LosesItsLeaderInSkips(Sound):
+    def skip(self, seconds):
+        super().skip(seconds)
+        self.recorder.nemesis("leader", {"leader": "n2"})
+        return True
+
+
+class StartsTimersAgain(LosesItsLeaderInSkips):
+    def skip(self, seconds):
+        held = [key for key in self.due_s if self.read(key) == "held"]
+        super().skip(seconds)
+        self.due_s.update(dict.fromkeys(held, self.now_s() + 3600))
+        return True
+
+
+class LongLeasesLast(Sound):
+    def grant(self, key, ttl):
+        super().grant(key, ttl * 1.5)
+
+
+class LongLeasesAreShort(Sound):
+    def grant(self, key, ttl):
+        super().grant(key, min(ttl, 3500))
+
+
+class LosesSomeTimers(Sound):
+    def grant(self, key, ttl):
+        super().grant(key, ttl if key % 2 else 1e9)
+
+
+class LosesTimersInARestart(Sound):
+    def restart(self):
+        self.due_s.update({key: 1e9 for key in self.due_s if self.read(key) == "held"})
+
+
+class OneNodeLosesItsEvents(Sound):
+    def watch(self, key, start, node):
+        return [] if node == "n1" else super().watch(key, start, node)
+
+
+class DeliversNothing(Sound):
+    def watch(self, key, start, node):
+        return []
+
+
+@pytest.fixture
+def cluster(design, tmp_path):
+    cluster = design(tmp_path)
+    yield cluster
+    cluster.recorder.close()
+
+
+@pytest.mark.parametrize(
+    ("design", "words"),
+    [
+        (CountsTicks, "the timer expire did not run"),
+        (TakesTheClientsTime, "a new timer went wrong"),
+        (ChecksSignedTimes, "requests failed"),
+        (PurgesIdleObjects, "an older object"),
+    ],
+)
+def test_the_trial_says_why_a_sound_server_cannot_take_skips(cluster, words):
+    assert words in try_skip(cluster.objects, cluster.skip).objection
+
+
+@pytest.mark.parametrize(
+    ("design", "follows"),
+    [
+        (Sound, True),
+        (LosesItsLeaderInSkips, True),
+        (LongLeasesLast, True),
+        (LosesSomeTimers, True),
+        (StartsTimersAgain, False),
+    ],
+)
+def test_the_trial_keeps_the_skips_of_other_servers(cluster, follows):
+    assert try_skip(cluster.objects, cluster.skip) == TrialResult(follows)
+
+
+def experiment(cluster):
+    cluster.recorder.nemesis("time-check", {"follows_skips": True})
+    cluster.recorder.phase("survival")
+    deadlines = DeadlineExperiment(cluster.objects, cluster.skip)
+    deadlines.start_before_restart()
+    cluster.restart()
+    cluster.recorder.phase("deadlines")
+    deadlines.run()
+    return cluster.verdict()
+
+
+@pytest.mark.parametrize(
+    ("design", "is_long_tested", "most_s"),
+    [(Sound, True, 3), (LosesItsLeaderInSkips, True, 3), (StartsTimersAgain, False, 6)],
+)
+def test_a_sound_server_passes_the_experiment_quickly(cluster, is_long_tested, most_s):
+    verdict = experiment(cluster)
+    assert verdict.valid is True
+    assert [kind["tested"] for kind in verdict.figures["timers"]["kinds"]] == [True, is_long_tested]
+    assert cluster.time.now_s() < most_s
+
+
+@pytest.mark.parametrize(
+    ("design", "name"),
+    [
+        (LongLeasesLast, "late-timer"),
+        (LongLeasesAreShort, "early-timer"),
+        (LosesSomeTimers, "late-timer"),
+        (LosesTimersInARestart, "late-timer"),
+    ],
+)
+def test_the_experiment_waits_until_a_wrong_timer_is_proved(cluster, name):
+    assert {anomaly.name for anomaly in experiment(cluster).anomalies} == {name}
+
+
+@pytest.mark.parametrize(
+    ("design", "names"), [(Sound, []), (OneNodeLosesItsEvents, ["silent-watch"]), (DeliversNothing, ["silent-watch"])]
+)
+def test_watchers_read_until_they_have_each_event_or_a_silence_is_proved(cluster, names, monkeypatch):
+    monkeypatch.setattr("capsize.run.timers.watches.PAUSE_S", 0.001)
+    monkeypatch.setattr("capsize.run.timers.watches.CHECK_S", 0.1)
+    monkeypatch.setattr("capsize.run.timers.watches.MARGIN_S", 120)
+    (target,) = cluster.objects.start(cluster.objects.long_kinds)
+    cluster.objects.waiter = Waiter()  # the watchers are threads; each watch advances the history's time
+    workers = {number: cluster.worker(node, cluster.connect) for number, node in enumerate(NODES)}
+    CatchUp(cluster.objects, Watchers.rereading(Watchers(), workers, [target.key]), workers).run()
+    assert [anomaly.name for anomaly in cluster.verdict().anomalies] == names
+    assert {op.node for op in cluster.recorder.live.history() if op.f == "watch"} == set(NODES)
