@@ -13,6 +13,8 @@ from capsize.diagnosis.root_cause.parts import short_key
 from capsize.diagnosis.traces.failure_steps import crash_steps, stall_steps
 from capsize.diagnosis.traces.step import Step, step_of
 from capsize.diagnosis.traces.violation_steps import violation_steps
+from capsize.history.cluster.active_faults import faults_between
+from capsize.history.cluster.last_restarts import last_restarts
 from capsize.history.cluster.timeline import Leader, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
@@ -85,6 +87,16 @@ def rows_of(anomaly: Anomaly, traces: Traces, suspects: Collection[str] = ()) ->
     start_ns, end_ns = min(map(_start_ns, proof)), max(row.time_ns for row in proof)
     suspects = suspects or wrong_nodes(proof)
     around = [*_fault_rows(proof, suspects, traces, start_ns, end_ns), *_leader_rows(proof, traces, start_ns, end_ns)]
+    if "timer" in anomaly.details:  # a fault that was over before the timer began cannot have touched it
+        lasting = faults_between(Timeline.of(traces.history).intended(), start_ns, start_ns)
+        since_ns = min((fault.start_ns for fault in lasting), default=start_ns)
+        around = [row for row in around if row.time_ns >= since_ns]
+    if anomaly.operations and not anomaly.events:
+        around += [
+            Row(time_ns, "fault", "killed and restarted after the load", nodes, Rank.LOSS_OF_STATE)
+            for time_ns, nodes in last_restarts(Timeline.of(traces.history))
+            if start_ns <= time_ns <= end_ns
+        ]
     around = list(dict.fromkeys(around))
     # In the same instant of a simulation, a fault follows the event that triggered it, and begins a stall.
     return sorted([*around, *proof] if is_outage(anomaly) else [*proof, *around], key=lambda row: row.time_ns)

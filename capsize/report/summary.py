@@ -15,6 +15,7 @@ from pathlib import Path
 
 from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.cause.timers import describe_timer_cause
 from capsize.diagnosis.caveat import describe_caveat
 from capsize.diagnosis.crash_points import CrashText, describe_crash
 from capsize.diagnosis.group import describe_group
@@ -140,6 +141,8 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
         meaning = meaning_of(problem.lead.name, problem.lead.details).sentence
         cause = meaning if problem.lead.name in DISKS else problem.sentence
         summary = replace(summary, cause=cause.removesuffix("."))
+    elif timer_cause := describe_timer_cause(example, summary.history):
+        summary = replace(summary, cause=timer_cause)
     elif _is_answer(example):
         others = sum(line.kind == "other-cause" for line in verdict.added_diagnosis)
         summary = replace(summary, cause=assumed.text("brief") or None, other_causes=others)
