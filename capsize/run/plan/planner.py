@@ -357,6 +357,7 @@ def _adapt_schedule(plan: RunPlan, schedule: Schedule) -> RunPlan:
     if config.pattern.mix not in ("turns", "brisk") and not config.pattern.quiet_period:
         schedule = add_triggered_faults(schedule, system)
     if plan.default_faults is not None:
+        schedule = time_faults.with_few_skips(schedule, plan.workload, system, config.time_limit_s)
         schedule = add_membership_overlaps(aim_at_founder(schedule), system)
     schedule = add_rollout(schedule, plan.faults, config.nodes, config.time_limit_s)
     return _validate(replace(plan, schedule=schedule))

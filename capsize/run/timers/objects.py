@@ -69,6 +69,7 @@ class TimedObjects:
         def play(number: int) -> Play:
             if self.waiter.now_s() < end_s:  # all share one limit, in case the cluster serves no command
                 yield from self.player.perform(targets[number], setups[number % len(setups)])
+            return None
 
         self.player.run(map(play, range(len(targets))))
         return list(dict.fromkeys(targets))

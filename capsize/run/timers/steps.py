@@ -21,6 +21,7 @@ LOAD_OBJECTS = 4
 """At the end, each node's watcher reads this many of the random load's latest objects."""
 WATCHED_OBJECTS = 20
 """It also reads about this many objects of the experiment."""
+TRIAL_KEYS = 1000
 FIRST_POLL_S = 1.0
 
 
@@ -45,6 +46,8 @@ class TimeSteps:
         """Return why the run must start again without skips; None if it can go on."""
         session = self._session
         session.recorder.nemesis(LINE, {FOLLOWS_SKIPS: False})
+        if session.plan.no_skips is not None:  # a store outside the nodes' folders may still have the trial's objects
+            self._workload.script_objects(TRIAL_KEYS)
         if not self._has_skips:
             return None
         session.show_only("trying a skip of time")

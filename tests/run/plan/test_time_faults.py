@@ -90,6 +90,11 @@ def test_a_default_run_goes_on_without_skips_that_are_unsupported_and_lists_them
     assert [reason for reason in plan.left_out if reason.startswith("skip-time") and why in reason]
 
 
+def test_a_class_with_scripts_gets_few_skips_between_the_other_faults():
+    steps = planned("etcd", "etcd-expiry")[0].schedule.steps
+    assert [step.queue for step in steps if step.kind == "skip-time"] == ["faults"] * 3
+
+
 def test_a_failed_trial_or_the_option_removes_even_named_skips():
     plan, cluster = planned("etcd", mine(Timed), faults=("skip-time", "kill"))
     by_option = replace(plan, config=replace(plan.config, skip_faults="skip-time"))
