@@ -90,16 +90,24 @@ class CrashPoints:
         self._traps: dict[int, Trap] = {}
         self._counts: dict[str, int] = {}
         self._recent: deque[FileOperation] = deque(maxlen=8 * MAX_RECENT)
-        self._cached: dict[tuple[int, Inode, int], FileOperation] = {}
-        """Writes and syncs by opcode, file and thread. Their counts are not in `_counts` yet."""
+        self._cached: dict[tuple[int, int, object], FileOperation] = {}
+        """By opcode, thread and file name. Their counts are not in `_counts` yet."""
 
     def note(self, opcode: int, inode: Inode, body: memoryview, thread: int) -> FileOperation | None:
         """Count a change that is about to be executed; return its operation if a trap waits for it."""
         if opcode == fuse.WRITE and body[WRITE_FLAGS_AT] & fuse.WRITE_CACHE:
             return None
-        operation = self._cached.get((opcode, inode, thread)) or self._new_operation(opcode, inode, body, thread)
+        key = opcode, thread, inode.where if opcode in ON_CONTENTS else (inode.where, bytes(body))
+        operation = self._cached.get(key)
         if operation is None:
-            return None
+            operation = self._new_operation(opcode, inode, body, thread)
+            if operation is None:
+                return None
+            if _moves_folder(opcode, inode, body):
+                self.clear_cache()
+                self._counts[operation.name] = self._counts.get(operation.name, 0) + 1
+            else:
+                self._cached[key] = operation
         operation.count += 1
         self._recent.append(operation)
         return operation if operation.is_armed else None
@@ -117,20 +125,16 @@ class CrashPoints:
             return False
 
     def _new_operation(self, opcode: int, inode: Inode, body: memoryview, thread: int) -> FileOperation | None:
-        if opcode in (fuse.RENAME, fuse.RENAME2):
-            self.clear_cache()
         if not self.is_servers_call(opcode, body, thread):
             return None
         if opcode in ON_CONTENTS:
-            operation = self._cached[opcode, inode, thread] = self._named(ON_CONTENTS[opcode], _path(inode))
+            operation = self._named(ON_CONTENTS[opcode], _path(inode))
+        elif opcode in ON_NAMES:
+            operation = self._on_name(opcode, inode, body)
+        elif fuse.SETATTR_IN.unpack_from(body)[0] & fuse.SET_SIZE:
+            operation = self._named("truncate", _path(inode))
         else:
-            if opcode in ON_NAMES:
-                operation = self._on_name(opcode, inode, body)
-            elif fuse.SETATTR_IN.unpack_from(body)[0] & fuse.SET_SIZE:
-                operation = self._named("truncate", _path(inode))
-            else:
-                return None
-            self._counts[operation.name] = self._counts.get(operation.name, 0) + 1
+            return None
         traps = self._traps.values()
         operation.is_armed = any(trap.matches(side, operation) for trap in traps for side in ("before", "after"))
         return operation
@@ -149,7 +153,7 @@ class CrashPoints:
         return operation
 
     def clear_cache(self) -> None:
-        """Forget the names of open files, because paths, threads or traps may have changed."""
+        """Forget the names of files, because paths, threads or traps may have changed."""
         for operation in self._cached.values():
             self._counts[operation.name] = self._counts.get(operation.name, 0) + operation.count
         self._cached.clear()
@@ -183,6 +187,13 @@ class CrashPoints:
         """Return the last different operations in their order: the writes of a log would push out all others."""
         latest_first = list(dict.fromkeys(operation.text for operation in reversed(self._recent)))
         return latest_first[:MAX_RECENT][::-1]
+
+
+def _moves_folder(opcode: int, parent: Inode, body: memoryview) -> bool:
+    if opcode not in (fuse.RENAME, fuse.RENAME2):
+        return False
+    moved = parent.names.get(names_in(body[ON_NAMES[opcode][1] :])[0])
+    return moved is not None and moved.folder
 
 
 def _path(inode: Inode, *name: str) -> str:

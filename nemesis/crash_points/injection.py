@@ -140,7 +140,7 @@ class CrashPointInjection(Injection):
             return {}
         rank_s = RANK_S[0 if is_hurried else self.step.nth % len(RANK_S)]
         choice = Choice(*watch.known(), power=self._facts.loses_unsynced, rank_s=rank_s)
-        serves = not self.shared.steps.owed()
+        serves = self._serves()
         is_calm = serves and not watch.inspected
         chosen: dict[str, Points] = {}
         has_chance = False
@@ -148,7 +148,7 @@ class CrashPointInjection(Injection):
             state, is_spare = watch.state(name), self._is_spare(name)
             if is_hurried and state == LEADER:
                 continue
-            if not is_spare and (is_hurried if self._is_recovering(name) else not serves):
+            if not is_spare and (self._is_recovering(name) or not serves):
                 continue
             if not self._is_recovering(name):
                 has_chance |= is_spare and is_calm
@@ -159,6 +159,14 @@ class CrashPointInjection(Injection):
         if has_chance:
             self._waited_s += POLL_S
         return chosen
+
+    def _serves(self) -> bool:
+        """Return whether a majority serves in spite of the active faults. They have then had their main effect."""
+        active, (leader, _) = self.shared.active, self._leader()
+        has_leader = leader is not None and not active.impaired(leader) and not self._watch.is_cut_off(leader)
+        is_unharmed = not any(fault.impairs for fault in list(self.shared.begun.values()))
+        tells_leader = active.asks and active.admin.has("status")
+        return (has_leader or is_unharmed or not tells_leader) and not self.shared.steps.owed()
 
     def _is_recovering(self, name: str) -> bool:
         return self._watch.state(name) in (RECOVERING, DEPOSED)

@@ -120,3 +120,14 @@ def test_each_trial_passes_the_plan_of_its_run_and_stops_early_if_its_workload_c
     stops = {plan.config.workload: plan.config.stop_at_anomaly for plan in plans}
     assert set(stops) == set(nodes.choices["workload"])
     assert (stops["register"], stops["bank"], stops["txn-append"]) == (True, False, False)
+
+
+@pytest.mark.fuse
+def test_a_continued_hunt_hands_on_its_crash_points_and_repeats_the_fault_that_led_to_one() -> None:
+    focus, tried = focus_of(faults=("crash-point", "kill", "halves", "stop"), workload="register", nodes=3), Tried()
+    assert set(kinds_of(*trials(focus, 1, tried))) == {"crash-point", "kill"}
+    tried.crash_points.seen["write log"] = 100
+    tried.crash_points.add_operation("rename snapshot.tmp", "halves")
+    (trial,) = trials(focus, 1, Tried.from_json(json.loads(json.dumps(tried.to_json()))))
+    assert set(kinds_of(trial)) == {"crash-point", "kill", "halves"}
+    assert trial.schedule.crash_points == tried.crash_points

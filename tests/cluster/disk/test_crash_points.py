@@ -31,6 +31,8 @@ os.chmod("state", 0o600)
 os.read(os.open("state", os.O_RDONLY), 5)
 os.ftruncate(log, 2)
 os.unlink("wal/7.log")
+os.rename("wal", "w")
+os.fdatasync(log)
 """
 ARGV = [sys.executable, "-BISc", PROGRAM]
 VERBS = {
