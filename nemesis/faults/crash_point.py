@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from dataclasses import dataclass
+from typing import ClassVar
 
 from capsize.cluster.node import Node
 from capsize.nemesis.active import ActiveFaults, Errors
@@ -11,6 +12,7 @@ from capsize.nemesis.fault import Fault, Plan, Situation, Skip
 from capsize.nemesis.faults.disk import PowerLoss, PowerNotes
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.faults.process import Kill
+from capsize.nemesis.target import Target
 from capsize.nemesis.trigger import ANY_POINT, Failpoint
 
 
@@ -21,7 +23,7 @@ class AtCrashPoint(Fault):
     then_lead: bool = True
     """Whether the restarted node is made the leader, if the system can transfer leadership."""
 
-    hits = ("one",)
+    hits: ClassVar[tuple[Target, ...]] = ("one",)
     trigger = Failpoint(place=ANY_POINT, node="one")
     beside_s = 1.0
 
