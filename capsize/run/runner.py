@@ -251,6 +251,8 @@ def _follow_schedule(session: ClusterSession) -> None:
                 session.log(warning(problem))
         if "stopped" in session.record.metadata:  # a cluster that the bug has broken could take minutes more
             ending_s = ENDING_S + session.plan.system.election_s + workload.settles_s
+            if not session.config.stop_at_anomaly:  # a single run is worth its final reads, even after split votes
+                ending_s += session.probes.limits.usual_s
             session.end_within(ending_s, f"{ending_s:g} s after its first anomaly")
         if session.config.is_open_ended and load_s - nemesis.clock.held_s > limit_s + LATE_S:
             session.record.update(**{LOAD_KEY: float(round(load_s))})
