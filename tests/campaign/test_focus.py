@@ -114,7 +114,7 @@ def test_each_trial_passes_the_plan_of_its_run_and_stops_early_if_its_workload_c
 
     monkeypatch.setattr("capsize.campaign.testbeds.real_nodes.run", plan_only)
     nodes, _ = real_nodes(RunConfig(seed=1, backend="local"), {}, tmp_path)
-    for position in range(2 * len(nodes.choices["workload"])):
+    for position in range(3 * len(nodes.choices["workload"])):
         with pytest.raises(EndedEarly):
             nodes.execute(Focus(nodes).refine(nodes.generate(position), position, 1, Tried()))
     stops = {plan.config.workload: plan.config.stop_at_anomaly for plan in plans}

@@ -279,7 +279,7 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
                 f"  note    {finding.name} is not counted, because a busy machine can cause it ({finding.status})"
             )
     for label, text in hunt.state.tried.summary():
-        if label == "note" or not hunt.confirmed:
+        if label in ("note", "points") or not hunt.confirmed:
             lines += textwrap.wrap(text, 120, initial_indent=f"  {label:<8}", subsequent_indent=" " * 10)
     if note := note_on_unknown_runs(hunt):
         lines.append(f"  note    {note}")
