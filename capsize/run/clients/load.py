@@ -115,8 +115,8 @@ class Load:
     def start(self) -> None:
         """Start all client threads."""
         for thread in range(len(self._workers)):
-            self._launch(thread, self._waiter)
-        threading.Thread(target=self._replace_stuck, args=(self._waiter,), name="load", daemon=True).start()
+            self._launch(thread)
+        threading.Thread(target=self._replace_stuck, name="load", daemon=True).start()
         if self.aimed is not None:
             self.aimed.start()
 
@@ -125,13 +125,13 @@ class Load:
         """The clients, by their threads. Others may use them after `stop`."""
         return self._workers
 
-    def _replace_stuck(self, waiter: Waiter) -> None:
+    def _replace_stuck(self) -> None:
         """Abandon clients that do not return, and start new threads for them."""
-        for _ in waiter.ticks(POLL_S):
+        for _ in self._waiter.ticks(POLL_S):
             for thread, worker in enumerate(self._workers):
                 if worker.abandon_if_stuck():
                     log.info("client %d on %s did not come back: abandoned", thread, worker.node)
-                    self._launch(thread, waiter)
+                    self._launch(thread)
 
     def end(self) -> None:
         """Start no more operations; returns at once."""
@@ -196,8 +196,8 @@ class Load:
         self.end()
         close_clients(self._workers)
 
-    def _launch(self, number: int, waiter: Waiter) -> None:
-        arguments = (number, self._workers[number].epoch, waiter)
+    def _launch(self, number: int) -> None:
+        arguments = (number, self._workers[number].epoch)
         thread = threading.Thread(target=self._run_client, args=arguments, name=f"client-{number}", daemon=True)
         self._running[number] = thread
         thread.start()
@@ -216,9 +216,9 @@ class Load:
             log.exception("the workload %s broke", self.workload.name)
             self.failure = CapsizeError(f"the workload {self.workload.name} broke: {in_words(error)}")
 
-    def _run_client(self, number: int, epoch: int, waiter: Waiter) -> None:
+    def _run_client(self, number: int, epoch: int) -> None:
         try:
-            self._ask(number, epoch, waiter)
+            self._ask(number, epoch)
         except Exception as error:  # a bug of capsize; without its clients, the run would test less than it says
             self.failure = error
 
@@ -227,12 +227,12 @@ class Load:
             return self.aimed.is_serving(node)
         return self._clock.now_ns() - self._served_ns > LEADER_SILENT_NS
 
-    def _ask(self, number: int, epoch: int, waiter: Waiter) -> None:
+    def _ask(self, number: int, epoch: int) -> None:
         worker, requests = self._workers[number], self._requests[number]
         failures = 0
         while worker.epoch == epoch:
             if failures >= FAILING_FROM and isinstance(worker.raised, NotLeader) and self._group_of is None:
-                waiter.until(lambda: self._may_lead(worker.node), FOLLOWER_PAUSE_S, IDLE)
+                self._waiter.until(lambda: self._may_lead(worker.node), FOLLOWER_PAUSE_S, IDLE)
             missed = self._pace.skip(number) if failures else 0
             now_ns = self._clock.now_ns()
             if failures >= FAILING_FROM:
@@ -240,8 +240,8 @@ class Load:
             else:
                 due_ns = self._pace.next_ns(number, now_ns)
             if due_ns > now_ns:
-                waiter.sleep((due_ns - now_ns) / 1e9, IDLE)
-            if waiter.is_cancelled:
+                self._waiter.sleep((due_ns - now_ns) / 1e9, IDLE)
+            if self._waiter.is_cancelled:
                 return
             request = None
             with self._guarding_workload():
