@@ -120,6 +120,7 @@ class Injection(Targeting):
             landed = probe.holds and not errors and (caught is None or caught.proven)
             self._record("probe", landed=landed, detail=seen)
             self._is_probed = True
+            shared.unproven.discard(self.number)
             more = fault.during(self.number, plan, shared.active, self._wait(until_ns, over))
         except Declined as no:
             declined = str(no)

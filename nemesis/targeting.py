@@ -11,8 +11,10 @@ from typing import Any, NamedTuple
 
 from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.crash_points.steps import chooses_point
 from capsize.nemesis.fault import Fault, Plan, Situation, Skip
 from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.group_choice import GroupChoice
 from capsize.nemesis.outage import fits_outage, takes_nodes
 from capsize.nemesis.schedule import Step
@@ -83,6 +85,8 @@ class Shared:
     recovered: list[str] = field(default_factory=list[str])
     """The nodes that the last healed fault had hit; only the leader of that time, if it was one of them."""
     group_choice: GroupChoice = field(default_factory=GroupChoice)
+    unproven: set[int] = field(default_factory=set[int])
+    """The required faults of queues between their plan and their probe. A crash could keep them from landing."""
     intents: list[Intent] = field(default_factory=list[Intent])
 
 
@@ -159,6 +163,7 @@ class Targeting:
             if self.fault.is_outage and self.number in self.shared.begun:
                 self.shared.active.set_away(())
             self.shared.begun.pop(self.number, None)
+            self.shared.unproven.discard(self.number)
             self.shared.exclusive.pop(self.number, None)
             self.shared.active.quorum.unreserve(self.number)
             self.shared.active.unclaim(self.number)
@@ -234,6 +239,8 @@ class Targeting:
                 else:
                     shared.active.quorum.reserve(self.number, gone, plan.cuts)
                     shared.begun[self.number] = fault
+                    if self._has_one_chance:
+                        shared.unproven.add(self.number)
                     if fault.is_outage:
                         shared.active.set_away(plan.targets)
                         shared.had_turn.add(self.step.kind)
@@ -266,9 +273,17 @@ class Targeting:
                     return Skip(f"it cannot begin during {other.word}", passing=True)
         return None
 
+    @property
+    def _has_one_chance(self) -> bool:
+        return bool(self.step.queue) and not self.step.optional and not self.fault.beside_s
+
     def _wait_for_turn(self) -> Skip | None:
-        """Return why the fault must wait because it, or another one, is exclusive."""
+        """Return why the fault must wait because it, or another one, is exclusive or must not be disturbed."""
         shared = self.shared
+        if self._has_one_chance and any(isinstance(other, AtCrashPoint) for other in list(shared.begun.values())):
+            return Skip("a node is down after a crash point", passing=True)
+        if chooses_point(self.step) and shared.unproven:
+            return Skip("another fault was being injected", passing=True)
         for number, kind in list(shared.exclusive.items()):
             if number != self.number:
                 return Skip(f"no other fault may run beside {kind}", passing=True)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from dataclasses import replace
+from functools import cache
 
 from capsize.cluster.agent.results import ReachedPoint
 from capsize.history.cluster.crash_points import CRASH_POINT, DEPOSED, LEADER, RECOVERING, SWITCHES
@@ -139,7 +140,7 @@ class CrashPointInjection(Injection):
         if is_hurried and len(watch.crashed) >= HURRIED_CRASHES:
             return {}
         rank_s = RANK_S[0 if is_hurried else self.step.nth % len(RANK_S)]
-        choice = Choice(*watch.known(), power=self._facts.loses_unsynced, rank_s=rank_s)
+        armed = cache(Choice(*watch.known(), power=self._facts.loses_unsynced, rank_s=rank_s).armed)
         serves = self._serves()
         is_calm = serves and not watch.inspected
         chosen: dict[str, Points] = {}
@@ -152,9 +153,9 @@ class CrashPointInjection(Injection):
                 continue
             if not self._is_recovering(name):
                 has_chance |= is_spare and is_calm
-                points = choice.armed(state, self._waited_s if is_spare else 0.0, only_rare=not is_calm)
+                points = armed(state, self._waited_s if is_spare else 0.0, only_rare=not is_calm)
             else:  # a recovery is over too soon to wait for anything
-                points = choice.armed(state, 2 * rank_s if rank_s == min(RANK_S) else 0.0, only_rare=True)
+                points = armed(state, 2 * rank_s if rank_s == min(RANK_S) else 0.0, only_rare=True)
             chosen[name] = Points([f"{switch} **" for switch in SWITCHES], points, self._trigger.nth)
         if has_chance:
             self._waited_s += POLL_S

@@ -101,6 +101,7 @@ def test_the_next_step_is_armed_before_the_node_starts_again():
     "obstacle",
     [
         pytest.param(lambda bench: bench.nemesis.clock.hold(), id="a stall is tested"),
+        pytest.param(lambda bench: bench.nemesis._shared.unproven.add(9), id="a required fault has yet to land"),
         pytest.param(lambda bench: bench.active.hold("down", 9, ["n2"]), id="the quorum must be kept"),
         pytest.param(lambda bench: bench.active.hold("paused", 9, ["n1"]), id="another fault has the node"),
         pytest.param(lambda bench: bench.active.links.cut(9, {"n1": ["n2", "n3"]}), id="it is cut off"),
