@@ -39,7 +39,8 @@ class Recorder:
         self.nemesis_lines: list[Mapping[str, Any]] = []
         """All lines so far that are not operations."""
         self.live = LiveView(path, self.nemesis_lines)
-        self._scripted: set[str] = set()
+        self.scripted: set[Value] = set()
+        """The keys of the objects of scripts."""
         self._clock = clock
         self._lock = threading.Lock()
         self._index = 0
@@ -58,8 +59,8 @@ class Recorder:
         with self._lock:
             self._event(event)
             for key in keys_of(op):
-                if (text := repr(key)) not in self._scripted:
-                    self.keys.setdefault(text, key)
+                if not isinstance(key, int) or key not in self.scripted:
+                    self.keys.setdefault(repr(key), key)
 
     def complete(
         self,
@@ -96,7 +97,7 @@ class Recorder:
 
     def scripts(self, first_key: int, names: Sequence[str]) -> None:
         """Record that the keys from `first_key` on belong to these scripts. `keys` leaves them out."""
-        self._scripted.update(map(repr, range(first_key, first_key + len(names))))
+        self.scripted.update(range(first_key, first_key + len(names)))
         self.nemesis(SCRIPTS, {"first_key": first_key, "names": list(names)})
 
     def phase(self, name: str, **more: Any) -> None:

@@ -10,11 +10,12 @@ from __future__ import annotations
 import re
 import threading
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass, field, replace
 
 from capsize.checker.liveness.duty import BLIND_WRITES, MIN_FAILED, NEED_A_VALUE, OVERWRITES, Duty
 from capsize.checker.liveness.tally import Tally
+from capsize.checker.spec.timers import WATCH
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, Outcome, Value, freeze, keys_of
 from capsize.history.unknown_replies import may_be_answer
@@ -45,14 +46,22 @@ class Duties:
 
     `has_known_model`: a built-in model checks the run, so capsize knows what the operations mean.
     `answers_refusals`: the workload promises that a healthy server answers every request.
+    `scripted` are the keys of short-lived objects, which get no duties of their own.
     """
 
     def __init__(
-        self, reads: Sequence[str], max_pause_ns: int, *, has_known_model: bool, answers_refusals: bool = False
+        self,
+        reads: Sequence[str],
+        max_pause_ns: int,
+        *,
+        has_known_model: bool,
+        answers_refusals: bool = False,
+        scripted: Container[Value] = (),
     ) -> None:
         self.writes, self.reads = Tally(max_pause_ns), Tally(max_pause_ns)
         self._reads, self._has_known_model = reads, has_known_model
         self._answers_refusals = answers_refusals
+        self._scripted = scripted
         self._changes = ChangeKinds()
         self._repeatable: set[str] = set()
         """The kinds of which an old request has succeeded again after the final reads."""
@@ -160,7 +169,7 @@ class Duties:
         """Return the duties, the widest first. `by_hand`: a test chose the requests, and may want them refused."""
         with self._lock:
             duties = [duty for duty in self._served_ns if duty.key is None]
-            keys = [key for key in self._examples if key is not None][-MAX_KEYS:]
+            keys = [key for key in self._examples if key is not None and key not in self._scripted][-MAX_KEYS:]
             for key in keys:
                 duties += [Duty(f, key=key) for f in UNCONDITIONAL if f in self._examples[key]][:1]
             duties += self._kinds_on_keys(keys)
@@ -285,6 +294,8 @@ class Duties:
 
         That is assumed unless the workload's last requests failed in the same way. Errors are compared, not read.
         """
+        if self._answers_refusals and duty.f == WATCH and (isinstance(error, DefiniteError) or may_be_answer(error)):
+            return True  # the server may have compacted the revision of the old request
         with self._lock:
             if self._answers_refusals and duty.f is not None and not duty.is_read and may_be_answer(error):
                 signature, errors = _signature(str(error)), self._failures.get(duty, Failures(0)).errors

@@ -127,6 +127,7 @@ class Probes:
         self.duties = Duties(
             reads,
             ns(limits.suspect_s),
+            scripted=recorder.scripted,
             has_known_model=model in MODELS.values(),
             answers_refusals=cluster.probe_requests.answers_refusals,
         )

@@ -29,6 +29,7 @@ class Answer(NamedTuple):
     node: str | None = None
     was_sent: bool = False
     is_refused: bool = False
+    seconds: float = 0.0
 
 
 NOT_SENT = Answer("fail")
@@ -65,11 +66,19 @@ class ScriptClients:
             return NOT_SENT
         try:
             lane.together, worker = together, lane.worker
+            began_s = waiter.now_s()
             outcome = worker.perform(op)
             self.start_s = worker.open_ns / 1e9
             is_refused = isinstance(worker.raised, DefiniteError) and not isinstance(worker.raised, NotLeader)
             result = thaw(worker.reply.result) if worker.reply else None
-            return Answer(outcome or "info", result, node, worker.was_sent, is_refused and worker.was_sent)
+            return Answer(
+                outcome or "info",
+                result,
+                node,
+                worker.was_sent,
+                is_refused and worker.was_sent,
+                waiter.now_s() - began_s,
+            )
         finally:
             with self._lock:
                 if lane in self._busy[node]:

@@ -6,13 +6,14 @@ import heapq
 import math
 import threading
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from capsize.checker.cases.script import Action, AwaitTimer, Send
+from capsize.checker.cases.script import Action, AwaitTimer, Script, Send
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.run.clients.pace import IDLE_PER_START
 from capsize.run.scripts.clients import NOT_SENT, Answer, ScriptClients
+from capsize.run.scripts.object_cost import ObjectCost
 from capsize.run.scripts.routing import Routing
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_objects import ServerObject
@@ -39,6 +40,7 @@ class Player:
     waiter: Waiter
     timeout_s: float
     pace: Callable[[], object] = bool
+    cost: ObjectCost = field(default_factory=ObjectCost)
     ahead_s: float = 0.0
     """How urgent its requests are: see `ScriptClients.perform`."""
 
@@ -54,6 +56,8 @@ class Player:
         if together is None:
             self.pace()
         answer = self.clients.perform(op, node, self.waiter, together, ahead_s=self.ahead_s)
+        if answer.outcome == "ok" and op.f not in self.workload.reads:
+            self.cost.note(op.key, answer.seconds)
         self.workload.on_answer(-1, op, answer.outcome, answer.result)
         return answer
 
@@ -68,7 +72,8 @@ class Player:
                 continue
             answer = self.send_to(op, node)
             refusals += answer.is_refused
-            if answer.outcome != "fail" or refusals >= len(self.routing.nodes):
+            is_own_reason = answer.is_refused and node in self.routing.serving(is_query=op.f in self.workload.reads)
+            if answer.outcome != "fail" or is_own_reason or refusals >= len(self.routing.nodes):
                 break
             op = self.workload.recordable_repetition(op)
         return answer
@@ -100,6 +105,12 @@ class Player:
                     self.observe(target)
                 return False
         return True
+
+    def set_up(self, target: ServerObject, script: Script) -> Generator[float, None, bool]:
+        """Bring a new object into the state of its script; return whether that worked."""
+        if pause_s := self.cost.reserve(self.waiter.now_s()):
+            self.waiter.sleep(pause_s, "the turn of an expensive object")
+        return (yield from self.perform(target, script.setup))
 
     def run(self, plays: Iterable[Play], until_s: float = math.inf) -> None:
         """Begin the scripts in their order, in this thread. While one waits for a timer, the others go on."""

@@ -46,7 +46,7 @@ def _batch(deck: Deck, player: Player, size: int) -> list[tuple[Script, ServerOb
 def _collision(script: Script, target: ServerObject, player: Player, rng: Random) -> Play:
     assert script.rival is not None
     assert isinstance(script.action, Send)
-    if (yield from player.perform(target, script.setup)):
+    if (yield from player.set_up(target, script)):
         first, second = (player.workload.script_request(target, each) for each in (script.rival, script.action))
         if first is not None and second is not None:
             _collide(target, first, second, player, rng)
@@ -72,7 +72,7 @@ def _collide(target: ServerObject, first: Invocation, second: Invocation, player
 def _deadline(script: Script, target: ServerObject, player: Player, rng: Random) -> Play:
     """Small distances from the deadline are the most frequent. A server runs its timers late, never early."""
     assert script.timer is not None
-    if not (yield from player.perform(target, script.setup)):
+    if not (yield from player.set_up(target, script)):
         return
     due_s = target.due_s[script.timer]
     yield due_s + rng.choice((-1, 1, 1)) * NEAR_DEADLINE_S * rng.random() ** 2

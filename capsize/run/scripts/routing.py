@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import itertools
 import threading
+from collections import Counter
 from collections.abc import Collection, Sequence
 
 from capsize.checker.spec.definition import Definition
 from capsize.history.operation import Invocation, Outcome
+
+MAX_FAILURES = 3
+"""A node counts as serving until this many requests in a row have failed: each may have had a reason of its own."""
 
 
 class Routing:
@@ -19,6 +23,7 @@ class Routing:
         """The nodes that a fault holds. They are tried only if no other node serves."""
         self._is_query = {name: each.is_query for name, each in definition.methods.items() if not each.is_local}
         self._serving: dict[bool, set[str]] = {False: set(), True: set()}
+        self._failures = Counter[tuple[str, bool]]()
         self._tried_s = dict.fromkeys(nodes, float("-inf"))
         self._turns = itertools.count()
         self._lock = threading.Lock()
@@ -31,13 +36,16 @@ class Routing:
             if outcome == "ok":
                 self._serving[is_query].add(node)
                 self._serving[True].add(node)
-            else:
+                self._failures[node, is_query] = 0
+                return
+            self._failures[node, is_query] += 1
+            if not_leader or outcome == "info" or self._failures[node, is_query] >= MAX_FAILURES:
                 self._serving[is_query].discard(node)
                 if not_leader:
                     self._serving[False].discard(node)
 
     def serving(self, *, is_query: bool = False) -> list[str]:
-        """Return the nodes whose last request of this kind succeeded."""
+        """Return the nodes that serve commands, or queries."""
         with self._lock:
             return [node for node in self.nodes if node in self._serving[is_query] and node not in self.avoided]
 

@@ -127,6 +127,6 @@ class Stock:
     def _prepare(self, player: Player, script: Script, target: ServerObject) -> Play:
         if not script.setup:  # the history shows since when the object is empty
             player.observe(target)
-        if (yield from player.perform(target, script.setup)):
+        if (yield from player.set_up(target, script)):
             with self._lock:
                 self._prepared.append(Prepared(script, target, self._clock.now_ns()))

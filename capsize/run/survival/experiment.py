@@ -85,8 +85,11 @@ class SurvivalExperiment:
             self.skip(f"no node could be asked: {exempt[min(exempt)].reason}")
             return False
         self._keys = list(dict.fromkeys([0, *reversed(self._recorder.keys.values())]))
+        scripted: list[Value] = []
+        if self._has_scripts and not self._workload.is_fully_modelled:
+            scripted = self._scripts.prepare(Step.RESTART)  # once for all steps: after commands, answers must settle
         observer.start(self._describe(), without=exempt)
-        observer.ask_about([*self._unused[:1], *self._keys])
+        observer.ask_about([*self._unused[:1], *self._keys, *scripted])
         try:
             is_fit = self._compare(observer.begin(Step.LOAD, queries=observer.kinds_of_queries()))
             for step in self._order():
@@ -167,12 +170,10 @@ class SurvivalExperiment:
 
     def _prepare(self, step: Step) -> bool:
         """Give the objects state that the step could lose; return whether further steps make sense."""
-        if not self._has_scripts:
+        if not (self._has_scripts and self._workload.is_fully_modelled):
             return self._fill()
         if step is Step.SNAPSHOT_RESTART or self._changes:  # new commands would disturb the search for their cause
             return True
-        if not self._workload.is_fully_modelled and not self._fill():
-            return False
         self._show("scripts")
         self._scripts.finish()
         keys = self._scripts.prepare(step)

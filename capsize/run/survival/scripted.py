@@ -20,7 +20,7 @@ EVENTS = {
     Step.UPGRADE: Event.UPGRADE,
 }
 """By the step before which the scripts reach their states."""
-COMPARED = 8
+COMPARED = 4
 """The nodes are also compared on this many objects of each step."""
 ALL_EMPTY_SHARE = 0.15
 MAX_S = 10.0

@@ -359,3 +359,11 @@ def test_a_request_with_an_unknown_outcome_may_have_released_a_lock(between, nev
     for op, node, outcome in [(BUY, "n1", "ok"), (REFUND, "n2", between)] * 10:
         duties.add(op, node, outcome, 1, "", not_leader=False)
     assert (Duty("buy", key=0) in duties.owed(100, by_hand=False)) is never_waits
+
+
+def test_a_watch_of_a_class_may_be_refused_but_must_be_answered():
+    duties = Duties(("get", "watch"), 10**9, has_known_model=False, answers_refusals=True)
+    watch, get = Duty("watch", is_read=True), Duty("get", is_read=True)
+    assert duties.is_honest_no(watch, DefiniteError("compacted"))
+    assert not duties.is_honest_no(watch, TimeoutError())
+    assert not duties.is_honest_no(get, DefiniteError("compacted"))
