@@ -40,10 +40,13 @@ def _timers(search: TimedSearch, order: Sequence[tuple[Turn, Sequence[Pending]]]
     # The load abandons objects in the middle of faults, so in a run only the deadline experiment counts.
     timeline = search.clock.timeline
     since_ns = timeline.began_ns(PHASE) if timeline.lines(LINE) else -NEVER_NS
+    last_ns = max((op.call_ns for op in search.operations), default=0)
     for position, each in enumerate(timers_after(search, *order[-1]) if order else ()):
-        yield _figures(each)._replace(
-            is_overdue=since_ns is not None and is_overdue(search, turns, position, each, since_ns)
-        )
+        is_left = False
+        if since_ns is not None and since_ns <= last_ns and is_overdue(search, each, last_ns):
+            waiting_ns = last_waiting_ns(search, turns, position)
+            is_left = waiting_ns is not None and since_ns <= waiting_ns and is_overdue(search, each, waiting_ns)
+        yield _figures(each)._replace(is_overdue=is_left)
 
 
 def _figures(each: Pending) -> TimerFigures:
@@ -63,27 +66,26 @@ def _is_in_time(search: TimedSearch, run: Turn, each: Pending, seen_ns: int) -> 
     return skipped_s <= most_s and seen_ns - ns(TOLERANCE_S) <= latest_ns < NEVER_NS
 
 
-def is_overdue(
-    search: TimedSearch, turns: Sequence[Turn], position: int, each: Pending, since_ns: int = -NEVER_NS
-) -> bool:
-    """Return whether one of the last answers shows that a timer, which is left at the end, waited beyond its time."""
-    delay = each.timer.delay
-    if delay.late is None:
-        return False
+def is_overdue(search: TimedSearch, each: Pending, waiting_ns: int) -> bool:
+    """Return whether a timer that still waited at this time needs a disturbance to explain that."""
+    seconds, late, _ = each.timer.delay
+    return late is not None and search.clock.least_elapsed_s(each.started_by_ns, waiting_ns) > seconds + late
+
+
+def last_waiting_ns(search: TimedSearch, turns: Sequence[Turn], position: int) -> int | None:
+    """Of a timer that is left at the end, return the call of the last answer which shows that it has not run."""
     for turn in reversed(turns[-LOOK_AHEAD:]):
-        origin = position if turn.move is None else turn.move.origins[position]
-        if origin is None:
+        if turn.move is None:
+            continue
+        if (origin := turn.move.origins[position]) is None:
             break
         position = origin
-        if turn.move is None or turn.step < 0 or (call_ns := search.operations[turn.step].call_ns) < since_ns:
-            continue
-        if search.clock.least_elapsed_s(each.started_by_ns, call_ns) > delay.seconds + delay.late:
-            try:
-                if not fits_after_timer(search, turn, position):
-                    return True
-            except (SpecError, TooManyStates):  # the order with the timer says nothing
-                break
-    return False
+        try:
+            if turn.step >= 0 and not fits_after_timer(search, turn, position):
+                return search.operations[turn.step].call_ns
+        except (SpecError, TooManyStates):  # the order with the timer says nothing
+            break
+    return None
 
 
 def _seen_ns(search: TimedSearch, run: Turn, later: Sequence[Turn]) -> int | None:

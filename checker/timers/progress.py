@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from capsize.checker.budget import Budget
@@ -12,9 +12,9 @@ from capsize.checker.models.model import SpecError
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.timers import Delay
 from capsize.checker.timers.events import EventLog
-from capsize.checker.timers.evidence import figures_of, is_overdue
-from capsize.checker.timers.order import timers_after, turns_with_timers
-from capsize.checker.timers.search import TimedSearch
+from capsize.checker.timers.evidence import figures_of, is_overdue, last_waiting_ns
+from capsize.checker.timers.order import Pending, timers_after, turns_with_timers
+from capsize.checker.timers.search import TimedSearch, Turn
 from capsize.history.columns import History
 from capsize.history.operation import Value
 
@@ -30,6 +30,8 @@ class Waiting:
     started_by_ns: int
     left_s: float
     deadline_ns: int
+    is_visible: bool
+    """Whether an answer shows that it has not run."""
     is_overdue: bool
 
 
@@ -67,16 +69,19 @@ def _progress(part: History, model: SpecModel) -> Progress:
         if not isinstance(search, TimedSearch) or not (order := list(turns_with_timers(search))):
             return Progress(True)
         turns, figures = [turn for turn, _ in order], figures_of(search)
-        now_ns = max(op.call_ns for op in search.operations)
-        waiting = tuple(
-            Waiting(
-                each.timer.method,
-                each.timer.delay,
-                each.started_by_ns,
-                each.timer.delay.seconds - search.clock.least_elapsed_s(each.started_by_ns, now_ns),
-                turns[-1].after.windows[position].latest_ns,
-                is_overdue(search, turns, position, each),
-            )
-            for position, each in enumerate(timers_after(search, *order[-1]))
-        )
+        pending = timers_after(search, *order[-1])
+        waiting = tuple(_waiting(search, turns, position, each) for position, each in enumerate(pending))
     return Progress(True, waiting, tuple(each for each in figures.timers if each.is_seen), figures.has_undelivered)
+
+
+def _waiting(search: TimedSearch, turns: Sequence[Turn], position: int, each: Pending) -> Waiting:
+    now_ns, waiting_ns = max(op.call_ns for op in search.operations), last_waiting_ns(search, turns, position)
+    return Waiting(
+        each.timer.method,
+        each.timer.delay,
+        each.started_by_ns,
+        left_s=each.timer.delay.seconds - search.clock.least_elapsed_s(each.started_by_ns, now_ns),
+        deadline_ns=turns[-1].after.windows[position].latest_ns,
+        is_visible=waiting_ns is not None,
+        is_overdue=waiting_ns is not None and is_overdue(search, each, waiting_ns),
+    )

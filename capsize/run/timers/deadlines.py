@@ -79,7 +79,8 @@ class DeadlineExperiment:
             if not self._skip_time(length_s + max(delay.late or 0 for _, delay in kinds)):
                 return
             progress = objects.await_timers(self.targets)
-            if not any(timer.is_overdue for each in progress.values() for timer in each.waiting):
+            is_overdue = any(timer.is_overdue for each in progress.values() for timer in each.waiting)
+            if not is_overdue and not self._has_one_state:  # the only object may still have had its older timer
                 return
 
     @property

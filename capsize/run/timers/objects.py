@@ -19,6 +19,8 @@ from capsize.workloads.framework.spec_objects import ServerObject
 POLL_S = 0.25
 USUAL_LATE_S = 1.0
 """How long to wait for a timer without a deadline."""
+MAX_LATE_S = 60.0
+"""No experiment waits for a longer `late`."""
 LONGEST_S = 30 * 86_400
 """No experiment skips to the end of a longer timer."""
 MAX_LENGTHS = 3
@@ -129,17 +131,17 @@ class TimedObjects:
         return any(self._is_awaited(timer, began_ns, asked_ns) for timer in progress.waiting)
 
     def _is_awaited(self, timer: Waiting, began_ns: int, asked_ns: int) -> bool:
-        """A sound server ends the wait early. Only an overdue timer is awaited until the checker's deadline."""
+        """A sound server ends the wait early. Otherwise the wait lasts until the checker's deadline."""
         waited_s = (asked_ns - began_ns) / 1e9
         due_s = max(0.0, waited_s + timer.left_s)
         if timer.started_by_ns > began_ns or due_s > MAX_WAIT_S:
             return False
-        limit_ns = began_ns + ns(2 * MAX_WAIT_S + self.limits.silence_s)
-        if timer.is_overdue and max(asked_ns, timer.deadline_ns) <= limit_ns:
+        limit_ns = began_ns + ns(2 * MAX_WAIT_S + min(timer.delay.late or 0, MAX_LATE_S) + self.limits.silence_s)
+        if timer.is_visible and max(asked_ns, timer.deadline_ns) <= limit_ns:
             return True
-        if timer.delay.seconds <= MAX_WAIT_S:  # a new leader may have started it again
-            due_s = timer.delay.seconds
-        return waited_s <= due_s + patience_s(timer.delay)
+        if timer.delay.seconds > MAX_WAIT_S:  # a skip has made it due, but no deadline is in reach
+            return waited_s <= due_s + USUAL_LATE_S
+        return waited_s <= timer.delay.seconds + patience_s(timer.delay)  # a new leader may have started it again
 
 
 def patience_s(delay: Delay) -> float:

@@ -47,7 +47,7 @@ def try_skip(objects: TimedObjects, skip_time: Callable[[float], bool]) -> Trial
     if not short:
         objects.waiter.sleep(max(patience_s(delay) for _, delay in long), "timers")
     after = f"after a trial skip of {seconds:,g} s"
-    if is_refused or not objects.query(target.key for target in new):
+    if is_refused or not objects.query(target.key for target in (*old, *new)):
         return TrialResult(objection=f"requests failed {after}; a token or a signed time may have expired")
     if _has_anomaly(objects.progress([target.key for target in new]).values()):
         return TrialResult(objection=f"a new timer went wrong {after}; the client may send times of its own clock")

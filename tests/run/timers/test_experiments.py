@@ -51,6 +51,8 @@ class Lease(Spec):
 class Sound:
     """A cluster in virtual time, with a run around it. n2 leads, and n1 refuses without `not_leader`."""
 
+    spec = Lease
+
     def __init__(self, folder):
         self.time, self.skipped_s, self.processes = VirtualWaiter(), 0, itertools.count()
         self.due_s, self.events = {}, defaultdict(list)
@@ -59,7 +61,7 @@ class Sound:
         self.recorder.nemesis("time-check", {"follows_skips": False})
         self.recorder.nemesis("leader", {"leader": "n2"})
         self.time.advance(1)
-        self.workload = workload_of(Lease)(1, 2)
+        self.workload = workload_of(self.spec)(1, 2)
         routing = Routing(NODES, self.workload.definition)
         self.recorder.listeners.append(routing.note)
         clients = ScriptClients(NODES, 1, self.connect, self.worker)
@@ -178,6 +180,44 @@ class LosesTimersInARestart(Sound):
         self.due_s.update({key: 1e9 for key in self.due_s if self.read(key) == "held"})
 
 
+class OnlyLease(Lease, one_state=True):
+    @command(ttl=[1, 3600])
+    def grant(self, ttl):
+        if self.state != "held":
+            super().grant(ttl)
+
+    @command
+    def release(self):
+        self.cancel_timer(self.expire)
+        self.state = "new"
+
+
+class HasOneLease(Sound):
+    spec = OnlyLease
+
+    def grant(self, key, ttl):
+        if self.read(key) != "held":
+            super().grant(key, ttl)
+
+    def release(self, key):
+        self.due_s.pop(key, None)
+
+
+class LosesItsOnlyTimer(HasOneLease, LosesTimersInARestart):
+    pass
+
+
+class SweptLease(Lease):
+    @command(ttl=[1])
+    def grant(self, ttl):
+        self.state = "held"
+        self.after(ttl, self.expire, late=12)
+
+
+class LosesSomeSlowTimers(LosesSomeTimers):
+    spec = SweptLease
+
+
 class OneNodeLosesItsEvents(Sound):
     def watch(self, key, start, node):
         return [] if node == "n1" else super().watch(key, start, node)
@@ -251,10 +291,19 @@ def test_a_sound_server_passes_the_experiment_quickly(cluster, is_long_tested, m
         (LongLeasesAreShort, "early-timer"),
         (LosesSomeTimers, "late-timer"),
         (LosesTimersInARestart, "late-timer"),
+        pytest.param(LosesSomeSlowTimers, "late-timer", marks=pytest.mark.slow),
     ],
 )
 def test_the_experiment_waits_until_a_wrong_timer_is_proved(cluster, name):
     assert {anomaly.name for anomaly in experiment(cluster).anomalies} == {name}
+
+
+@pytest.mark.parametrize(("design", "valid"), [(HasOneLease, True), (LosesItsOnlyTimer, False)])
+def test_the_only_object_is_freed_for_a_short_timer(cluster, valid):
+    cluster.objects.start(cluster.objects.long_kinds)
+    verdict = experiment(cluster)
+    assert verdict.valid is valid
+    assert not valid or [kind["tested"] for kind in verdict.figures["timers"]["kinds"]] == [True, True]
 
 
 @pytest.mark.parametrize(
