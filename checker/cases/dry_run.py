@@ -103,6 +103,21 @@ class DryRun:
         except SpecError:  # the random load may never get here, and such a class has to keep working
             return None
 
+    def shows_timer(self, position: Position, index: int) -> bool:
+        """Return whether some query gets another answer once this pending timer has run."""
+        try:
+            ended = self._call(position, AwaitTimer(position.timers[index].delay), self._tracer.timer_request(index))
+        except SpecError:
+            return False
+        queries = (
+            action for method in self._methods if method.is_query for action in self._sample(position, method, SAMPLES)
+        )
+        for action in queries:
+            before, after = self.play(position, action), ended and self.play(ended, action)
+            if before is not None and after is not None and before.answer != after.answer:
+                return True
+        return False
+
     def _call(self, position: Position, action: Action, request: Request) -> Position | None:
         branch, lines = next(self._tracer.branches(position.state, request))
         unknown = [*sorted(position.state.ledger.unknown, key=lambda each: each.number), *branch.call.new_ids]

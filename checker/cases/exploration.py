@@ -21,6 +21,7 @@ MAX_PAIR_TRIES = 4
 """How often two cases are tried, with different states and arguments, to see whether their order matters."""
 PAIR_BUDGET = 1_000_000
 """In the units of `Machine.cost`. After it, only cases that have no rival yet are tried."""
+VISIBILITY_BUDGET = 200_000
 
 
 class Exploration:
@@ -32,7 +33,10 @@ class Exploration:
         search.run()
         self.names = _name_cases(search.cases, list(definition.methods))
         self.timer_setups: dict[tuple[str, Delay], tuple[Action, ...]] = {}
-        """For each timer, by its method and its length, the shortest actions that start it."""
+        """For each timer, by its method and its length, the shortest actions that start it.
+
+        If possible, they also make it visible: a lease may need a key before a query shows its end.
+        """
         self._singles: list[Script] = []
         self._pairs: list[Script] = []
         self._deadlines: dict[Hashable, Script] = {}
@@ -46,6 +50,17 @@ class Exploration:
                     self._add_pairs(position, after, successors)
         for position, action in search.last_places:
             self._add_pair(position, action, action)
+        self._make_timers_visible([after for successors in search.states.values() for after in successors])
+
+    def _make_timers_visible(self, positions: list[Position]) -> None:
+        limit, invisible = self._dry_run.cost + VISIBILITY_BUDGET, set(self.timer_setups)
+        changed = (position for position in positions if position.cases[-1].changes)
+        for position in sorted(changed, key=lambda each: (each.waited_s, len(each.actions), len(each.timers))):
+            for index, timer in enumerate(position.timers):
+                kind = timer.method, timer.delay
+                if kind in invisible and self._dry_run.cost < limit and self._dry_run.shows_timer(position, index):
+                    invisible.remove(kind)
+                    self.timer_setups[kind] = position.actions
 
     def scripts(self, event: Event) -> dict[str, Script]:
         """Return the scripts for an event by names such as "renew#2.1", each case's shortest first."""

@@ -61,7 +61,7 @@ KNOWN_BUGS = (
         "etcd-old-leader-ends-leases",
         "a leader that hung and was replaced ends leases that clients have renewed in time",
         f"{ISSUES}/15247",
-        ("lease-ended-early",),
+        ("lease-ended-early", "early-timer"),
         faults=STALLS,
     ),
     KnownBug(

@@ -13,6 +13,7 @@ from capsize.checker.spec.arguments import Supply
 from capsize.checker.spec.definition import Definition
 from capsize.errors import UsageError
 from capsize.spec import Spec, command, query, seen, unique
+from capsize.workloads.etcd_expiry import Expiry
 
 
 @pytest.fixture(scope="module")
@@ -138,3 +139,9 @@ def test_an_aim_names_scripts_or_what_an_edit_has_left_of_them(lease, aim, cases
 def test_an_unknown_event_is_refused():
     with pytest.raises(UsageError, match="collision"):
         Aim.parse("colision")
+
+
+@pytest.mark.slow
+def test_the_setup_of_a_timer_goes_on_until_a_query_would_show_its_end():
+    setups = explore(Definition.of(Expiry)).timer_setups
+    assert [[action.method.name for action in setup] for setup in setups.values()] == [["grant", "put"]] * 2
