@@ -139,7 +139,7 @@ def test_a_kind_that_hangs_until_a_restart_is_reported_before_the_restart(execut
 @pytest.mark.parametrize("stalls", [False, True])
 def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkeypatch, stalls):
     waits, recoveries = [], []
-    monkeypatch.setattr("capsize.run.ending.TimerWait.run", lambda wait: waits.append(wait))
+    monkeypatch.setattr("capsize.run.ending.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
     monkeypatch.setattr("capsize.run.ending.recover", lambda cluster, *_, **__: recoveries.append(cluster))
     execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", lambda *_: stalls and recoveries)
     assert bool(waits) is not stalls
