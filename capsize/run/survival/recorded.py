@@ -12,6 +12,7 @@ from capsize.errors import DefiniteError, NotLeader
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Outcome, freeze, thaw
 from capsize.history.recorder import Recorder
+from capsize.history.unknown_replies import unknown_reply
 from capsize.run.clients.worker import error_text
 from capsize.run.survival.asking import Asker, NotConnected
 from capsize.workloads import Workload
@@ -25,6 +26,8 @@ class RecordedRequests:
         self._answered: set[tuple[str, Invocation]] = set()
         self._numbers = itertools.count(FIRST_PROCESS)
         self._processes: dict[tuple[str, int], int] = {}
+        self._unclear: set[str] = set()
+        """The nodes whose last reply the client did not know. They may be followers, so commands go to them last."""
 
     def history(self) -> History:
         """Return all that the run has recorded so far."""
@@ -33,13 +36,15 @@ class RecordedRequests:
     def command(self, op: Invocation) -> tuple[Outcome, Any]:
         """Send a command to the first node that does not refuse it; return the outcome and the JSON answer."""
         nodes = self._asker.nodes
+        nodes.sort(key=lambda node: node in self._unclear)
         for _ in range(len(nodes)):
             self._recorder.invoke(self._process(nodes[0]), op, nodes[0])
             outcome, result = self._complete(op, nodes[0])
+            if outcome != "ok":
+                nodes.append(nodes.pop(0))
             if outcome != "fail":
                 self._workload.on_answer(-1, op, outcome, result)
                 return outcome, result
-            nodes.append(nodes.pop(0))
         return "fail", None
 
     def begin_stage(self) -> None:
@@ -82,9 +87,12 @@ class RecordedRequests:
             self._recorder.complete(process, op, node, outcome, error=error_text(error), meta=meta)
             if outcome == "info":
                 del self._processes[node, lane]
+            if unknown_reply(error) is not None:
+                self._unclear.add(node)
             if raises:
                 raise
             return outcome, None
+        self._unclear.discard(node)
         self._recorder.complete(process, op, node, "ok", result=freeze(result), meta=SETTLED if is_query else None)
         return "ok", result
 

@@ -1,0 +1,19 @@
+"""Which node gets the commands after the load."""
+
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+from capsize.cluster.protocols.json_lines import NotKnown
+from capsize.history.operation import Invocation
+from capsize.history.unknown_replies import UnknownReply
+from capsize.run.survival.recorded import RecordedRequests
+
+
+def test_commands_avoid_a_node_whose_reply_the_client_did_not_know():
+    def send(node, op):
+        if node != "n3":
+            raise NotKnown(str(UnknownReply("400 ask n3", "client.py")))
+
+    requests = RecordedRequests(SimpleNamespace(nodes=["n1", "n2", "n3"], send=send), Mock(), Mock(reads=["get"]))
+    requests.settled_queries([(Invocation("get", 0, {}), "n1")])
+    assert [requests.command(Invocation("put", 0))[0] for _ in range(3)] == ["info", "ok", "ok"]
