@@ -92,7 +92,8 @@ class Duties:
         kind, keys = Duty(op.f, is_read=self.is_read(op)), [freeze(key) for key in keys_of(op)]
         duties = [Duty(op.f, at, key, kind.is_read) for key in dict.fromkeys((None, *keys)) for at in (None, node)]
         with self._lock:
-            for tally in (self.tally(kind), self._kinds[op.f]):
+            is_watch = self._answers_refusals and op.f == WATCH  # it needs no leader, and no probe may repeat it
+            for tally in [self._kinds[op.f]] if is_watch else [self.tally(kind), self._kinds[op.f]]:
                 tally.add(node, outcome, now_ns, op, not_leader=not_leader)
             if not kind.is_read:
                 self._changes.add(op.f, freeze(op.key), node, outcome)

@@ -367,3 +367,10 @@ def test_a_watch_of_a_class_may_be_refused_but_must_be_answered():
     assert duties.is_honest_no(watch, DefiniteError("compacted"))
     assert not duties.is_honest_no(watch, TimeoutError())
     assert not duties.is_honest_no(get, DefiniteError("compacted"))
+
+
+def test_a_watch_of_a_class_is_no_example_for_the_probes_of_reads():
+    duties = Duties(("get", "watch"), 10**9, has_known_model=False, answers_refusals=True)
+    for f in ("get", "watch"):
+        duties.add(Invocation(f, 0), "n1", "ok", 1, "", not_leader=False)
+    assert duties.reads.last_request.f == "get"
