@@ -32,6 +32,8 @@ FAILING_FROM = 2
 """A client counts as without service after this many requests in a row that did not succeed."""
 FOLLOWER_PAUSE_S = 0.6
 """A client whose node only says `not_leader` pauses this long, while another node serves."""
+GIVE_WAY_S = 0.2
+"""The pause between a client's requests while the scripts cannot get their share of the rate."""
 LEADER_SILENT_NS = 120_000_000
 """After this time without an answer, any node may be the next leader."""
 GroupOf = Callable[[Value], str | None]
@@ -233,6 +235,8 @@ class Load:
         while worker.epoch == epoch:
             if failures >= FAILING_FROM and isinstance(worker.raised, NotLeader) and self._group_of is None:
                 self._waiter.until(lambda: self._may_lead(worker.node), FOLLOWER_PAUSE_S, IDLE)
+            elif self.aimed is not None and self.aimed.is_short_of_clients:
+                waiter.sleep(GIVE_WAY_S, IDLE)
             missed = self._pace.skip(number) if failures else 0
             now_ns = self._clock.now_ns()
             if failures >= FAILING_FROM:

@@ -77,6 +77,11 @@ class AimedLoad:
         """Whether its own requests try each node during an election."""
         return bool(self._threads) and self._workload.has_scripts and self._aim.targets is None
 
+    @property
+    def is_short_of_clients(self) -> bool:
+        """Whether scripts wait for their clients. The server or the machine is then too slow for the rate."""
+        return self._player.clients.has_queue
+
     def is_serving(self, node: str) -> bool:
         """Return whether a node has answered its last command."""
         return node in self._player.routing.serving()

@@ -86,6 +86,11 @@ class ScriptClients:
                     self._idle[node].append(lane)
                 self._wake_next(node)
 
+    @property
+    def has_queue(self) -> bool:
+        """Whether requests wait for a free client."""
+        return any(self._queues.values())
+
     def disconnect(self) -> None:
         """Close the idle clients, as after a restart. New ones connect when they are needed."""
         with self._lock:
