@@ -16,6 +16,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator
+from functools import cache
 
 import psutil
 
@@ -171,6 +172,20 @@ def socket_number(caller: Address, called: Address) -> int:
     It uses sock_diag(7), because reading /proc/net/tcp takes milliseconds with thousands of sockets. Raises OSError
     where there is no such interface.
     """
+    number = _ask_kernel(caller, called)
+    if number == 0 and not _kernel_finds_sockets():
+        raise OSError("sock_diag needs the kernel module tcp_diag")
+    return number
+
+
+@cache
+def _kernel_finds_sockets() -> bool:
+    """Try an open connection: without the module tcp_diag, the kernel answers as if each socket were closed."""
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname(), 5) as end:
+        return _ask_kernel(end.getsockname(), end.getpeername()) != 0
+
+
+def _ask_kernel(caller: Address, called: Address) -> int:
     if sys.platform != "linux":
         raise OSError("sock_diag needs Linux")
     ports = struct.pack("!HH", caller[1], called[1])

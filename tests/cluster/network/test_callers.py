@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from capsize.cluster.network import callers
 from capsize.cluster.network.callers import CONTROLLER, NODE, RUN, UNNAMED, Callers
 
 CALL = "import socket, sys; end = socket.create_connection((sys.argv[1], int(sys.argv[2]))); end.recv(1)"
@@ -76,6 +77,14 @@ def test_elsewhere_than_on_linux_processes_are_asked(
 ) -> None:
     monkeypatch.setattr("sys.platform", "darwin")
     monkeypatch.delattr("socket.AF_NETLINK", raising=False)
+    assert named(found, server, **{NODE: "n1"}) == "n1"
+
+
+def test_processes_are_asked_if_the_kernel_finds_no_socket_at_all(
+    found: Callers, server: socket.socket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(callers, "_ask_kernel", lambda caller, called: 0)
+    monkeypatch.setattr(callers, "_kernel_finds_sockets", callers._kernel_finds_sockets.__wrapped__)
     assert named(found, server, **{NODE: "n1"}) == "n1"
 
 
