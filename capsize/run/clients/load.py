@@ -236,7 +236,7 @@ class Load:
             if failures >= FAILING_FROM and isinstance(worker.raised, NotLeader) and self._group_of is None:
                 self._waiter.until(lambda: self._may_lead(worker.node), FOLLOWER_PAUSE_S, IDLE)
             elif self.aimed is not None and self.aimed.is_short_of_clients:
-                waiter.sleep(GIVE_WAY_S, IDLE)
+                self._waiter.sleep(GIVE_WAY_S, IDLE)
             missed = self._pace.skip(number) if failures else 0
             now_ns = self._clock.now_ns()
             if failures >= FAILING_FROM:
