@@ -198,6 +198,7 @@ def _at_once(name, call):
 
 
 @patch("capsize.run.survival.observer.MIN_PAUSE_S", 0.65)
+@patch("capsize.run.survival.scripted.COLLISIONS", 0)
 @patch("capsize.run.survival.commands.FURTHER_COMMANDS", 12)
 @patch("capsize.run.survival.asking.in_background", _at_once)
 @patch("capsize.run.survival.asking.BoundedClient", lambda client, timeout_s: client)

@@ -117,7 +117,7 @@ class AimedLoad:
         if not scripts:
             return []
         if event is Event.COLLISION:
-            return [partial(play_collisions, deck, self._paced(LEISURELY_S), rng)]
+            return [partial(play_collisions, deck, replace(self._paced(LEISURELY_S), ahead_s=TIMED_S), rng)]
         if event is Event.DEADLINE:
             return [partial(play_deadlines, deck, self._paced(TIMED_S), rng)]
         stock = Stock(deck, stock_size(deck, self._aim), self._clock)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import threading
 from random import Random
 
@@ -14,6 +15,8 @@ from capsize.workloads.framework.spec_objects import ServerObject
 
 BATCH = 24
 TWO_NODES_SHARE = 0.4
+OBSERVED_SHARE = 0.3
+"""If the two answers alone show a wrong order, only this share of the collisions is followed by queries."""
 PAUSE_S = 0.05
 SHARED_PAUSE_S = 0.25
 
@@ -21,7 +24,12 @@ SHARED_PAUSE_S = 0.25
 def play_collisions(deck: Deck, player: Player, rng: Random) -> None:
     """Return when the player's waiter is cancelled."""
     for _ in player.waiter.ticks(PAUSE_S):
-        player.run(_collision(script, target, player, rng) for script, target in _batch(deck, player, 2 * BATCH))
+        collide(deck, player, rng, 2 * BATCH)
+
+
+def collide(deck: Deck, player: Player, rng: Random, count: int, until_s: float = math.inf) -> None:
+    """Play this many collisions, one after the other."""
+    player.run((_collision(script, target, player, rng) for script, target in _batch(deck, player, count)), until_s)
 
 
 def play_shared_collisions(player: Player, rng: Random) -> None:
@@ -29,7 +37,9 @@ def play_shared_collisions(player: Player, rng: Random) -> None:
     for _ in player.waiter.ticks(SHARED_PAUSE_S):
         with player.workload.rival_commands(rng) as lent:
             if lent is not None and player.routing.serving():
-                _collide(*lent, player, rng)
+                target, first, second = lent
+                _send_together(first, second, player, rng)
+                player.observe(target)
 
 
 def play_deadlines(deck: Deck, player: Player, rng: Random) -> None:
@@ -49,10 +59,12 @@ def _collision(script: Script, target: ServerObject, player: Player, rng: Random
     if (yield from player.set_up(target, script)):
         first, second = (player.workload.script_request(target, each) for each in (script.rival, script.action))
         if first is not None and second is not None:
-            _collide(target, first, second, player, rng)
+            _send_together(first, second, player, rng)
+            if not script.is_decisive or rng.random() < OBSERVED_SHARE:
+                player.observe(target)
 
 
-def _collide(target: ServerObject, first: Invocation, second: Invocation, player: Player, rng: Random) -> None:
+def _send_together(first: Invocation, second: Invocation, player: Player, rng: Random) -> None:
     player.pace()
     player.pace()
     player.waiter.until(player.routing.serving, player.timeout_s, "a node that serves")
@@ -66,7 +78,6 @@ def _collide(target: ServerObject, first: Invocation, second: Invocation, player
     other = in_background("collision", lambda: player.send_to(*requests[0], together))
     player.send_to(*requests[1], together)
     other.result()
-    player.observe(target)
 
 
 def _deadline(script: Script, target: ServerObject, player: Player, rng: Random) -> Play:

@@ -85,6 +85,9 @@ class SurvivalExperiment:
             self.skip(f"no node could be asked: {exempt[min(exempt)].reason}")
             return False
         self._keys = list(dict.fromkeys([0, *reversed(self._recorder.keys.values())]))
+        if self._has_scripts:
+            self._show("collisions")
+            self._scripts.collide()
         scripted: list[Value] = []
         if self._has_scripts and not self._workload.is_fully_modelled:
             scripted = self._scripts.prepare(Step.RESTART)  # once for all steps: after commands, answers must settle

@@ -9,6 +9,7 @@ from capsize.config import RunConfig
 from capsize.history.clock import Clock
 from capsize.history.operation import Value
 from capsize.run.scripts.player import Player
+from capsize.run.scripts.races import collide
 from capsize.run.scripts.spanning import finish_all
 from capsize.run.scripts.stock import Deck, Stock, stock_size
 from capsize.seed import stream
@@ -23,6 +24,8 @@ EVENTS = {
 COMPARED = 4
 """The nodes are also compared on this many objects of each step."""
 ALL_EMPTY_SHARE = 0.15
+COLLISIONS, COLLISIONS_SHARE = 400, 0.12
+"""The collisions of the idle cluster end after this number, or after this share of the load's time."""
 MAX_S = 10.0
 """A slow server gets no further setup after this time."""
 
@@ -33,7 +36,14 @@ class StepScripts:
     def __init__(self, player: Player, config: RunConfig, clock: Clock) -> None:
         self._player, self._clock, self._aim = player, clock, Aim.parse(config.aim)
         self._rng = stream(config.seed, "scripts", "steps")
+        self._collisions_s = COLLISIONS_SHARE * config.time_limit_s
         self._stock: Stock | None = None
+
+    def collide(self) -> None:
+        """Send collisions in bulk. Under faults there is little time for them, and a narrow race needs hundreds."""
+        player = self._player
+        deck = Deck(self._aim.scripts(player.workload.exploration, Event.COLLISION), self._rng)
+        collide(deck, player, self._rng, COLLISIONS, player.waiter.now_s() + self._collisions_s)
 
     def prepare(self, step: Step) -> list[Value]:
         """Bring new objects into the states of all cases; return the keys of those with the most state."""

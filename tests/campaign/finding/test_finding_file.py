@@ -66,7 +66,7 @@ def test_a_folder_lists_its_damaged_findings_but_no_other_files(path):
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ({"version": 4}, "newer"),
+        ({"version": 9}, "newer"),
         ({"came_back": 11}, "11 of 10"),
         ({"every_s": 0}, "every_s"),
         ({"nodes": 0}, "nodes"),
