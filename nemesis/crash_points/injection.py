@@ -65,6 +65,7 @@ class CrashPointInjection(Injection):
         self._facts = fault_facts(step.fault.word)
         self._waited_s = 0.0
         """The time in which a crash would have been possible."""
+        self._chance_ns: int | None = None
         self._obstacle: str | None = None
 
     @property
@@ -157,8 +158,10 @@ class CrashPointInjection(Injection):
             else:  # a recovery is over too soon to wait for anything
                 points = armed(state, 2 * rank_s if rank_s == min(RANK_S) else 0.0, only_rare=True)
             chosen[name] = Points([f"{switch} **" for switch in SWITCHES], points, self._trigger.nth)
-        if has_chance:
-            self._waited_s += POLL_S
+        now_ns = self.shared.clock.now_ns()
+        if has_chance and self._chance_ns is not None:
+            self._waited_s += (now_ns - self._chance_ns) / 1e9
+        self._chance_ns = now_ns if has_chance else None
         return chosen
 
     def _serves(self) -> bool:

@@ -22,7 +22,7 @@ log = logging.getLogger(__name__)
 POLL_S = 0.25
 SETTLED_S = 0.5
 """A node has recovered when it has looked well for this time."""
-WITHOUT_STATUS_S = 2.0
+WITHOUT_STATUS_S = 1.0
 """The same for a system that reports no status."""
 FOLLOWS_S = 1.5
 """What a node does within this time after the start of a fault on other nodes counts as caused by it."""

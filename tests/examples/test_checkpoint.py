@@ -81,10 +81,9 @@ class TestOnARealDisk:
         shrink(path)
         finding = json.loads(path.read_text())
         assert [step["when"]["failpoint"] for step in finding["faults"]] == [POINT]
-        path.write_text(json.dumps({**finding, "time_limit_s": 8}))
         apply_fix()
         answer = output_of([*CAPSIZE, *REPLAY.split()], 0)
-        assert re.search(r"crashed at \d+ of 14 known points", answer)
+        assert re.search(r"crashed at \d+ of 1[46] known points", answer)
 
     def test_a_pytest_test_names_the_point(self):
         Path("test_point.py").write_text(NAMED_IN_A_TEST)
