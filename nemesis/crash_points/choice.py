@@ -47,7 +47,9 @@ class Choice:
 
     def _rank(self, point: str, state: str, is_frequent: bool) -> int | None:
         """Return None for a point that was tried enough in this state."""
-        crashes, rank = self.known.crashes(point, power=self.power), base_rank(point) + is_frequent
+        crashes, rank = self.known.crashes(point, power=self.power), base_rank(point)
+        if is_frequent and (rank or crashes):  # an untried switch comes first, however frequent it is
+            rank += 1
         is_new_in_run = not self.this_run.crashes(point, power=self.power)[state]
         if rank == 0 and state in (RECOVERING, DEPOSED) and is_new_in_run and crashes[state] < RECOVERY_RUNS:
             return 0

@@ -52,3 +52,9 @@ def test_the_points_of_runs_add_up_and_survive_json():
     assert str(both) == "crashed at 2 of 10 known points"
     assert KnownPoints.from_json(json.loads(json.dumps(both.to_json()))) == both
     assert not KnownPoints.from_json({"seen": [1], "kills": {"x": 3}}).points
+
+
+def test_a_frequent_rename_comes_first_too():
+    points = known()
+    points.seen["rename state.tmp"] = 100
+    assert armed(points, 0) == {RENAME}
