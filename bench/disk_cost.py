@@ -17,15 +17,12 @@ import sys
 import tempfile
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import Any, NamedTuple
 
 from capsize.cluster.agent.launch import Helper
 from capsize.cluster.agent.protocol import request
 from capsize.cluster.disk.mount import FileSystem
 from capsize.history.cluster.crash_points import SWITCHES
-
-if TYPE_CHECKING:
-    from capsize.cluster.disk.mount import Request
 
 ROUND_S = 0.25
 """As long as a run waits between two polls of a disk."""
@@ -70,7 +67,7 @@ class SwitchableDisk(FileSystem):
     def used_s(self) -> float:
         return time.process_time()
 
-    def change_without_points(self, asked: Request) -> None:
+    def change_without_points(self, asked: tuple[Any, ...]) -> None:
         opcode, unique, inode, uid, gid, body, _ = asked
         self.reply(unique, 0, self.files.answers[opcode](inode, body, uid, gid))
 
