@@ -6,6 +6,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from capsize.checker.cases.aim import NO_AIM
+from capsize.checker.cases.events import spanned_events
+from capsize.checker.cases.script import Event
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Cause, Causes, repeat_s
 from capsize.checker.survival.observations import Mismatch
@@ -115,11 +117,12 @@ class SurvivalExperiment:
 
     def _order(self) -> Iterable[Step]:
         """The first restart replays the log. After a snapshot it would not, and could show no bug of the replay."""
-        if not self._has_tested_leader_change():
-            yield Step.LEADER_CHANGE
-        yield from (Step.RESTART, Step.SNAPSHOT)
+        needless = self._needless_steps()
+        yield from (step for step in (Step.LEADER_CHANGE, Step.RESTART, Step.SNAPSHOT) if step not in needless)
         if Step.SNAPSHOT in self._taken:
             yield Step.SNAPSHOT_RESTART
+        elif Step.RESTART in needless:
+            yield Step.RESTART
         cluster = self._cluster
         if cluster.then is None:
             return
@@ -130,12 +133,17 @@ class SurvivalExperiment:
         elif not all(rule.is_checked_under_load for rule in self._workload.query_rules.values()):
             self._observer.begin(Step.UPGRADE, skipped="all nodes were upgraded during the load")
 
-    def _has_tested_leader_change(self) -> bool:
-        """Return whether the load of a default run has asked all that this step would."""
+    def _needless_steps(self) -> list[Step]:
+        """Return the steps whose questions the scripts of a default run have asked under load."""
         if not (self._has_scripts and self._workload.is_fully_modelled and self._plan.config.has_default_faults):
-            return False
+            return []
         with self._recorder.live.timeline() as timeline:
-            return len({leader.node for leader in timeline.leaders} - {None}) > 1
+            events = spanned_events(timeline)
+        needless = [Step.LEADER_CHANGE] if any(each.event is Event.LEADER_CHANGE for each in events) else []
+        restarted = {node for each in events if each.event is Event.SNAPSHOT_RESTART for node in each.nodes}
+        if len(restarted) == len(self._cluster.nodes):  # no node would replay its whole log any more
+            needless.append(Step.RESTART)
+        return needless
 
     def _describe(self) -> Settings:
         cluster, workload = self._cluster, self._workload
