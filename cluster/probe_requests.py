@@ -41,6 +41,8 @@ class ProbeRequests:
         self._system, self._workload = system, workload
         self.answers_refusals = workload is not None and workload.answers_refusals
         """Whether a healthy server answers every request of the workload with `ok`."""
+        self.first_key: Value = None
+        """The object that the first successful `check_ready` has changed."""
         self._first_refused_at: float | None = None
 
     def change(self, number: int, key: str = READY_KEY) -> Invocation | None:
@@ -60,6 +62,8 @@ class ProbeRequests:
         """Send the change, or else the query, through an open client; raises its error if the node is not ready."""
         if change := self.change(1):
             client.invoke(change)
+            if self.first_key is None:
+                self.first_key = change.key
         elif query := self.query():
             self._try_query(client, query)
 

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.requests import MIN_PROBES
 from capsize.cluster.probe_requests import READY_KEY, ProbeRequests
+from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation
+from capsize.history.unknown_replies import may_be_answer
 from capsize.run.clients.pool import ClientPool
 from capsize.run.liveness.duties import Duties
 
@@ -56,6 +58,8 @@ class ProbeChoice:
         self._load_has_ended = False
         self._refused: dict[str, deque[Invocation]] = defaultdict(lambda: deque(maxlen=MAX_REFUSED))
         """By node, the last commands that it has refused since it accepted a probe."""
+        self._refuses_new_objects: dict[str, bool] = {}
+        """By node. A held lock may refuse a second change, and a quota a new object, so probes try both in turn."""
 
     @property
     def has_spare_object(self) -> bool:
@@ -78,6 +82,8 @@ class ProbeChoice:
         if duty.is_read and self._duties.reads.last_request is not None:
             return ProbeRequest(self._duties.reads.last_request, Record.NOTHING)
         if self.key is not None and (op := self._requests.change(number, self.key)):
+            if self._refuses_new_objects.get(node):
+                op = replace(op, key=self._requests.first_key)
             return ProbeRequest(op, Record.NOTHING)
         return None if self._clients is None else self._from_load(self._clients, node, attempt)
 
@@ -87,6 +93,15 @@ class ProbeChoice:
             self._refused.pop(node, None)
         elif request.record is not Record.NOTHING and self._duties.is_refusal(request.op.f, error):
             self._refused[node].append(request.op)
+        elif self._is_refused_spare_object(request, error):
+            self._refuses_new_objects[node] = request.op.key != self._requests.first_key
+
+    def _is_refused_spare_object(self, request: ProbeRequest, error: BaseException) -> bool:
+        if self.key != READY_KEY or not self._requests.answers_refusals or self._requests.first_key is None:
+            return False
+        if request.record is not Record.NOTHING or self._duties.is_read(request.op) or isinstance(error, NotLeader):
+            return False
+        return isinstance(error, DefiniteError) or may_be_answer(error)
 
     def repetition(self, duty: Duty, attempt: int) -> ProbeRequest | None:
         """Return a request of the duty's kind that has succeeded before; None if it would mislead the checkers."""

@@ -186,3 +186,20 @@ def test_an_unknown_reply_clears_a_duty_unless_it_is_new_and_lasts():
     for outcome in ("ok", *["info"] * 20):
         duties.add(BUY, "n1", outcome, 3, str(HELD), not_leader=False)
     assert duties.is_honest_no(Duty("buy"), HELD)
+
+
+class NewObjects(Compared):
+    def probe_change(self, key, number):
+        return Invocation("buy", number)
+
+
+@pytest.mark.parametrize(
+    ("error", "keys"), [(DefiniteError("quota"), [5, 1, 7]), (HELD, [5, 1, 7]), (TimeoutError(), [5, 6, 7])]
+)
+def test_refused_probes_try_new_objects_and_the_first_one_in_turn(error, keys):
+    choice = choice_of(NewObjects)
+    choice._requests.check_ready(SimpleNamespace(invoke=bool))
+    for number, key in enumerate(keys, 5):
+        request = choice.choose(Duty(), "n1", 0, number)
+        assert request.op.key == key
+        choice.note_outcome(request, "n1", error)
