@@ -64,6 +64,11 @@ class SpecWorkload(SpecScripts):
         target = self._objects[key]
         return self.observations(target) if target.due_s and not target.is_lasting else self.final_reads([key])
 
+    def may_be_absent(self, key: Value) -> bool:
+        """Return whether no command to an object has succeeded. A server may then refuse queries about it."""
+        target = self._objects[key]
+        return target.commands == target.unknown
+
     def watch_also(self, keys: Iterable[Value]) -> None:
         """Let the watchers follow these objects of scripts, in place of the oldest ones."""
         with self._lock:

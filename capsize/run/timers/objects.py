@@ -90,7 +90,7 @@ class TimedObjects:
                 if answer.outcome != "ok" and not answer.is_refused:
                     return False
                 answered.append(answer.outcome == "ok")
-            return any(answered)
+            return any(answered) or self.workload.may_be_absent(key)
 
         answered: list[bool] = []
         return self.waiter.until(is_answered, self.player.timeout_s, "a node that serves", every_s=POLL_S)

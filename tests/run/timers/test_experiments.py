@@ -180,6 +180,13 @@ class LosesTimersInARestart(Sound):
         self.due_s.update({key: 1e9 for key in self.due_s if self.read(key) == "held"})
 
 
+class RefusesAbsentObjects(LongLeasesAreShort):
+    def read(self, key):
+        if key not in self.due_s:
+            raise DefiniteError("404")
+        return super().read(key)
+
+
 class OnlyLease(Lease, one_state=True):
     @command(ttl=[1, 3600])
     def grant(self, ttl):
@@ -262,14 +269,14 @@ def test_the_trial_keeps_the_skips_of_other_servers(cluster, follows):
     assert try_skip(cluster.objects, cluster.skip) == TrialResult(follows)
 
 
-def experiment(cluster):
+def experiment(cluster, earlier=()):
     cluster.recorder.nemesis("time-check", {"follows_skips": True})
     cluster.recorder.phase("survival")
     deadlines = DeadlineExperiment(cluster.objects, cluster.skip)
     deadlines.start_before_restart()
     cluster.restart()
     cluster.recorder.phase("deadlines")
-    deadlines.run()
+    deadlines.run(earlier)
     return cluster.verdict()
 
 
@@ -296,6 +303,12 @@ def test_a_sound_server_passes_the_experiment_quickly(cluster, is_long_tested, m
 )
 def test_the_experiment_waits_until_a_wrong_timer_is_proved(cluster, name):
     assert {anomaly.name for anomaly in experiment(cluster).anomalies} == {name}
+
+
+@pytest.mark.parametrize("design", [RefusesAbsentObjects])
+def test_an_absent_object_of_the_load_does_not_end_the_experiment(cluster):
+    verdict = experiment(cluster, cluster.workload.live_objects())
+    assert {anomaly.name for anomaly in verdict.anomalies} == {"early-timer"}
 
 
 @pytest.mark.parametrize(("design", "valid"), [(HasOneLease, True), (LosesItsOnlyTimer, False)])
