@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import groupby
+from operator import itemgetter
 from typing import Any
 
 from capsize.checker.explain.anomalies.phrases import client
@@ -71,7 +72,7 @@ class EventLog(Deliveries[Batch]):
             type(pair) is tuple and len(pair) == 2 and type(pair[0]) is int for pair in result
         ):
             raise SpecError(f"the client answered a watch with {brief(result)}; expected [[revision, event], …]")
-        for revision, pairs in groupby(result, key=lambda pair: pair[0]):
+        for revision, pairs in groupby(result, key=itemgetter(0)):
             yield revision, tuple(event for _, event in pairs)
 
     def add_event(self, revision: int, changes: Batch, watch: Operation) -> Iterator[Anomaly]:

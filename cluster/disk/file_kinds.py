@@ -34,7 +34,7 @@ class FileKinds:
         """The folder, the text before, the length and the text after each random name."""
         self._kinds: dict[tuple[str, str], set[str]] = {}
         """By folder and extension."""
-        self._of_name = lru_cache(maxsize=4096)(lambda folder, name: self._bounded(folder, self._masked(folder, name)))
+        self._of_name = lru_cache(maxsize=4096)(self._kind_in)
 
     def of(self, path: str) -> str:
         """Return the kind of a relative path."""
@@ -42,6 +42,9 @@ class FileKinds:
         for name in path.split("/"):
             kind += self._of_name(kind, name) + "/"
         return kind[:-1]
+
+    def _kind_in(self, folder: str, name: str) -> str:
+        return self._bounded(folder, self._masked(folder, name))
 
     def _masked(self, folder: str, name: str) -> str:
         name = GENERATED.sub("*", name)
