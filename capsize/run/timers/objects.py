@@ -42,6 +42,8 @@ class TimedObjects:
         self.is_served = True
         """False once the cluster has not answered in time. Nothing is sent after that."""
         self.has_anomaly = False
+        self.absent: set[Value] = set()
+        """The objects whose queries failed although the cluster served. They may have expired, or been deleted."""
 
     @cached_property
     def _model(self) -> SpecModel:
@@ -66,6 +68,7 @@ class TimedObjects:
             return []
         setups = [self.workload.exploration.timer_setups[kind] for kind in kinds]
         targets = [*self.player.new_objects([f"{SCRIPT}:{method}" for method, _ in kinds]), *used]
+        self.absent -= {target.key for target in used}
         end_s = self.waiter.now_s() + self.player.timeout_s
 
         def play(number: int) -> Play:
@@ -79,21 +82,32 @@ class TimedObjects:
     def query(self, keys: Iterable[Value]) -> bool:
         """Query each object, also across an election; return whether the cluster serves."""
         for key in keys:
-            if self.is_served and self.workload.timer_queries(key):
+            if self.is_served and key not in self.absent and self.workload.timer_queries(key):
                 self.is_served = self._await_answer(key)
         return self.is_served
 
     def _await_answer(self, key: Value) -> bool:
         def is_answered() -> bool:
+            serves = bool(answered) and self._takes_command()  # a node without a leader may refuse queries, too
             for op in self.workload.timer_queries(key):
                 answer = self.player.send(op)
                 if answer.outcome != "ok" and not answer.is_refused:
                     return False
                 answered.append(answer.outcome == "ok")
-            return any(answered) or self.workload.may_be_absent(key)
+            if serves and not any(answered):
+                self.absent.add(key)
+            return serves or any(answered) or self.workload.may_be_absent(key)
 
         answered: list[bool] = []
         return self.waiter.until(is_answered, self.player.timeout_s, "a node that serves", every_s=POLL_S)
+
+    def _takes_command(self) -> bool:
+        """Return whether a command to a new object succeeds."""
+        if self.workload.definition.one_state:
+            return False
+        (target,) = self.player.new_objects([SCRIPT])
+        op = self.workload.next_command(target.key)
+        return op is not None and self.player.send(op).outcome == "ok"
 
     def watch(self, targets: Iterable[ServerObject]) -> None:
         """Ask for the events of each object once, if the class has any."""
@@ -116,7 +130,7 @@ class TimedObjects:
         asked_ns = began_ns = self.clock.now_ns()
         while True:
             progress |= self.progress(keys)
-            keys = [key for key in keys if self._is_open(progress[key], began_ns, asked_ns)]
+            keys = [key for key in keys if key not in self.absent and self._is_open(progress[key], began_ns, asked_ns)]
             is_decided = any(each.is_legal is False for each in progress.values())
             if not keys or is_decided or not self.waiter.sleep(POLL_S, "timers"):
                 return progress

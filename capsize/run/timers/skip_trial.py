@@ -49,6 +49,8 @@ def try_skip(objects: TimedObjects, skip_time: Callable[[float], bool]) -> Trial
     after = f"after a trial skip of {seconds:,g} s"
     if is_refused or not objects.query(target.key for target in (*old, *new)):
         return TrialResult(objection=f"requests failed {after}; a token or a signed time may have expired")
+    if objects.absent:  # a failed query may hide that the server drops idle objects
+        return TrialResult(objection=f"queries failed {after}; the client must report an absent object as ok")
     if _has_anomaly(objects.progress([target.key for target in new]).values()):
         return TrialResult(objection=f"a new timer went wrong {after}; the client may send times of its own clock")
     progress = objects.progress(keys).values()

@@ -187,6 +187,17 @@ class RefusesAbsentObjects(LongLeasesAreShort):
         return super().read(key)
 
 
+class RefusesExpiredObjects(Sound):
+    def read(self, key):
+        if super().read(key) != "held":
+            raise DefiniteError("404")
+        return "held"
+
+
+class RefusesExpiredAndLosesSomeTimers(RefusesExpiredObjects, LosesSomeTimers):
+    pass
+
+
 class OnlyLease(Lease, one_state=True):
     @command(ttl=[1, 3600])
     def grant(self, ttl):
@@ -249,6 +260,7 @@ def cluster(design, tmp_path):
         (TakesTheClientsTime, "a new timer went wrong"),
         (ChecksSignedTimes, "requests failed"),
         (PurgesIdleObjects, "an older object"),
+        (RefusesExpiredObjects, "an absent object"),
     ],
 )
 def test_the_trial_says_why_a_sound_server_cannot_take_skips(cluster, words):
@@ -309,6 +321,14 @@ def test_the_experiment_waits_until_a_wrong_timer_is_proved(cluster, name):
 def test_an_absent_object_of_the_load_does_not_end_the_experiment(cluster):
     verdict = experiment(cluster, cluster.workload.live_objects())
     assert {anomaly.name for anomaly in verdict.anomalies} == {"early-timer"}
+
+
+@pytest.mark.parametrize(
+    ("design", "names"), [(RefusesExpiredObjects, set()), (RefusesExpiredAndLosesSomeTimers, {"late-timer"})]
+)
+def test_an_expired_object_whose_query_fails_does_not_end_the_experiment(cluster, names):
+    assert {anomaly.name for anomaly in experiment(cluster).anomalies} == names
+    assert cluster.objects.is_served
 
 
 @pytest.mark.parametrize(("design", "valid"), [(HasOneLease, True), (LosesItsOnlyTimer, False)])
