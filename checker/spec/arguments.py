@@ -5,6 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from random import Random
 from typing import Any
 
@@ -13,6 +14,8 @@ from capsize.history.operation import freeze, thaw
 RECENT, RECENT_SHARE = 4, 0.7
 """This share of `seen` arguments is one of the last few values, which are most likely still in use."""
 BOUNDARY_SHARE = 0.5
+ID_SAMPLES = 1000
+"""A function that returns this many different values in a row may make the ids of requests."""
 
 
 class Arguments(dict[str, Any]):
@@ -54,6 +57,10 @@ class Generator(ABC):
         """Return whether it may generate a value that no other request may have."""
         return False
 
+    def may_be_request_id(self) -> bool:
+        """Return whether a server may count on never getting its value twice, as with a random UUID."""
+        return self.is_unique()
+
 
 @dataclass(frozen=True, slots=True)
 class _Seen(Generator):
@@ -83,6 +90,30 @@ class _Computed(Generator):
 
     def is_unique(self) -> bool:
         return self.unique
+
+
+@dataclass(frozen=True)
+class _Function(Generator):
+    function: Callable[[Random], Any]
+
+    def generate(self, supply: Supply) -> Any:
+        return thaw(freeze(self.function(supply.rng)))
+
+    def may_be_request_id(self) -> bool:
+        return self._never_repeats
+
+    @cached_property
+    def _never_repeats(self) -> bool:
+        rng, hashes = Random(0), set[int]()
+        for _ in range(ID_SAMPLES):
+            try:
+                value = self.function(rng)
+            except Exception:  # it is the user's function; a request that meets the error reports it
+                return False
+            if isinstance(value, float) or (hashed := hash(repr(value))) in hashes:
+                return False
+            hashes.add(hashed)
+        return True
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +151,9 @@ class _OneOf(Generator):
     def is_unique(self) -> bool:
         return any(option.is_unique() for option in self.options)
 
+    def may_be_request_id(self) -> bool:
+        return any(option.may_be_request_id() for option in self.options)
+
 
 def seen(source: str) -> Generator:
     """Generate a value from an earlier answer about the same object.
@@ -147,7 +181,7 @@ def as_generator(given: Any) -> Generator:
     if isinstance(given, list | tuple) and given:
         return _OneOf(tuple(map(_as_option, given)))
     if callable(given) and not isinstance(given, type) and given not in (seen, unique):
-        return _Computed(lambda supply: thaw(freeze(given(supply.rng))))
+        return _Function(given)
     raise TypeError(f"expected a list of values, a range, seen(…), unique() or a function of a Random, not {given!r}")
 
 

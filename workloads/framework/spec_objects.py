@@ -57,6 +57,8 @@ class ServerObject:
     accumulated: int = 0
     unknown: int = 0
     races: int = 0
+    draws: int = 0
+    """How many random streams its script has used. Two requests that collide must not share one."""
     timers: Counter[str] = field(default_factory=Counter[str])
     """By the command that may have added them."""
     due_s: dict[Delay, float] = field(default_factory=dict[Delay, float])

@@ -103,4 +103,5 @@ class SpecScripts(SpecRequests):
                     target.open.pop(thread, None)
 
     def _rng_of(self, target: ServerObject) -> Random:
-        return stream(self.seed, "script", target.key, target.answers)
+        target.draws += 1
+        return stream(self.seed, "script", target.key, target.draws)

@@ -14,6 +14,7 @@ from capsize.checker.spec.definition import Definition
 from capsize.errors import UsageError
 from capsize.spec import Spec, command, query, seen, unique
 from capsize.workloads.etcd_expiry import Expiry
+from capsize.workloads.framework.spec_workload import workload_of
 
 
 @pytest.fixture(scope="module")
@@ -145,3 +146,24 @@ def test_an_unknown_event_is_refused():
 def test_the_setup_of_a_timer_goes_on_until_a_query_would_show_its_end():
     setups = explore(Definition.of(Expiry)).timer_setups
     assert [[action.method.name for action in setup] for setup in setups.values()] == [["grant", "put"]] * 2
+
+
+class Payments(Spec):
+    def __init__(self):
+        self.total = 0
+
+    @command(header=lambda rng: {"request_id": f"{rng.getrandbits(64):x}"}, amount=lambda rng: rng.randint(1, 500))
+    def pay(self, header, amount):
+        self.total += amount
+
+    @query
+    def read(self):
+        return self.total
+
+
+def test_a_script_never_repeats_a_random_request_id_but_keeps_other_random_arguments():
+    workload = workload_of(Payments)(1, 2)
+    action = workload.exploration.scripts(Event.RESTART)["pay#1.1"].action
+    sent = [workload.script_request(target, action).value for target in workload.script_objects(2) * 2]
+    assert len({each["header"]["request_id"] for each in sent}) == 4
+    assert len({each["amount"] for each in sent}) == 1
