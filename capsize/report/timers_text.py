@@ -9,6 +9,8 @@ from capsize.text.formatting import count
 from capsize.text.joining import joined
 
 MAX_NAMED = 3
+FAILED_SHARE = 0.5
+"""Faults alone keep a smaller share of the objects from being watched."""
 
 
 def timer_notes(verdict: Verdict) -> list[str]:
@@ -20,6 +22,12 @@ def timer_notes(verdict: Verdict) -> list[str]:
     if received := figures.child("events").whole("received"):
         parts.append(f"watchers got {count(received, 'event')} in order")
     notes = ["; ".join(parts)] if parts else []
+    failed, watched = (figures.child("events").whole(name) or 0 for name in ("failed_objects", "watched_objects"))
+    if failed > FAILED_SHARE * watched:
+        notes.append(
+            f"not tested: the events of {failed:,} of {count(watched, 'watched object')}, because all their watches "
+            "failed; each first watch asks for revision 1, so the server must keep its log of events for the whole run"
+        )
     untested = [
         f"{kind.text('method')} after {kind.number('seconds'):,g} s"
         for kind in figures.child("timers").children("kinds")

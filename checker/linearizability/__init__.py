@@ -169,7 +169,7 @@ def _verdict(history: History, model: Model[Any], outcomes: list[KeyOutcome]) ->
     }:
         from capsize.checker.timers.coverage import time_figures  # only a class has timers
 
-        stats |= time_figures(timed)
+        stats |= time_figures(timed, history)
     if history.backwards:
         stats["clock_ran_back"] = history.backwards
     return Verdict(NAME, {Axis.SAFETY: Finding(validity, tuple(because))}, tuple(anomalies), stats)

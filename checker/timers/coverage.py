@@ -6,15 +6,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from capsize.checker.linearizability.outcome import TimeFigures, TimerFigures
+from capsize.checker.spec.timers import WATCH
 from capsize.checker.timers.lines import LINE, PHASE, is_earlier_run
 from capsize.history.cluster.timeline import Timeline
+from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.text.formatting import count
 
 
-def time_figures(objects: Mapping[Value, TimeFigures]) -> dict[str, Any]:
+def time_figures(objects: Mapping[Value, TimeFigures], history: History) -> dict[str, Any]:
     """Return the figures `timers` and `events` of a verdict."""
     kinds: dict[tuple[str, float], list[TimerFigures]] = {}
     for each in objects.values():
@@ -31,8 +33,17 @@ def time_figures(objects: Mapping[Value, TimeFigures]) -> dict[str, Any]:
             "received": received,
             "undelivered_keys": [key for key, each in objects.items() if each.has_undelivered and each.is_watched],
             "tested": received > 0,
+            **_failed_watches(history),
         },
     }
+
+
+def _failed_watches(history: History) -> dict[str, Any]:
+    """Count the objects of which no watch has succeeded, if there are any."""
+    watches = [op for op in history if op.f == WATCH] if WATCH in history.words else []
+    keys = {op.key for op in watches}
+    failed = keys - {op.key for op in watches if op.outcome == "ok"}
+    return {"watched_objects": len(keys), "failed_objects": len(failed)} if failed else {}
 
 
 def _kind_figures(timers: Sequence[TimerFigures]) -> dict[str, Any]:

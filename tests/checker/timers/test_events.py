@@ -8,6 +8,8 @@ from capsize.checker.models.model import SpecError
 from capsize.checker.spec.model import model_of
 from capsize.checker.timers.clock import Deadlines, RunClock
 from capsize.checker.timers.events import EventLog
+from capsize.history.verdict import Verdict
+from capsize.report.timers_text import timer_notes
 from capsize.spec import ANY, Spec, command, query
 
 
@@ -53,6 +55,16 @@ def test_watchers_may_lag_and_revisions_may_have_gaps():
     story = posted().watch(3, 1, [[5, A]]).watch(9, 6, [[8, B]]).watch(10, 1, [[5, A], [8, B]], process=2)
     assert names(story) == []
     assert check(story).figures["events"] == {"received": 2, "undelivered_keys": [], "tested": True}
+
+
+@pytest.mark.parametrize(("failed", "notes"), [(1, []), (3, ["not tested: the events of 3 of 4 watched objects"])])
+def test_the_verdict_says_if_most_objects_could_not_be_watched(failed, notes):
+    story = posted().watch(3, 1, [[5, A], [8, B]])
+    for key in range(failed + 1):
+        story.watch(4 + key, 1, None, outcome="fail", key=key)
+    verdict = check(story)
+    printed = timer_notes(Verdict("run", {}, figures={verdict.checker: verdict.figures}))
+    assert [note.partition(",")[0] for note in printed[1:]] == notes
 
 
 def test_the_end_of_a_run_learns_which_events_are_still_missing():
