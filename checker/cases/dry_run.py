@@ -156,7 +156,7 @@ def _for_any_object(value: Any, generator: Generator, seen: Mapping[str, list[An
     for source in generator.sources():
         if value in seen.get(source, ()):
             return Earlier(source, seen[source][::-1].index(value))
-    return Unique() if generator.may_be_request_id() else value
+    return Unique() if generator.is_unique() else value
 
 
 def _made_up(unknown: UnknownId, number: int) -> IdValue:

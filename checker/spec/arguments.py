@@ -57,10 +57,6 @@ class Generator(ABC):
         """Return whether it may generate a value that no other request may have."""
         return False
 
-    def may_be_request_id(self) -> bool:
-        """Return whether a server may count on never getting its value twice, as with a random UUID."""
-        return self.is_unique()
-
 
 @dataclass(frozen=True, slots=True)
 class _Seen(Generator):
@@ -99,7 +95,7 @@ class _Function(Generator):
     def generate(self, supply: Supply) -> Any:
         return thaw(freeze(self.function(supply.rng)))
 
-    def may_be_request_id(self) -> bool:
+    def is_unique(self) -> bool:
         return self._never_repeats
 
     @cached_property
@@ -150,9 +146,6 @@ class _OneOf(Generator):
 
     def is_unique(self) -> bool:
         return any(option.is_unique() for option in self.options)
-
-    def may_be_request_id(self) -> bool:
-        return any(option.may_be_request_id() for option in self.options)
 
 
 def seen(source: str) -> Generator:

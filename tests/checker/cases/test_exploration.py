@@ -167,3 +167,5 @@ def test_a_script_never_repeats_a_random_request_id_but_keeps_other_random_argum
     sent = [workload.script_request(target, action).value for target in workload.script_objects(2) * 2]
     assert len({each["header"]["request_id"] for each in sent}) == 4
     assert len({each["amount"] for each in sent}) == 1
+    op = workload.next_command(0)
+    assert workload.recordable_repetition(op).value["header"] != op.value["header"]
