@@ -13,7 +13,7 @@ from capsize.cluster.client import BoundedClient, Client, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation, freeze, thaw
-from capsize.history.unknown_replies import unknown_reply
+from capsize.history.unknown_replies import may_be_answer, unknown_reply
 from capsize.run.clients.worker import error_text
 from capsize.waiter import Waiter
 
@@ -105,7 +105,7 @@ class Asker:
                     answers[query], failures = send(node, query), 0
             except Exception as error:  # a client may raise anything
                 last_error = error_text(error)
-                failures = 0 if isinstance(error, DefiniteError) else failures + 1
+                failures = 0 if isinstance(error, DefiniteError) or may_be_answer(error) else failures + 1
                 if _is_refusal(error):
                     answers[query] = Refusal(str(error))
         if all(isinstance(answer, Refusal) for answer in answers.values()):
