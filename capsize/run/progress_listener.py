@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -33,3 +34,26 @@ class ProgressListener(Protocol):
     def show(self, progress: RunProgress) -> None:
         """Receive the current state; called a few times a second."""
         ...
+
+
+class WatchedListener:
+    """Remembers the exception of a caller's listener. That is no bug of capsize, and may be meant to end the run."""
+
+    def __init__(self, listener: ProgressListener) -> None:
+        self.raised: Exception | None = None
+        self._listener = listener
+
+    def show(self, progress: RunProgress) -> None:
+        """Pass the state of the run on."""
+        self._call(lambda: self._listener.show(progress))
+
+    def log(self, text: str) -> None:
+        """Pass a message on."""
+        self._call(lambda: self._listener.log(text))
+
+    def _call(self, call: Callable[[], object]) -> None:
+        try:
+            call()
+        except Exception as error:
+            self.raised = error
+            raise

@@ -54,7 +54,7 @@ from capsize.run.plan.planner import (
     plan_for_ready_cluster,
     plan_for_running_servers,
 )
-from capsize.run.progress_listener import ProgressListener, RunProgress
+from capsize.run.progress_listener import ProgressListener, RunProgress, WatchedListener
 from capsize.run.record import RunRecord
 from capsize.run.results import check_run, preload
 from capsize.run.stacks import collect_under_faults
@@ -115,7 +115,7 @@ class ClusterSession:
         """Is cancelled `HEAL_AFTER_SIGNAL_S` later."""
         self.messages: list[str] = []
         """All messages so far."""
-        self._listener = listener
+        self._listener = None if listener is None else WatchedListener(listener)
         self._library: LibrarySimulation | None = None
         self.survival: SurvivalExperiment | None = None
         self._ready_s = 0.0
@@ -425,7 +425,8 @@ class ClusterSession:
         try:
             yield
         except Exception as error:
-            if isinstance(error, CapsizeError) and not isinstance(error, HistoryError):
+            is_callers = self._listener is not None and error is self._listener.raised
+            if is_callers or (isinstance(error, CapsizeError) and not isinstance(error, HistoryError)):
                 self._rescue_logs()
                 raise
             problem = f"capsize itself failed: {in_words(error)}; {store.LOG} has the traceback"

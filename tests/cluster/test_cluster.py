@@ -12,6 +12,7 @@ from types import SimpleNamespace
 
 import pytest
 from appender import Appender
+from virtual_time import VirtualWaiter
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.backends.local import LocalBackend
@@ -45,9 +46,16 @@ def backend(three_nodes: LocalBackend) -> Iterator[LocalBackend]:
 
 def allow_one_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
     """Stop the cluster's clock, except that each pause takes a minute: `wait_ready` then tries exactly once."""
-    pauses: list[float] = []
-    clock = SimpleNamespace(monotonic=lambda: 60.0 * len(pauses), sleep=pauses.append, monotonic_ns=time.monotonic_ns)
+    clock_of_pauses(monkeypatch, 60.0)
+
+
+def clock_of_pauses(monkeypatch: pytest.MonkeyPatch, pause_s: float) -> SimpleNamespace:
+    """Give the cluster a clock that moves only when it pauses."""
+    waiter = VirtualWaiter()
+    clock = SimpleNamespace(monotonic=lambda: pause_s * round(waiter.now_s() / 0.05), monotonic_ns=time.monotonic_ns)
     monkeypatch.setattr("capsize.cluster.cluster.time", clock)
+    monkeypatch.setattr("capsize.cluster.cluster.Waiter", lambda: waiter)
+    return clock
 
 
 class Crashing(Appender):
@@ -164,9 +172,7 @@ def test_a_custom_write_decides_whether_a_cluster_is_ready(backend: LocalBackend
     ("start_s", "opens_s", "ready_s"), [(1, 4, 4), (1, 30, 6), (40, 70, 70), (40, 999, 80), (100, 999, 120)]
 )
 def test_a_late_port_is_awaited_for_as_long_as_the_start_took(backend, monkeypatch, start_s, opens_s, ready_s):
-    pauses = []
-    clock = SimpleNamespace(monotonic=lambda: len(pauses), sleep=pauses.append)
-    monkeypatch.setattr("capsize.cluster.cluster.time", clock)
+    clock = clock_of_pauses(monkeypatch, 1.0)
     cluster = Cluster(Appender(), backend, backend.nodes[:2])
     cluster.start()
     first = cluster.nodes[0]

@@ -41,6 +41,16 @@ def output_of(argv, exit_code):
     return done.stdout
 
 
+def find_bug(argv):
+    """New writes can replace all the lost ones before a client reads them, so one run may miss the bug."""
+    for _ in range(4):
+        done = subprocess.run(argv, capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            break
+    expect_exit(done.returncode, 1, done.stdout + done.stderr)
+    return done.stdout
+
+
 def apply_fix():
     source = Path("server.py").read_text()
     for diff in re.findall(r"```diff\n(.*?)```", GUIDE, re.DOTALL):
@@ -72,8 +82,9 @@ def test_the_guide_shows_the_example_and_the_readme_shows_the_guide():
 @pytest.mark.realtime
 @pytest.mark.fuse
 class TestOnARealDisk:
+    @pytest.mark.timeout(900)
     def test_the_bug_is_found_and_shrunk_to_its_point_and_the_fix_is_confirmed_at_the_new_points(self):
-        screen = output_of([*CAPSIZE, *RUN.split(), "--stop-at-anomaly"], 1)
+        screen = find_bug([*CAPSIZE, *RUN.split(), "--stop-at-anomaly"])
         assert POINT in screen
         assert "sync applied.tmp, rename applied.tmp" in screen
         assert "<td>before sync applied.tmp</td>" in Path("store/latest/report.html").read_text()
@@ -87,4 +98,4 @@ class TestOnARealDisk:
 
     def test_a_pytest_test_names_the_point(self):
         Path("test_point.py").write_text(NAMED_IN_A_TEST)
-        assert f"n1 was killed `{POINT}`" in output_of([sys.executable, "-m", "pytest", "test_point.py"], 1)
+        assert f"n1 was killed `{POINT}`" in find_bug([sys.executable, "-m", "pytest", "test_point.py"])

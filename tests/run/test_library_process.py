@@ -81,7 +81,7 @@ def test_only_a_run_with_usual_faults_simulates_the_library(
         def __init__(self, module: str, folder: Path) -> None:
             begun.append(folder)
 
-        def finish(self) -> None:
+        def finish(self, waiter) -> None:
             (begun[0] / library_verdict.SUMS).write_text(sums(runs=64))
 
         def end(self) -> None:
