@@ -52,7 +52,11 @@ def allow_one_attempt(monkeypatch: pytest.MonkeyPatch) -> None:
 def clock_of_pauses(monkeypatch: pytest.MonkeyPatch, pause_s: float) -> SimpleNamespace:
     """Give the cluster a clock that moves only when it pauses."""
     waiter = VirtualWaiter()
-    clock = SimpleNamespace(monotonic=lambda: pause_s * round(waiter.now_s() / 0.05), monotonic_ns=time.monotonic_ns)
+    clock = SimpleNamespace(
+        monotonic=lambda: pause_s * round(waiter.now_s() / 0.05),
+        sleep=lambda _: waiter.advance(0.05),
+        monotonic_ns=time.monotonic_ns,
+    )
     monkeypatch.setattr("capsize.cluster.cluster.time", clock)
     monkeypatch.setattr("capsize.cluster.cluster.Waiter", lambda: waiter)
     return clock
