@@ -32,7 +32,9 @@ def test_a_default_campaign_schedules_every_supported_family_but_damaged_files(s
     configs = matrix(RunConfig(seed=1), systems=[system], workloads=["register"], faults=[(DEFAULT,)], runs=runs)
     plans = [plan_for_backend(plan_run(config), BACKEND) for config in configs]
     supported = {family for family, why in explain_families(plans[0], BACKEND, {}).items() if why is None}
-    scheduled = {family_of(step.kind) for plan in plans for step in plan.schedule.steps if not step.optional}
+    steps = [step for plan in plans for step in plan.schedule.steps]
+    # No step at a crash point is required, because a server may write no file.
+    scheduled = {family_of(step.kind) for step in steps if not step.optional or step.is_at_crash_point}
     assert supported - scheduled == {"damaged files"}
 
 
