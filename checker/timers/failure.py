@@ -66,6 +66,8 @@ def _early_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:
             if earliest_ns - ROUNDING_NS <= shown_ns:
                 wrong = search.operations[turn.first]
                 shown_ns = wrong.return_ns or 0
+            if each.starter.outcome == "ok" and wrong.call_ns < (each.starter.return_ns or 0):
+                return None  # the two requests overlap, so a race is far likelier
             chain = turn.before.windows[~turn.step].chain
             elapsed_s, subject = search.clock.most_elapsed_s(chain.start_ns, shown_ns), _subject(search, turn, each)
             ended = f"{subject} expired" if subject else f"the timer {_call(search, each.timer)} ran"

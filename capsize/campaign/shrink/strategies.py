@@ -45,8 +45,8 @@ class Strategies:
     def wishes(self) -> Wishes:
         """Yield what is worth a try, the most urgent first."""
         return chain(
-            self._try_last_point(),
             self._repeat_script(),
+            self._try_last_point(),
             self._open(),
             self._confirm_contenders(),
             self._find_point(),
