@@ -181,6 +181,7 @@ class Rehearsal:
             ledger = branch.call.ledger
             if ledger.with_values({each.id: self._planned[each.id] for each in ledger.ranges}) is not None:
                 shown: dict[UnknownId, IdValue] = {}
+                self._note_id_paths(request.method.name, self._with_ids(branch.answer, {}))
                 if self._rng.random() >= LOST_SHARE:
                     self._learn(request.method.name, self._with_ids(branch.answer, shown), seen)
                 move = self._machine.move(state, branch, shown)
@@ -230,13 +231,17 @@ class Rehearsal:
             answer = "".join(part if isinstance(part, str) else str(shown[part]) for part in answer.parts)
         return self._ids.get(str(answer), answer) if can_be_id(answer) else answer
 
+    def _note_id_paths(self, f: str, answer: Any) -> None:
+        """Note where an answer has ids, even if it is lost: a lock may never be granted again after that."""
+        for path, value in paths_in(answer):
+            if isinstance(value, Id):
+                self._id_paths[value.kind].add((f, path))
+
     def _learn(self, f: str, answer: Any, seen: dict[str, list[Any]]) -> None:
-        """Note where an answer has ids, and add its values to `seen`."""
+        """Add the values of an answer to `seen`."""
         self._answers.append((f, answer))
         for path, value in paths_in(answer):
             self._is_free[f, path] = value is ANY and self._is_free.get((f, path), True)
-            if isinstance(value, Id):
-                self._id_paths[value.kind].add((f, path))
         for source in self._sources:
             found, values = self._found(source, f, answer), seen.setdefault(source, [])
             if found:

@@ -306,3 +306,23 @@ def test_an_id_within_a_text_has_its_value_in_later_arguments():
     read = query(name=seen("submit"))(lambda self, name: spy.add(name))
     rehearsed(Tiny, submit=lambda self: f"/{self.new_id('job')}", read=read)
     assert {name[:5] for name in got} == {"/job-"}
+
+
+def test_a_class_is_accepted_if_the_only_answers_with_an_id_happen_to_be_lost(monkeypatch):
+    class Lock(Spec):
+        def __init__(self):
+            self.token = None
+
+        @command
+        def lock(self):
+            if self.token is not None:
+                return None
+            self.token = self.new_id("token")
+            return self.token
+
+        @query(token=seen("token"))
+        def holds(self, token):
+            return token == self.token
+
+    monkeypatch.setattr("capsize.checker.spec.rehearsal.LOST_SHARE", 1.0)
+    assert rehearse(Definition.of(Lock)).kinds == {"token"}
