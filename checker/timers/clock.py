@@ -39,7 +39,7 @@ class RunClock:
         self.silence_s = Limits.of(timeline).silence_s
         self.skips, self.wall_shifts = skips(history), wall_shifts(history)
         if is_earlier_run(timeline):
-            self.wall_shifts = [shift._replace(most_ns=NEVER_NS) for shift in self.wall_shifts]
+            self.wall_shifts = [shift._replace(max_ns=NEVER_NS) for shift in self.wall_shifts]
         skipped = [Shift(skip.start_ns, skip.end_ns, ns(skip.seconds)) for skip in self.skips]
         drifts = [
             Shift(fault.start_ns, NEVER_NS if fault.end_ns is None else fault.end_ns, NEVER_NS)
@@ -87,7 +87,7 @@ class RunClock:
         due_ns = start_ns + ns(delay.seconds)
         for gain in self._monotonic_gains if delay.is_monotonic else self._wall_gains:
             if gain.end_ns >= start_ns and gain.start_ns <= due_ns:
-                due_ns = max(start_ns, gain.start_ns, due_ns - gain.most_ns)
+                due_ns = max(start_ns, gain.start_ns, due_ns - gain.max_ns)
         return due_ns
 
     def most_elapsed_s(self, start_ns: int, end_ns: int) -> float:
@@ -153,8 +153,8 @@ class Deadlines:
         due_ns, late_ns = start_ns + ns(delay.seconds), ns(delay.late or 0)
         # A server may keep its latest reading of a wall clock, and so stand still after that clock was set back.
         for shift in () if delay.is_monotonic else self._clock.wall_shifts:
-            if shift.start_ns <= start_ns <= shift.end_ns + shift.most_ns:
-                due_ns += shift.most_ns
+            if shift.start_ns <= start_ns <= shift.end_ns + shift.max_ns:
+                due_ns += shift.max_ns
         for skip in self._clock.skips:
             if start_ns <= skip.start_ns < due_ns < NEVER_NS:
                 due_ns = max(min(due_ns, skip.end_ns), due_ns - ns(skip.seconds))

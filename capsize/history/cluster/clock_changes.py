@@ -29,11 +29,11 @@ class Skip:
 
 
 class Shift(NamedTuple):
-    """In this span, two readings of the nodes' clocks may differ by `most_ns` more; NEVER_NS if that is unknown."""
+    """In this span, two readings of the nodes' clocks may differ by `max_ns` more; NEVER_NS if that is unknown."""
 
     start_ns: int
     end_ns: int
-    most_ns: int
+    max_ns: int
 
 
 def skips(history: History) -> list[Skip]:
@@ -79,14 +79,14 @@ def _shift_of(fault: RecordedFault) -> Shift:
     end_ns = fault.over_ns if fault.over_ns is not None and _is_undone(fault) else NEVER_NS
     plan = JsonObject.of(fault.plan)
     name, offset_s, rate = plan.text("fault"), plan.number("offset_s"), plan.number("rate")
-    most_ns: float = NEVER_NS
+    max_ns: float = NEVER_NS
     if name == "clock-skew":  # one clock is ahead, and another one is behind
-        most_ns = 2e9 * abs(DEFAULT_SKEW_S if offset_s is None else offset_s)
+        max_ns = 2e9 * abs(DEFAULT_SKEW_S if offset_s is None else offset_s)
     elif name == "clock-jump" and offset_s is not None:
-        most_ns = 1e9 * abs(offset_s)
+        max_ns = 1e9 * abs(offset_s)
     elif name == "clock-rate" and rate is not None:
-        most_ns = abs(rate - 1) * (end_ns - start_ns)
-    return Shift(start_ns, end_ns, min(round(most_ns), NEVER_NS))
+        max_ns = abs(rate - 1) * (end_ns - start_ns)
+    return Shift(start_ns, end_ns, min(round(max_ns), NEVER_NS))
 
 
 def _has_begun(fault: RecordedFault) -> bool:
