@@ -69,6 +69,8 @@ RANDOM_TESTS = (
     "tests/checker/spec/test_generated.py",
     "tests/checker/timers/test_against_brute_force.py",
 )
+SLOW_TESTS = ("tests/run/survival/test_experiment.py", "tests/run/survival/test_scripted.py")
+"""The only slow tests that run: whole experiments in virtual time."""
 MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")
 MIN_SCORE = 0.9
 BUDGET_S = 1.5
@@ -234,6 +236,9 @@ class MutationRun:
         if self._is_mutated and call.excinfo and not call.excinfo.errisinstance(pytest.skip.Exception):
             os._exit(TEST_FAILED)
 
+    def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
+        items[:] = [item for item in items if not item.get_closest_marker("slow") or item.nodeid.startswith(SLOW_TESTS)]
+
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         receiver, sender = self._forks.Pipe(duplex=False)
         self._forks.Process(target=_measure_baseline, args=(session.items, self.paths, sender)).start()
@@ -330,7 +335,7 @@ def main(arguments: Sequence[str]) -> int:
             sys.exit(f"{path}: expected a file or folder in {', '.join(TESTS)}")
         paths += sorted(path.rglob("[!_]*.py")) if path.is_dir() else [path]
         tests += [test for test in TESTS[place] if test not in tests]
-    options = ["-q", "--tb=no", "--assert=plain", "-p", "no:cacheprovider", "-m", "not slow and not realtime"]
+    options = ["-q", "--tb=no", "--assert=plain", "-p", "no:cacheprovider", "-m", "not long and not realtime"]
     options += ["-k", "not random"]  # such tests are expensive, and a rule deserves an example
     options += [f"--ignore={path}" for path in RANDOM_TESTS]
     return pytest.main([*options, *tests], plugins=[MutationRun(paths)])
