@@ -239,6 +239,9 @@ class Ending:
         """Let old and new timers run out, and then read the events on each node."""
         if self._time_steps is None or self._why_no_comparison():
             return
+        survival = self._session.survival
+        if survival is not None and survival.is_over and not self._session.config.ignores_anomalies:
+            return
         try:
             if self._is_fit and not self._time_steps.restart_with_timers():
                 return

@@ -146,6 +146,16 @@ def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkey
 
 
 @pytest.mark.parametrize("ignores_anomalies", [False, True])
+def test_no_timer_is_awaited_once_the_verdict_is_certain(execute, monkeypatch, ignores_anomalies):
+    waits = []
+    monkeypatch.setattr("capsize.run.ending.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
+    monkeypatch.setattr(JobClient, "_apply", lambda client, op: -1 if op.f == "waiting" else None)
+    verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", ignores_anomalies=ignores_anomalies)
+    assert verdict.valid is False
+    assert bool(waits) is ignores_anomalies
+
+
+@pytest.mark.parametrize("ignores_anomalies", [False, True])
 def test_the_state_is_compared_after_a_crash_only_if_anomalies_may_be_ignored(execute, ignores_anomalies):
     def crashes(op, world, asked):
         if len(asked) >= SERVED_FIRST / 2 and world.code is None:

@@ -21,7 +21,7 @@ from capsize.run.scripts.lost_answers import LostAnswers
 from capsize.run.scripts.player import Player
 from capsize.run.scripts.races import play_collisions, play_deadlines, play_shared_collisions
 from capsize.run.scripts.spanning import play_across
-from capsize.run.scripts.stale import StaleNodes, scripted_questions, shared_questions, with_missed_command
+from capsize.run.scripts.stale import StaleNodes, revisit, scripted_questions, shared_questions, with_missed_command
 from capsize.run.scripts.stock import Deck, Stock, stock_size
 from capsize.seed import stream
 from capsize.waiter import IDLE
@@ -126,7 +126,8 @@ class AimedLoad:
         if event in SPANNED:
             return [refill, partial(play_across, event, stock, self._paced(TIMED_S), self._clock, rng)]
         if event in STALE:
-            return [refill, StaleNodes(event, partial(scripted_questions, stock), urgent, self._clock).run]
+            stale_nodes = StaleNodes(event, partial(scripted_questions, stock), urgent, self._clock)
+            return [refill, stale_nodes.run, partial(revisit, self._paced(TIMED_S))]
         self._lost_answers = LostAnswers(stock, urgent)
         return [refill, *[self._lost_answers.run] * (urgent.clients.per_node - 1)]
 

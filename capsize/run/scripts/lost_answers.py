@@ -43,7 +43,10 @@ class LostAnswers:
         return self._waiter.now_s() < self._until_s
 
     def _strike(self) -> Prepared | None:
-        """Return the object whose command got no answer. Cases that have not lost one yet come first."""
+        """Return the object whose command was cut off. Cases that have not lost an answer yet come first.
+
+        A command that failed counts, too: a server may wrongly claim that it had no effect.
+        """
         while self._is_striking() and (prepared := self._stock.prepared):
             chosen = min(prepared, key=lambda each: self._lost[each.script.case])
             assert isinstance(chosen.script.action, Send)
@@ -52,5 +55,5 @@ class LostAnswers:
                 outcome = self._player.send_to(op, self._node).outcome
                 if outcome != "ok":
                     self._lost[chosen.script.case] += outcome == "info"
-                    return chosen if outcome == "info" else None
+                    return chosen
         return None

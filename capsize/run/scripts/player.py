@@ -13,6 +13,7 @@ from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.run.clients.pace import IDLE_PER_START
 from capsize.run.scripts.clients import NOT_SENT, Answer, ScriptClients
+from capsize.run.scripts.missed_changes import MissedChanges
 from capsize.run.scripts.object_cost import ObjectCost
 from capsize.run.scripts.routing import Routing
 from capsize.waiter import Waiter
@@ -41,6 +42,7 @@ class Player:
     timeout_s: float
     pace: Callable[[], object] = bool
     cost: ObjectCost = field(default_factory=ObjectCost)
+    missed: MissedChanges = field(default_factory=MissedChanges)
     ahead_s: float = 0.0
     """How urgent its requests are: see `ScriptClients.perform`."""
 

@@ -67,8 +67,8 @@ def _collision(script: Script, target: ServerObject, player: Player, rng: Random
 def _send_together(first: Invocation, second: Invocation, player: Player, rng: Random) -> None:
     player.pace()
     player.pace()
-    player.waiter.until(player.routing.serving, player.timeout_s, "a node that serves")
     if not (nodes := player.routing.serving()):
+        player.send(first)  # only a command shows which node serves, and no other client may be sending one
         return
     node = rng.choice(nodes)
     others = [each for each in player.routing.serving(is_query=second.f in player.workload.reads) if each != node]

@@ -81,6 +81,16 @@ def shared_questions(rng: Random, player: Player, node: str, _: Counter[Case | N
                 return
 
 
+def revisit(player: Player) -> None:
+    """Query what stale nodes have missed once they are back, until the player's waiter is cancelled."""
+    for _ in player.waiter.ticks(5 * POLL_S):
+        with player.recorder.live.timeline() as timeline:
+            leader = timeline.leader.node if timeline.leaders else None
+        if (absence := player.missed.take_due(leader, player.routing.serving(is_query=True))) is not None:
+            for target in absence.targets:
+                player.observe(target, prefer=[absence.node])
+
+
 class StaleNodes:
     """Serves each fault that leaves a node behind in the role `event`."""
 
@@ -111,13 +121,17 @@ class StaleNodes:
             in_background("stale node", partial(self._ask, fault, node, waiting, sent, only_queries=number == 0))
             for number in range(player.clients.per_node)
         ]
+        changed: list[ServerObject] = []
         try:
             for question in itertools.islice(questions, MAX_QUESTIONS):
+                changed.append(question.target)
                 waiting.append(question)
         finally:
             self._changing.cancel()
         for asker in askers:
             asker.result()
+        if player.workload.has_scripts:
+            player.missed.add(node, changed)
         for target in dict.fromkeys(each.target for each in sent if each.op.f not in player.workload.reads):
             player.observe(target)
 

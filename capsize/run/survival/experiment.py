@@ -78,6 +78,11 @@ class SurvivalExperiment:
         """Record why the state is not compared."""
         self._observer.begin(Step.LOAD, skipped=reason)
 
+    @property
+    def is_over(self) -> bool:
+        """Whether an answer or a crash has settled the verdict, or the run was interrupted."""
+        return self._observer.is_over
+
     def run(self) -> bool:
         """Compare the nodes, and take the steps until one fails. Return whether further requests make sense."""
         observer = self._observer
@@ -94,7 +99,7 @@ class SurvivalExperiment:
         if self._has_scripts and not self._workload.is_fully_modelled:
             scripted = self._scripts.prepare(Step.RESTART)  # once for all steps: after commands, answers must settle
         observer.start(self._describe(), without=exempt)
-        observer.ask_about([*self._unused[:1], *self._keys, *scripted])
+        observer.ask_about([*self._unused[:1], *self._keys, *scripted, *self._scripts.missed_keys()])
         try:
             is_fit = self._compare(observer.begin(Step.LOAD, queries=observer.kinds_of_queries()))
             for step in self._order():

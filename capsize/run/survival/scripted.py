@@ -45,6 +45,11 @@ class StepScripts:
         deck = Deck(self._aim.scripts(player.workload.exploration, Event.COLLISION), self._rng)
         collide(deck, player, self._rng, COLLISIONS, player.waiter.now_s() + self._collisions_s)
 
+    def missed_keys(self) -> list[Value]:
+        """Return objects that changed while a node was away, if a local query can show that node's own copy."""
+        has_local = any(rule.local for rule in self._player.workload.query_rules.values())
+        return self._player.missed.keys() if has_local else []
+
     def prepare(self, step: Step) -> list[Value]:
         """Bring new objects into the states of all cases; return the keys of those with the most state."""
         player, event = self._player, EVENTS[step]

@@ -3,11 +3,14 @@
 import contextlib
 import copy
 import threading
+from dataclasses import replace
+from random import Random
 
 import pytest
 from scripted import player_of
 
 from capsize.checker.budget import Budget
+from capsize.checker.cases.script import Event
 from capsize.checker.linearizability import check_linearizable
 from capsize.cluster.client import Client
 from capsize.config import RunConfig
@@ -18,6 +21,8 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Reply
 from capsize.history.recorder import Recorder
 from capsize.run.scripts.aimed_load import AimedLoad
+from capsize.run.scripts.races import collide
+from capsize.run.scripts.stock import Deck
 from capsize.spec import Spec, command, query, seen
 from capsize.waiter import IDLE, Waiter
 from capsize.workloads.framework.spec_workload import workload_of
@@ -94,7 +99,7 @@ class Nodes:
             if self.loses_answers and op.f != "get":
                 if self.bug == "half-done" and op.f == "release":
                     self.tokens[op.key] = token + 10**6
-                raise TimeoutError
+                raise NotLeader("stepped down") if self.bug == "denied" else TimeoutError
             return result
 
     @contextlib.contextmanager
@@ -124,6 +129,17 @@ class Nodes:
         self.leader = "n2" if old == "n1" else "n1"
         with self.fault("partition", [old]):
             Waiter().sleep(0.3, IDLE)
+
+    def lead_after_outage(self):
+        follower, before = "n2" if self.leader == "n1" else "n1", copy.copy(self.tokens)
+        with self.fault("kill", [follower]):
+            Waiter().sleep(0.3, IDLE)
+        missed = {key: token for key, token in before.items() if token and not self.tokens[key]}
+        Waiter().sleep(0.5, IDLE)
+        if self.bug == "merged":
+            self.tokens.update({key: missed[key] for key in self.player.missed.keys() & missed.keys()})
+        self.leader = follower
+        self.player.observe(self.player.new_objects(["next"])[0])
 
     def lose_answers(self):
         self.loses_answers = True
@@ -155,6 +171,8 @@ BUGS = {
     "counter": ("restart", Nodes.restart),
     "stale": ("deposed-leader", Nodes.depose),
     "half-done": ("lost-answer", Nodes.lose_answers),
+    "denied": ("lost-answer", Nodes.lose_answers),
+    "merged": ("lagging-follower", Nodes.lead_after_outage),
 }
 
 
@@ -175,9 +193,20 @@ def test_a_class_with_one_state_gets_collisions(tmp_path):
 
 def test_sound_nodes_stay_valid_and_no_final_read_is_owed_to_a_script(tmp_path):
     nodes = Nodes(tmp_path, None, "", Lock)
-    nodes.run([Nodes.restart, Nodes.depose, Nodes.lose_answers], lambda: len(nodes.requests) > 1000)
+    nodes.run(
+        [Nodes.restart, Nodes.depose, Nodes.lose_answers, Nodes.lead_after_outage], lambda: len(nodes.requests) > 1000
+    )
     assert nodes.verdict().valid is True
     assert not nodes.recorder.keys
+
+
+def test_collisions_find_the_leader_without_any_other_client(tmp_path):
+    nodes = Nodes(tmp_path, None, "collision", Lock)
+    scripts = nodes.workload.exploration.scripts(Event.COLLISION)
+    without_setup = {name: script for name, script in scripts.items() if not script.setup}
+    collide(Deck(without_setup, Random(1)), replace(nodes.player, timeout_s=5), Random(1), 3)
+    nodes.recorder.close()
+    assert nodes.requests.count(("n1", "acquire")) >= 3
 
 
 def test_few_requests_go_to_followers(tmp_path):
