@@ -22,9 +22,9 @@ def nemesis(second: int, word: str, **value: Any) -> dict[str, Any]:
     return {"time_ns": second * SECOND, "process": "nemesis", "type": "info", "f": word, "value": value}
 
 
-def kill(node: str, first: int, last: int) -> list[dict[str, Any]]:
-    fault = {"id": first, "targets": [node], "fault": {"fault": "kill"}}
-    return [nemesis(first, "kill", phase="inject", landed=True, **fault), nemesis(last, "kill", phase="heal", **fault)]
+def kill(node: str, first: int, last: int, name: str = "kill") -> list[dict[str, Any]]:
+    fault = {"id": first, "targets": [node], "fault": {"fault": name}}
+    return [nemesis(first, name, phase="inject", landed=True, **fault), nemesis(last, name, phase="heal", **fault)]
 
 
 def history_of(words: str, *more: dict[str, Any], model: str = "cas-register") -> History:
@@ -101,7 +101,7 @@ def test_a_valid_history_is_not_checked_again() -> None:
     assert (verdict.valid, verdict.diagnosis, "assumptions" in verdict.figures) == (True, None, False)
 
 
-def stalled(words: str) -> list[tuple[str, str]]:
+def stalled(words: str, fault: str = "kill") -> list[tuple[str, str]]:
     stall = Anomaly(
         "node-stalled",
         ("n3 stalled.",),
@@ -109,13 +109,18 @@ def stalled(words: str) -> list[tuple[str, str]]:
         facts=Facts(nodes=("n3",), time_ns=12 * SECOND),
     )
     verdict = Verdict("run", {Axis.LIVENESS: Finding(False)}, (stall,))
-    return first_screen(with_diagnosis(verdict, history_of(words, *kill("n3", 5, 7))))
+    return first_screen(with_diagnosis(verdict, history_of(words, *kill("n3", 5, 7, fault))))
 
 
 def test_a_node_that_stops_serving_is_dated_from_its_first_error_not_from_the_stall() -> None:
     ((kind, text),) = stalled("x=1@n3 x=2@n2 x=3 x=4!@n3 x=5 x=6!@n3 x=7!@n3 x=8")
     assert kind == "stopped-serving"
     assert all(part in text for part in ("n3", "from 8.000 s", "restart in kill", "3 of 3", "leadership lost")), text
+
+
+def test_a_full_disk_is_not_called_a_restart() -> None:
+    ((_, text),) = stalled("x=1@n3 x=2@n2 x=3 x=4!@n3 x=5 x=6!@n3 x=7!@n3 x=8", "full-disk")
+    assert "began with full-disk" in text
 
 
 def test_a_node_that_still_answers_reads_has_not_stopped_serving() -> None:

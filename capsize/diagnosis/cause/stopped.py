@@ -107,7 +107,7 @@ def _outage(history: History, timeline: Timeline, node: str, at_ns: int) -> Outa
         if node in fault.targets and fault.start_ns <= answered_ns and not fault.facts.is_harmless
         if fault.end_ns is None or fault.end_ns >= served_ns
     ]
-    restarts = [fault for fault in faults if "restarts" in (fault.facts.does or ())]
+    restarts = [fault for fault in faults if _restarts(fault)]
     polls = [status for status in timeline.statuses if status.node == node]
     is_silent = bool(polls) and until_ns == history.last_ns and polls[-1].time_ns < since_ns
     fault = next(reversed(restarts or faults), None)
@@ -124,7 +124,7 @@ def _sentence(outages: Sequence[Outage], history: History) -> str:
     ]
     if first.fault is not None:
         its = "its" if len(outages) == 1 else "their"
-        restarts = "restarts" in (first.fault.facts.does or ())
+        restarts = _restarts(first.fault)
         if _is_near(first):
             sentences.append(f"That began with {f'{its} restart in ' if restarts else ''}{first.fault}.")
         else:
@@ -133,6 +133,11 @@ def _sentence(outages: Sequence[Outage], history: History) -> str:
     got = value_text(first.error, LONGEST_ERROR) if first.error else "no answer"
     sentences.append(f"{times:,} of {count(requests, 'request')} got {got}.")
     return " ".join(sentences)
+
+
+def _restarts(fault: ActiveFault) -> bool:
+    """Return whether a fault certainly restarts its nodes. A failing disk restarts only those that have ended."""
+    return "restarts" in (fault.facts.does or ()) and not fault.facts.fails_writes
 
 
 def _is_near(outage: Outage) -> bool:
