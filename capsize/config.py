@@ -391,8 +391,8 @@ class RunConfig:
     skip_operations: str = option("", "Comma-separated operations that clients do not send.", metavar="NAMES")
     aim: str = option(
         "",
-        "For a Spec class: play only these scripts, such as collision or restart:renew#2, comma-separated; or none.",
-        left_out="every case with every event",
+        "Comma-separated scripts of a Spec class or of registers, such as collision or restart:renew#2; or none.",
+        left_out="all of a class; for registers, those for stale nodes",
         metavar="NAMES",
     )
     seed: int = field(

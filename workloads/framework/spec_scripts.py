@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Generator
+from collections.abc import Collection, Generator
 from functools import cached_property
 from random import Random
 from typing import Any
 
 from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.exploration import Exploration, explore
-from capsize.checker.cases.script import Send
+from capsize.checker.cases.script import Event, Send
 from capsize.checker.spec.arguments import Supply
 from capsize.errors import no_such
 from capsize.history.operation import Invocation
@@ -27,6 +27,11 @@ BORROWER = -2
 
 class SpecScripts(SpecRequests):
     """Safe from any thread."""
+
+    events: Collection[Event] = tuple(Event)
+    """The events that get scripts unless --aim names others."""
+    shares_rate = True
+    """Whether the scripts take their requests from those of the random load, or add to them."""
 
     @cached_property
     def exploration(self) -> Exploration:
@@ -70,6 +75,10 @@ class SpecScripts(SpecRequests):
         with self._lock:
             arguments: Any = action.resolve(Supply(self._rng_of(target), self._numbers, target.seen))
         return None if arguments is None else Invocation(action.method.name, target.key, arguments)
+
+    def as_sent(self, op: Invocation) -> Invocation:
+        """Return a request as the clients expect it."""
+        return op
 
     def observations(self, target: ServerObject) -> list[Invocation]:
         """Return queries that the class judges, if possible with the values of the object's last command."""

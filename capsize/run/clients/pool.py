@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import threading
+from functools import cached_property
 
 from capsize.cluster.client import BoundedClient, Client, GuardedClient
 from capsize.cluster.cluster import Cluster
@@ -16,6 +17,7 @@ from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
+from capsize.run.plan.scripts import scripts_of
 from capsize.run.scripts.aimed_load import AimedLoad
 from capsize.run.scripts.clients import ScriptClients
 from capsize.run.scripts.player import Player
@@ -55,6 +57,13 @@ class ClientPool:
         self.player = self._new_player(plan.workload) if isinstance(plan.workload, SpecWorkload) else None
         """Sends the scripts of a class."""
 
+    @cached_property
+    def _load_player(self) -> Player | None:
+        """Is made with the first load, when it is known whether registers can be deleted."""
+        if self.player is None and (scripts := scripts_of(self._plan, self._cluster)) and scripts.has_scripts:
+            return self._new_player(scripts)
+        return self.player
+
     def _new_player(self, workload: SpecWorkload) -> Player:
         config, nodes = self._plan.config, [node.name for node in self._cluster.client_nodes]
         clients = ScriptClients(
@@ -71,14 +80,14 @@ class ClientPool:
         """Return a new load, not yet started; it continues the requests of the one before."""
         plan = self._plan
         rate = rate or plan.config.rate
-        aimed = None if self.player is None else AimedLoad(self.player, plan.config, self._clock, rate)
+        aimed = None if self._load_player is None else AimedLoad(self._load_player, plan.config, self._clock, rate)
         load = Load(
             plan.workload,
             [node.name for node in self._cluster.client_nodes],
             make=self.connect,
             recorder=self._recorder,
             clock=self._clock,
-            rate=rate if aimed is None else rate - aimed.rate,
+            rate=rate if aimed is None else rate - aimed.taken_rate,
             aimed=aimed,
             timeout_s=plan.config.timeout_s,
             processes=self._processes,

@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from random import Random
 
+from capsize.checker.cases.aim import NO_AIM
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for, backend_for_run, fallback_backend
 from capsize.cluster.cluster import Cluster
@@ -59,6 +60,8 @@ from capsize.run.plan.upgrade import blaming_then, check_upgrades, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
 from capsize.workloads.framework.spec_workload import SpecWorkload
+from capsize.workloads.register import Registers
+from capsize.workloads.register_scripts import RegisterScripts
 
 DEPOSED = ("leader", "leader-minority")
 """Targets that leave a majority without its leader. It elects another one."""
@@ -118,8 +121,10 @@ def plan_run(config: RunConfig) -> RunPlan:
     workload.skip_operations(config.skip_operations)
     if isinstance(workload, SpecWorkload):
         workload.check_aim(config.aim)
-    elif config.aim:
-        raise UsageError(f"--aim: needs a Spec class, but the workload is {config.workload}")
+    elif config.aim and type(workload) is Registers:
+        RegisterScripts(workload).check_aim(config.aim)
+    elif config.aim not in ("", NO_AIM):
+        raise UsageError(f"--aim: needs a Spec class or the workload register, but the workload is {config.workload}")
     requirements.check_system(config, system, workload)
     plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
     plan = replace(plan, upgraded=upgraded, default_faults=default_faults)

@@ -73,14 +73,19 @@ class AimedLoad:
             self._player.routing.avoided = ()
 
     @property
+    def taken_rate(self) -> float:
+        """The requests per second that the random load gives up."""
+        return self.rate if self._workload.shares_rate else 0.0
+
+    @property
     def finds_leader(self) -> bool:
         """Whether its own requests try each node during an election."""
-        return bool(self._threads) and self._workload.has_scripts and self._aim.targets is None
+        return self.taken_rate > 0 and self._workload.has_scripts and self._aim.targets is None
 
     @property
     def is_short_of_clients(self) -> bool:
         """Whether scripts wait for their clients. The server or the machine is then too slow for the rate."""
-        return self._player.clients.has_queue
+        return self._workload.shares_rate and self._player.clients.has_queue
 
     def is_serving(self, node: str) -> bool:
         """Return whether a node has answered its last command."""
@@ -104,7 +109,8 @@ class AimedLoad:
             self._player.routing.avoided = set(itertools.chain(*self._held.values()))
 
     def _is_wanted(self, event: Event) -> bool:
-        return self._aim.has(event) and event.is_possible(self._config.nodes, upgrades=bool(self._config.then))
+        is_named = event in self._workload.events if self._aim.targets is None else self._aim.has(event)
+        return is_named and event.is_possible(self._config.nodes, upgrades=bool(self._config.then))
 
     def _rng(self, *names: str) -> Random:
         return stream(self._config.seed, "scripts", *map(str, names))

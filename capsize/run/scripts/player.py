@@ -57,7 +57,7 @@ class Player:
         """Send a request to one node, once. The caller of two requests that go `together` paces them."""
         if together is None:
             self.pace()
-        answer = self.clients.perform(op, node, self.waiter, together, ahead_s=self.ahead_s)
+        answer = self.clients.perform(self.workload.as_sent(op), node, self.waiter, together, ahead_s=self.ahead_s)
         if answer.outcome == "ok" and op.f not in self.workload.reads:
             self.cost.note(op.key, answer.seconds)
         self.workload.on_answer(-1, op, answer.outcome, answer.result)

@@ -26,6 +26,8 @@ from capsize.run.scripts.stock import Deck
 from capsize.spec import Spec, command, query, seen
 from capsize.waiter import IDLE, Waiter
 from capsize.workloads.framework.spec_workload import workload_of
+from capsize.workloads.register import Registers
+from capsize.workloads.register_scripts import RegisterScripts
 
 pytestmark = pytest.mark.slow
 NODES = ("n1", "n2", "n3")
@@ -65,11 +67,14 @@ class Nodes:
     def __init__(self, folder, bug, aim, spec):
         self.bug, self.leader, self.tokens, self.counter, self.stale = bug, "n1", {}, 0, {}
         self.loses_answers, self.requests, self.lock = False, [], threading.Lock()
-        self.workload, clock = workload_of(spec)(1, 9), MonotonicClock()
+        self.workload, clock = self.new_workload(spec), MonotonicClock()
         self.recorder = Recorder(folder / "history.jsonl", clock)
         self.player = player_of(self.workload, NODES, self.connect, self.recorder, clock, Waiter())
         self.player.observe(self.player.new_objects(["first"])[0])
         self.load = AimedLoad(self.player, RunConfig(seed=1, nodes=3, aim=aim), clock, 2000)
+
+    def new_workload(self, spec):
+        return workload_of(spec)(1, 9)
 
     def connect(self, node, process):
         answer = self.answer
@@ -166,6 +171,32 @@ class Nodes:
         assert self.load.failure is None
 
 
+class RegisterNodes(Nodes):
+    def new_workload(self, spec):
+        registers = Registers(1, 9)
+        registers.confirmed = frozenset({"delete"})
+        return RegisterScripts(registers)
+
+    def answer(self, node, op):
+        self.requests.append((node, op.f))
+        if node != self.leader:
+            if self.bug == "stale" and op.f == "read" and op.key in self.stale:
+                return self.stale[op.key]
+            raise NotLeader("not the leader")
+        with self.lock:
+            old = self.tokens.get(op.key)
+            if op.f == "read":
+                return old
+            if op.f == "cas":
+                self.tokens[op.key] = op.value[1] if old == op.value[0] else old
+                return old == op.value[0]
+            self.tokens[op.key] = op.value
+            return None
+
+    def verdict(self):
+        return check_linearizable(self.recorder.live.history(), Registers.model(), budget=Budget())
+
+
 BUGS = {
     "race": ("collision", Nodes.collide),
     "counter": ("restart", Nodes.restart),
@@ -183,6 +214,21 @@ def test_the_scripts_of_an_event_find_the_bug_that_needs_it(tmp_path, bug):
     nodes.run([event], lambda: nodes.verdict().valid is False)
     scripts = scripted_objects(Timeline(nodes.recorder.nemesis_lines))
     assert scripts[nodes.verdict().anomalies[0].operations[0].key].startswith(aim)
+
+
+@pytest.mark.parametrize(("bug", "event"), [("stale", Nodes.depose), ("merged", Nodes.lead_after_outage)])
+def test_registers_have_scripts_for_stale_nodes(tmp_path, bug, event):
+    nodes = RegisterNodes(tmp_path, bug, "", None)
+    nodes.run([event], lambda: nodes.verdict().valid is False)
+    events = {name.partition(":")[0] for name in scripted_objects(Timeline(nodes.recorder.nemesis_lines)).values()}
+    assert events - {"first", "next"} == {"deposed-leader", "lagging-follower"}
+
+
+def test_sound_registers_stay_valid_and_their_random_load_keeps_its_rate(tmp_path):
+    nodes = RegisterNodes(tmp_path, None, "", None)
+    nodes.run([Nodes.depose, Nodes.lead_after_outage], lambda: len({f for _, f in nodes.requests}) == 4)
+    assert nodes.verdict().valid is True
+    assert nodes.load.taken_rate == 0
 
 
 def test_a_class_with_one_state_gets_collisions(tmp_path):
