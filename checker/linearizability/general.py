@@ -21,14 +21,16 @@ is valid, but only a search that dropped nothing can prove that no order exists.
 
 from __future__ import annotations
 
+import itertools
 import sys
 from collections.abc import Hashable
 from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability.outcome import LAST_SHOWN, Exhausted, Illegal, Legal, Outcome
-from capsize.checker.models.apart import distinguish_types
-from capsize.checker.models.model import Inconsistent, Model, TooManyStates, step_cost_of, typed
+from capsize.checker.models import FencedLock
+from capsize.checker.models.apart import Apart, distinguish_types
+from capsize.checker.models.model import Inconsistent, Model, TooManyStates, answered, step_cost_of, typed
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
 from capsize.history.operation import Operation
@@ -36,6 +38,8 @@ from capsize.history.operation import Operation
 _CONFIGURATION_BYTES = 400
 """Memory of one configuration in Python, measured with tracemalloc on small states."""
 _BEAMS = (16, 256)
+_COMPARISONS_PER_STEP = 10
+"""This many comparisons of two configurations take about as long as one step."""
 _MEMORY_BYTES = 1 << 25
 """Size at which the cache of model steps is cleared, or a quarter of the budget if that is less."""
 
@@ -93,6 +97,7 @@ class _Frontier:
         self.memory_bytes = 0
         self.largest = 0  # bytes of the largest state since no operation was open
         self.steps = 0
+        self.comparisons_left = _COMPARISONS_PER_STEP * budget.steps_or_all
         self.bytes = 0
         self.quiet_at = 0
 
@@ -178,7 +183,33 @@ class _Frontier:
             self._spend(most)
         self.slots[slot] = -1
         self.open.remove(index)
-        return _undominated(survivors)
+        return self._undominated(survivors)
+
+    def _undominated(self, configurations: Configurations) -> Configurations:
+        """Drop every configuration for which an equal one used no more operations of any pending class.
+
+        That takes quadratic time. Once its share of the budget is spent, all configurations stay.
+        """
+        groups: dict[tuple[Any, int], list[Used]] = {}
+        for state, done, used in configurations:
+            groups.setdefault((state, done), []).append(used)
+        kept: Configurations = {}
+        for (state, done), choices in groups.items():
+            if len(choices) > 1:
+                best: list[Used] = []
+                for _, equally_many in itertools.groupby(sorted(choices, key=_total), _total):
+                    best += [used for used in equally_many if not self._is_dominated(used, best)]
+                choices = best
+            for used in choices:
+                kept[state, done, used] = None
+        return kept
+
+    def _is_dominated(self, used: Used, smaller: list[Used]) -> bool:
+        for other in smaller if self.comparisons_left > 0 else ():
+            self.comparisons_left -= 1
+            if _at_most(other, used):
+                return True
+        return False
 
     def _successors(self, state: Any, done: int, used: Used) -> list[Configuration]:
         successors: list[Configuration] = []
@@ -234,9 +265,9 @@ class _Frontier:
 
     def _kind(self, index: int) -> Hashable:
         """Return a key that is equal for operations that the model treats alike."""
-        if not self.model.anonymous:
-            return index
         op = self.operations[index]
+        if not _ignores_process(self.model, op):
+            return index
         is_known = op.outcome == "ok"
         return (op.f, typed(op.value), is_known, typed(op.result) if is_known else None)
 
@@ -284,21 +315,14 @@ class _Frontier:
         return Exhausted(what, (self.quiet_at, position), len(self.open), pending, hint, self.steps, self.bytes)
 
 
-def _undominated(configurations: Configurations) -> Configurations:
-    """Drop every configuration for which an equal one used no more operations of any pending class."""
-    groups: dict[tuple[Any, int], list[Used]] = {}
-    for state, done, used in configurations:
-        groups.setdefault((state, done), []).append(used)
-    kept: Configurations = {}
-    for (state, done), choices in groups.items():
-        if len(choices) > 1:
-            choices.sort(key=lambda used: sum(count for _, count in used))
-        best: list[Used] = []
-        for used in choices:
-            if not any(_at_most(other, used) for other in best):
-                best.append(used)
-                kept[state, done, used] = None
-    return kept
+def _ignores_process(model: Model[Any], op: Operation) -> bool:
+    """Return whether the model treats `op` alike for all processes. A subclass of the fenced lock may not."""
+    unboxed = model.model if isinstance(model, Apart) else model
+    return model.anonymous or (type(unboxed) is FencedLock and op.f == "acquire" and not answered(op))
+
+
+def _total(used: Used) -> int:
+    return sum(count for _, count in used)
 
 
 def _at_most(one: Used, other: Used) -> bool:

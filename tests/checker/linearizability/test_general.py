@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from capsize.checker.budget import Budget
+from capsize.checker.linearizability import general
 from capsize.checker.linearizability.general import decide_general
 from capsize.checker.linearizability.outcome import Exhausted, Illegal, Legal, Outcome
 from capsize.checker.linearizability.wgl import decide_wgl
@@ -15,6 +16,7 @@ from capsize.checker.models import (
     AppendOnlyList,
     CasRegister,
     Counter,
+    FencedLock,
     Inconsistent,
     Model,
     Mutex,
@@ -244,3 +246,29 @@ def test_a_list_that_forgot_an_item(decide: Engine) -> None:
     """
     assert isinstance(decide(history(text), AppendOnlyList(), Budget()), Illegal)
     assert isinstance(decide(history(text.replace("[2]", "[1,2]")), AppendOnlyList(), Budget()), Legal)
+
+
+def after_lost_acquires(lost: int, *later: tuple[str, int | None]) -> History:
+    operations = [Operation(0, "acquire", 0, None, 0, 1, "ok", 1)]
+    operations += [Operation(1 + each, "acquire", 0, None, 2 + each, None, "info") for each in range(lost)]
+    for number, (f, token) in enumerate(later):
+        operations.append(Operation(0, f, 0, None, 100 + 2 * number, 101 + 2 * number, "ok", token))
+    return History.of(operations)
+
+
+@pytest.mark.parametrize(("token", "outcome"), [(1, Illegal), (30, Legal)])
+def test_many_lost_acquires_of_a_fenced_lock_are_decided_in_few_steps(token, outcome) -> None:
+    locks = after_lost_acquires(40, ("release", None), ("acquire", token))
+    assert isinstance(decide_general(locks, FencedLock(), Budget(steps=2000)), outcome)
+
+
+def test_the_budget_also_limits_the_comparisons_of_configurations(monkeypatch) -> None:
+    class Sums(Counter):
+        anonymous = False
+
+    comparisons = []
+    monkeypatch.setattr(general, "_at_most", lambda one, other: comparisons.append(one))
+    lost = [Operation(each, "incr", 0, 1 + each % 2, each, None, "info") for each in range(11)]
+    last = [Operation(20, "incr", 0, 1, 20, 21, "ok"), Operation(20, "read", 0, None, 22, 23, "ok", -1)]
+    assert not isinstance(decide_general(History.of(lost + last), Sums(), Budget(steps=3000)), Legal)
+    assert 30_000 <= len(comparisons) < 50_000
