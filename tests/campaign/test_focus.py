@@ -131,3 +131,17 @@ def test_a_continued_hunt_hands_on_its_crash_points_and_repeats_the_fault_that_l
     (trial,) = trials(focus, 1, Tried.from_json(json.loads(json.dumps(tried.to_json()))))
     assert set(kinds_of(trial)) == {"crash-point", "kill", "halves"}
     assert trial.schedule.crash_points == tried.crash_points
+
+
+def test_other_faults_wait_at_the_start_until_the_frequent_crash_points_are_tried() -> None:
+    focus, tried = focus_of(faults=("crash-point", "kill"), workload="register", nodes=3), Tried()
+
+    def first_s(kind: str) -> float:
+        (trial,) = trials(focus, 1, tried)
+        return min(step.at_s for step in trial.schedule.steps if step.kind == kind)
+
+    tried.crash_points.seen["write log"] = 100
+    assert first_s("crash-point") < 1 < 10 < first_s("kill")
+    for side in ("before", "after"):
+        tried.crash_points.add_crash(f"{side} write log", "leader", power=False)
+    assert first_s("kill") < 1

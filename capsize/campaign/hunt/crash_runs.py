@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from capsize.campaign.hunt.rhythm import Rhythm
-from capsize.history.cluster.crash_points import KnownPoints
+from capsize.history.cluster.crash_points import KnownPoints, operation_of
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.nemesis.faults.crash_point import KillAtPoint, PowerLossAtPoint
 from capsize.seed import stream
@@ -17,6 +18,16 @@ CRASH_RHYTHM = Rhythm("2-4.5", gap_s=4.0)
 OPENERS = (("kill-leader", "kill"), ("wipe-rejoin", "isolate-leader", "partition"), ("partition", "kill"))
 """They cause elections, catch-up and joining. Of each group, the first one that the hunt has."""
 CAUSING_LAYERS = ("process", "power", "links", "members", "request")
+CALM_S = 12.0
+
+
+def crash_rhythm(known: KnownPoints) -> Rhythm:
+    """Return the rhythm of a run at crash points. It starts without other faults while frequent points are untried.
+
+    Those wait for a whole cluster that serves. One that recovers slowly would hardly ever be in that state.
+    """
+    has_frequent = any(operation_of(point) in known.frequent for point in known.untried)
+    return replace(CRASH_RHYTHM, calm_s=CALM_S) if has_frequent else CRASH_RHYTHM
 
 
 def crash_run_faults(faults: Sequence[str], known: KnownPoints, number: int, seed: int) -> list[str]:

@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
-from capsize.campaign.hunt.crash_runs import CRASH_RHYTHM, CRASH_RUN_EVERY, CRASHES, crash_run_faults
+from capsize.campaign.hunt.crash_runs import CRASH_RUN_EVERY, CRASHES, crash_rhythm, crash_run_faults
 from capsize.campaign.hunt.rhythm import RHYTHMS, generate_focused, time_needed_s
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.real_nodes import RealNodes
@@ -104,7 +104,7 @@ class Focus:
         has_crashes = not set(CRASHES).isdisjoint(faults)
         is_crash_run = has_crashes and rest == 0 and (not trial.generation or bool(known.untried))
         if is_crash_run:
-            position, rhythm = crash_runs, CRASH_RHYTHM
+            position, rhythm = crash_runs, crash_rhythm(known)
             kinds = list(choose(crash_run_faults(names, known, crash_runs, seed)))
         else:
             position -= crash_runs + 1 if has_crashes and rest else 0  # no card is lost to a run at crash points
@@ -127,7 +127,7 @@ class Focus:
         settings = {**options.get("options", {}), **base.options}
         system = make(base.system, settings)
         if "time_limit_s" in options:
-            options["time_limit_s"] = max(options["time_limit_s"], time_needed_s(kinds, system))
+            options["time_limit_s"] = max(options["time_limit_s"], time_needed_s(kinds, system)) + rhythm.calm_s
         config = replace(base, **{**options, "seed": trial.seed, "options": settings})
         schedule = generate_focused(config, system, kinds, rhythm)
         if nodes.left_out:  # the user named no faults, and some are unfair in one variant only

@@ -38,6 +38,8 @@ class Rhythm:
     """Whether one kind strikes at random times and at rare states, instead of waiting for its turn."""
     gap_s: float = 0.0
     """How long the cluster serves between two faults. With a gap, even a slow system sets the pace itself."""
+    calm_s: float = 0.0
+    """How long the main queue waits at the start; at most half of the run."""
 
 
 RHYTHMS = (
@@ -81,6 +83,8 @@ def generate_focused(config: RunConfig, system: System, kinds: Sequence[type[Fau
         schedule = add_triggered_faults(schedule, system)
     steps = [paced(step, system, config.timeout_s) if step.queue else step for step in schedule.steps]
     steps = [_after_gap(step, rhythm.gap_s) for step in steps]
+    calm_s = min(rhythm.calm_s, limit_s / 2)
+    steps = [replace(step, at_s=max(step.at_s, calm_s)) if step.queue == QUEUE else step for step in steps]
     schedule = aim_schedule(Schedule(by_time(steps), seed), kinds, system)
     return add_membership_overlaps(aim_at_founder(schedule), system)
 
