@@ -9,6 +9,7 @@ from capsize.text.formatting import visible
 MAX_TEXT = 2000
 _MARKED_WORD = r"[^ ]*(?:[\\`*<>\[\]&@#~|$]|(?<![^\W_])_|_(?![^\W_])|//|:[\w+-]+:|www\.)[^ ]*"
 _MARKED_WORDS = re.compile(rf"(?<![^ ]){_MARKED_WORD}(?: {_MARKED_WORD})*")
+_QUOTED = re.compile(r"(?<![^ ])(`[^`]+`[,;.]?)(?![^ ])")
 
 
 def inline(text: str) -> str:
@@ -18,6 +19,16 @@ def inline(text: str) -> str:
     'n1 crashed: `Option<Entry>` is None, ask `@admin`'
     """
     return _MARKED_WORDS.sub(lambda words: _code_span(words[0]), visible(text, MAX_TEXT))
+
+
+def with_code(text: str) -> str:
+    """Like `inline`, but a quotation in backticks that stands apart from other words becomes one code span.
+
+    >>> with_code("crash-point `after rename *.tmp`, by @admin")
+    'crash-point `after rename *.tmp`, by `@admin`'
+    """
+    parts = _QUOTED.split(visible(text, MAX_TEXT))
+    return "".join(part if number % 2 else inline(part) for number, part in enumerate(parts))
 
 
 def code_block(text: str, language: str = "") -> list[str]:

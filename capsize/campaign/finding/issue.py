@@ -14,7 +14,7 @@ from capsize.history.formats import read_history
 from capsize.history.verdict import Verdict
 from capsize.report.issue import Repetition, issue_text, write_issue
 from capsize.report.stored_run import FINDING, StoredRun
-from capsize.text.markdown import inline
+from capsize.text.markdown import with_code
 
 
 def write_up(finding: Finding, run: Path) -> None:
@@ -30,7 +30,7 @@ def write_up(finding: Finding, run: Path) -> None:
 def issue_of(finding: Finding, run: Path, notes: str = "") -> str:
     """Return the issue in Markdown, with the finding's file. `notes` opens the section on its rate."""
     facts = [rate_sentence(finding), *(f"{label}: {text}" for label, text in facts_of(finding))]
-    how_often = "\n".join([notes, "", *(f"- {inline(fact)}" for fact in facts)]).strip()
+    how_often = "\n".join([notes, "", *(f"- {with_code(fact)}" for fact in facts)]).strip()
     beside_system, _ = finding.scenario.anchored(finding.directory)
     repetition = Repetition(f"capsize replay {FILE}", FILE, finding.to_text(beside_system).rstrip())
     cause, run = general_clause(finding.causes[0]) if finding.causes else None, run.absolute()
