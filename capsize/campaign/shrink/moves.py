@@ -11,7 +11,7 @@ from capsize.campaign.finding.outcome import Outcome, SuspectPoint
 from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
 from capsize.campaign.shrink.tries import Try
 from capsize.checker.cases.events import can_cause
-from capsize.checker.cases.script import Event
+from capsize.checker.cases.script import STALE, Event
 from capsize.history.cluster.crash_points import DEPOSED, RECOVERING
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.upgrades import UPGRADES
@@ -98,6 +98,8 @@ def one_script(failure: Try) -> Candidate:
     base, event = failure.candidate.with_options(aim=outcome.script), Event(outcome.script.partition(":")[0])
     struck = [steps[strike.step] for strike in outcome.strikes]
     causes = [step for step in struck if can_cause(fault_facts(step.fault.word), event)][-1:]
+    if event in STALE and not causes:  # no node was stale, so any request could have failed
+        return without_faults(failure.candidate)
     if outcome.seen_s is None or not causes:  # the steps after the load come without any fault
         return replace(without_faults(base), time_limit_s=MIN_LOAD_S if outcome.seen_s is None else LOOP_S)
     if event in (Event.SNAPSHOT_RESTART, Event.INSTALLED_SNAPSHOT):

@@ -27,3 +27,12 @@ def test_only_the_script_and_its_event_remain(script, seen_s, kinds):
     outcome = Outcome(strikes=strikes, seen_s=seen_s, script=script)
     candidate = one_script(SimpleNamespace(candidate=Candidate(schedule, 30.0), outcome=outcome))
     assert (candidate.aim, set(candidate.kinds)) == (script, kinds)
+
+
+def test_a_script_for_a_stale_node_is_not_kept_if_it_failed_before_any_fault():
+    base = Candidate(generate_schedule(1, choose(("partition",)), 30.0), 30.0)
+    candidate = one_script(
+        SimpleNamespace(candidate=base, outcome=Outcome(seen_s=0.5, script="deposed-leader:get#1.1"))
+    )
+    assert not candidate.aim
+    assert not candidate.kinds
