@@ -18,6 +18,7 @@ from capsize.cluster.system import System
 from capsize.config import RunConfig
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history import load_history
+from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import Timeline
 from capsize.run.liveness import write_probes
 from capsize.run.plan.planner import CreatedCluster
@@ -82,7 +83,8 @@ def test_a_sound_run_never_enters_liveness_mode_and_serves_every_duty_in_the_end
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     (duties,) = timeline.lines("duties")
     assert (duties.value["left"], timeline.lines("unserved")) == (0, [])
-    assert duties.value["owed"] > finished.verdict.figures["health"]["keys"]
+    keys = set(load_history(finished.folder / "history.jsonl").keys()) - scripted_objects(timeline).keys()
+    assert duties.value["owed"] > len(keys)
     assert timeline.lines("catch-up")[0].value["behind"] == {}
 
 
