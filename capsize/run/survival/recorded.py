@@ -57,7 +57,7 @@ class RecordedRequests:
         So a wrong first answer after a restart counts, even if the second one is right.
         """
         if not self._workload.query_rules[query.f].is_checked_under_load or (node, query) in self._answered:
-            return self._asker.send(node, query)
+            return self._send(node, query)
         self._recorder.invoke(self._process(node), query, node)
         _, result = self._complete(query, node, raises=True)
         self._answered.add((node, query))
@@ -77,22 +77,29 @@ class RecordedRequests:
             self._processes[node, lane] = next(self._numbers)
         return self._processes[node, lane]
 
+    def _send(self, node: str, op: Invocation) -> Any:
+        try:
+            result = self._asker.send(node, op)
+        except Exception as error:  # a client may raise anything
+            if unknown_reply(error) is not None:
+                self._unclear.add(node)
+            raise
+        self._unclear.discard(node)
+        return result
+
     def _complete(self, op: Invocation, node: str, lane: int = 0, *, raises: bool = False) -> tuple[Outcome, Any]:
         process, is_query = self._process(node, lane), op.f in self._workload.reads
         try:
-            result = self._asker.send(node, op)
+            result = self._send(node, op)
         except Exception as error:  # a client may raise anything
             outcome: Outcome = "fail" if is_query or isinstance(error, DefiniteError | NotConnected) else "info"
             meta = {"not_leader": True} if isinstance(error, NotLeader) else None
             self._recorder.complete(process, op, node, outcome, error=error_text(error), meta=meta)
             if outcome == "info":
                 del self._processes[node, lane]
-            if unknown_reply(error) is not None:
-                self._unclear.add(node)
             if raises:
                 raise
             return outcome, None
-        self._unclear.discard(node)
         self._recorder.complete(process, op, node, "ok", result=freeze(result), meta=SETTLED if is_query else None)
         return "ok", result
 
