@@ -4,7 +4,7 @@
 
 A program does nothing but file operations. Short rounds alternate between a disk with an armed point that is never
 reached, and the same disk without any code for crash points. The result is the median over these pairs. On a busy
-machine, only the processor time of the program and the disk together means anything.
+machine, only the processor time of the program and the disk together means anything. Both share one core.
 """
 
 from __future__ import annotations
@@ -123,6 +123,7 @@ def main() -> None:
     if asked.serve:
         serve(asked.serve)
         return
+    os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})  # waking another core varies far more than the cost
     print("| load | per second | cost (quartiles) | by processor time |\n|---|---|---|---|")
     for name, step in LOADS.items():
         rates = measure(step, asked.pairs)

@@ -91,18 +91,17 @@ class CrashPoints:
         self._counts: dict[str, int] = {}
         self._recent: deque[FileOperation] = deque(maxlen=8 * MAX_RECENT)
         self._cached: dict[tuple[int, int, object], FileOperation] = {}
-        """By opcode, thread and file name. Their counts are not in `_counts` yet."""
+        """By opcode, thread and file name. Their counts are not in `_counts` yet. Mapped pages come from thread 0."""
 
     def note(self, opcode: int, inode: Inode, body: memoryview, thread: int) -> FileOperation | None:
         """Count a change that is about to be executed; return its operation if a trap waits for it."""
-        if opcode == fuse.WRITE and body[WRITE_FLAGS_AT] & fuse.WRITE_CACHE:
-            return None
         key = opcode, thread, inode.where if opcode in ON_CONTENTS else (inode.where, bytes(body))
-        operation = self._cached.get(key)
-        if operation is None:
-            operation = self._new_operation(opcode, inode, body, thread)
-            if operation is None:
+        try:
+            operation = self._cached[key]
+        except KeyError:
+            if (new := self._new_operation(opcode, inode, body, thread)) is None:
                 return None
+            operation = new
             if _moves_folder(opcode, inode, body):
                 self.clear_cache()
                 self._counts[operation.name] = self._counts.get(operation.name, 0) + 1
