@@ -128,6 +128,21 @@ def test_a_server_goes_on_unharmed_if_only_its_own_fault_lets_it(node, side):
 
 
 @pytest.mark.fuse
+def test_a_mapped_page_is_no_write_even_after_a_write_to_its_file(node):
+    program = """
+import mmap, os
+log = os.open("log", os.O_RDWR | os.O_CREAT)
+os.write(log, bytes(4096))
+pages = mmap.mmap(log, 4096)
+pages[0] = 1
+pages.flush()
+"""
+    node.start([sys.executable, "-BISc", program])
+    run_to_its_end(node)
+    assert node.disk.take_counts() == {"create log": 1, "write log": 1, "sync log": 1}
+
+
+@pytest.mark.fuse
 def test_what_capsize_does_on_the_disk_is_no_point(node):
     node.disk.arm(1, ["before * **"], {})
     node.write("config", b"ours")
