@@ -15,6 +15,7 @@ from capsize.cluster.agent.results import ReachedPoint
 from capsize.cluster.disk import fuse
 from capsize.cluster.disk.file_kinds import FileKinds
 from capsize.cluster.disk.file_requests import names_in
+from capsize.cluster.disk.fuse import WRITE, WRITE_CACHE
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -91,10 +92,12 @@ class CrashPoints:
         self._counts: dict[str, int] = {}
         self._recent: deque[FileOperation] = deque(maxlen=8 * MAX_RECENT)
         self._cached: dict[tuple[int, int, object], FileOperation] = {}
-        """By opcode, thread and file name. Their counts are not in `_counts` yet. Mapped pages come from thread 0."""
+        """By opcode, thread and file name. Their counts are not in `_counts` yet."""
 
     def note(self, opcode: int, inode: Inode, body: memoryview, thread: int) -> FileOperation | None:
         """Count a change that is about to be executed; return its operation if a trap waits for it."""
+        if opcode == WRITE and body[WRITE_FLAGS_AT] & WRITE_CACHE:
+            return None
         key = opcode, thread, inode.where if opcode in ON_CONTENTS else (inode.where, bytes(body))
         try:
             operation = self._cached[key]
@@ -116,7 +119,7 @@ class CrashPoints:
 
         The agent, its tools and this process share a session; the server has its own.
         """
-        if opcode == fuse.WRITE and body[WRITE_FLAGS_AT] & fuse.WRITE_CACHE:
+        if opcode == WRITE and body[WRITE_FLAGS_AT] & WRITE_CACHE:
             return False
         try:
             return os.getsid(thread) != self._session
