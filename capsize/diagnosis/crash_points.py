@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from capsize.history.cluster.crash_points import DEPOSED, RECOVERING, Crash, base_rank, crashes_of
 from capsize.history.cluster.timeline import Timeline
+from capsize.history.operation import Operation
 from capsize.text.formatting import count, seconds
 
 
@@ -17,9 +18,15 @@ class CrashText(NamedTuple):
     operations: tuple[str, ...]
 
 
-def by_suspicion(crashes: Sequence[Crash], nodes: Collection[str]) -> list[Crash]:
+def last_right_ns(operations: Sequence[Operation]) -> int | None:
+    """Return when the last but one operation of an example began. Usually only the last one shows the damage."""
+    return sorted(op.call_ns for op in operations)[-2] if len(operations) > 1 else None
+
+
+def by_suspicion(crashes: Sequence[Crash], nodes: Collection[str], right_ns: int | None = None) -> list[Crash]:
     """Return the crashes of these nodes first, beginning with those of their last recovery.
 
+    `right_ns` is the last time at which the damaged data was right; every crash since then is as suspect as those.
     Among equals, points at which more has changed come first, and then later ones. This only orders what is shown
     and tried.
     """
@@ -33,17 +40,20 @@ def by_suspicion(crashes: Sequence[Crash], nodes: Collection[str]) -> list[Crash
 
     def order(crash: Crash) -> tuple[int, ...]:
         is_rename = crash.point.startswith("after rename")
-        return crash.node not in nodes, crash not in last_recovery, base_rank(crash.point), not is_rename
+        is_recent = crash in last_recovery or (right_ns is not None and crash.fault.start_ns >= right_ns)
+        return crash.node not in nodes, not is_recent, base_rank(crash.point), not is_rename
 
     return sorted(latest_first, key=order)
 
 
-def describe_crash(timeline: Timeline, nodes: Collection[str], until_ns: int) -> CrashText | None:
+def describe_crash(
+    timeline: Timeline, nodes: Collection[str], until_ns: int, right_ns: int | None = None
+) -> CrashText | None:
     """Describe the most suspect crash of these nodes, and name that node's other points: damage may stay hidden."""
     crashes = [each for each in crashes_of(timeline).values() if each.node in nodes and each.fault.start_ns <= until_ns]
     if not crashes:
         return None
-    first, *others = by_suspicion(crashes, nodes)
+    first, *others = by_suspicion(crashes, nodes, right_ns)
     sentence = f"{first.node} {_verb(first)} `{first.point}` at {seconds(first.fault.start_ns)}"
     points = list(dict.fromkeys(each.point for each in others if each.node == first.node and each.point != first.point))
     if points:

@@ -17,7 +17,7 @@ from capsize.checker.liveness.stall import STALLS
 from capsize.diagnosis.catalog import meaning_of
 from capsize.diagnosis.cause.timers import describe_timer_cause
 from capsize.diagnosis.caveat import describe_caveat
-from capsize.diagnosis.crash_points import CrashText, describe_crash
+from capsize.diagnosis.crash_points import CrashText, describe_crash, last_right_ns
 from capsize.diagnosis.group import describe_group
 from capsize.diagnosis.known_bugs import Match, matches
 from capsize.diagnosis.logged import Logged, unusual_lines, with_leaders_lines
@@ -246,7 +246,9 @@ def _with_crash(summary: Summary) -> Summary:
     if not nodes and summary.example is not None:
         nodes = {*facts_of(summary.example).nodes, *(node for row in proof for node in row.nodes)}
     until_ns = max((row.time_ns for row in proof), default=summary.history.last_ns)
-    return replace(summary, crash=describe_crash(Timeline.of(summary.history), nodes or summary.nodes, until_ns))
+    right_ns = None if summary.example is None else last_right_ns(summary.example.operations)
+    crash = describe_crash(Timeline.of(summary.history), nodes or summary.nodes, until_ns, right_ns)
+    return replace(summary, crash=crash)
 
 
 def _stopped(summary: Summary) -> JsonObject:

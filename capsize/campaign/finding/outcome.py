@@ -19,7 +19,7 @@ from capsize.checker.cluster.trouble import troubles_of
 from capsize.checker.liveness.stall import STALLS
 from capsize.checker.survival.verdict import NAME as SURVIVAL
 from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
-from capsize.diagnosis.crash_points import by_suspicion
+from capsize.diagnosis.crash_points import by_suspicion, last_right_ns
 from capsize.history import store
 from capsize.history.cluster.crash_points import crashes_of
 from capsize.history.cluster.script_lines import scripted_objects
@@ -223,7 +223,7 @@ def _suspect_points(
     steps = {str(strike.step + 1): strike.step for strike in strikes}
     crashes = [crash for id, crash in crashes_of(timeline).items() if id in steps]
     points: dict[str, SuspectPoint] = {}
-    for crash in by_suspicion(crashes, nodes):
+    for crash in by_suspicion(crashes, nodes, last_right_ns(anomalies[0].operations)):
         step = steps[str(crash.fault.lines[0].fault_id)]
         points.setdefault(crash.point, SuspectPoint(step, crash.point, crash.state, steps.get(crash.cause or "")))
     return tuple(points.values())
