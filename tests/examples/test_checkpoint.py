@@ -42,10 +42,13 @@ def output_of(argv, exit_code):
 
 
 def find_bug(argv):
-    """New writes can replace all the lost ones before a client reads them, so one run may miss the bug."""
+    """New writes can replace all the lost ones before a client reads them.
+
+    So one run may miss the bug, or see it only at a later point between the two files.
+    """
     for _ in range(4):
         done = subprocess.run(argv, capture_output=True, text=True, check=False)
-        if done.returncode != 0:
+        if done.returncode > 1 or f"n1 was killed `{POINT}`" in done.stdout:
             break
     expect_exit(done.returncode, 1, done.stdout + done.stderr)
     return done.stdout
