@@ -83,16 +83,16 @@ def shrink(command, duration):
 class TestOnRealNodes:
     @pytest.mark.parametrize("backend", ["local", pytest.param("docker", marks=[pytest.mark.docker, pytest.mark.long])])
     @pytest.mark.parametrize(
-        ("correct", "bug"),
+        ("correct", "bug", "nodes"),
         [
-            pytest.param("case urgent:", "case !urgent:", id="order"),  # each failing run ends within seconds
-            pytest.param(CORRECT, BUG, id="snapshot", marks=pytest.mark.long),
+            pytest.param("case urgent:", "case !urgent:", 1, id="order"),  # each failing run ends within seconds
+            pytest.param(CORRECT, BUG, 3, id="snapshot", marks=pytest.mark.long),
         ],
     )
-    def test_a_bug_is_found_and_shrunk_and_its_fix_is_confirmed(self, correct, bug, backend):
+    def test_a_bug_is_found_and_shrunk_and_its_fix_is_confirmed(self, correct, bug, nodes, backend):
         capsize(f"{DOCTOR} --backend {backend}", 0)
         edit("scheduler.go", correct, bug)
-        capsize(f"{RUN} --backend {backend} --disk plain --stop-at-anomaly", 1)
+        capsize(f"{RUN} --backend {backend} --nodes {nodes} --disk plain --stop-at-anomaly", 1)
         if not (shrink(SHRINK, "3m") or shrink(SHRINK, "12m")):  # a busy machine needs longer
             raise Inconclusive("the bug did not reproduce reliably")
         edit("scheduler.go", bug, correct)

@@ -155,7 +155,8 @@ def test_an_unknown_value_of_the_relays_variable_is_refused(engine: Engine, monk
 
 
 @pytest.mark.slow
-def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by_name(engine: Engine) -> None:
+def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by_name(engine, monkeypatch, tmp_path):
+    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))  # the record of the failed Docker run stays behind
     asked = RunConfig(seed=1, nodes=1, system="raft", faults=(), disk="plain")
     place = create_cluster(plan_run(asked), "test-instead")
     try:
