@@ -74,6 +74,12 @@ class Experiment:
         return any(each.failure is not None or each.count > 1 for each in self.attempts.values())
 
 
+def _has_paused(probes: Probes, suspect: Suspect, now_ns: int) -> bool:
+    """Return whether service is missed. A load may have so few writes that single nodes get none for seconds."""
+    is_missed = suspect.name != NODE_STALLED or probes.writes.is_failing(suspect.nodes[0])
+    return is_missed and suspect.since_ns < now_ns - ns(RECENT_S)
+
+
 class LivenessMode:
     """Watches the service of one run during its load. `log` shows a message to the user."""
 
@@ -135,7 +141,7 @@ class LivenessMode:
         majority = next(filter(None, map(probes.deadlines.able, sides)), ())
         expected, changed_ns = self._expected_service(probes, majority, probes.nodes, 0, 0), self._connected[1]
         if probes.group is None:
-            return any(each.since_ns < max(changed_ns, now_ns - ns(RECENT_S)) for each in expected)
+            return any(each.since_ns < changed_ns or _has_paused(probes, each, now_ns) for each in expected)
         asked = (each for each in expected if probes.duties.tally(each.duty).last_asked_ns(each.nodes) >= recent_ns)
         return any(each.since_ns < changed_ns for each in asked)
 

@@ -162,6 +162,29 @@ def test_faults_wait_for_a_group_only_while_clients_try_to_write_to_it(groups, c
     assert owed == [False, True, False]
 
 
+def test_faults_wait_for_a_node_until_it_has_served_and_when_it_fails_but_not_while_it_gets_no_write(recorder):
+    cluster, now_s = cluster_of(World(3), FakeSystem()), 10
+    clock = SimpleNamespace(now_ns=lambda: now_s * 10**9)
+    whole = Probes(cluster, recorder, clock, limits.Limits(), reads=["read"], timeout_s=1)
+    active = ActiveFaults(cluster.nodes, print, ClusterAdmin(cluster))
+    mode = LivenessMode(GroupProbes(whole, recorder, None), active, None, print)
+
+    def is_owed_after(**outcomes):
+        nonlocal now_s
+        now_s += 2
+        for node, outcome in outcomes.items():
+            whole.count(Invocation("write", 7, 1), node, outcome, "", not_leader=False)
+        return mode.owed()
+
+    for node in ("n1", "n2", "n1"):
+        whole.count(Invocation("write", 7, 1), node, "ok", "", not_leader=False)
+    assert is_owed_after(n1="ok")
+    assert not is_owed_after(n2="ok")
+    assert not is_owed_after(n1="ok")
+    assert is_owed_after()
+    assert is_owed_after(n1="ok", n2="info")
+
+
 class Picky(Sharded):
     """Only the voters of a key's group serve it."""
 
