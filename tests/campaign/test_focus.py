@@ -133,6 +133,7 @@ def test_a_continued_hunt_hands_on_its_crash_points_and_repeats_the_fault_that_l
     assert trial.schedule.crash_points == tried.crash_points
 
 
+@pytest.mark.fuse
 def test_other_faults_wait_at_the_start_until_the_frequent_crash_points_are_tried() -> None:
     focus, tried = focus_of(faults=("crash-point", "kill"), workload="register", nodes=3), Tried()
 
