@@ -1,6 +1,10 @@
+from types import SimpleNamespace
+
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
+from capsize.checker.survival.rules import QueryRule
+from capsize.cluster.system import NodeStatus
 from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation
 from capsize.history.unknown_replies import UnknownReply
@@ -29,3 +33,44 @@ def test_a_node_gets_all_queries_while_it_responds_and_only_its_own_refusals_cou
     heard = Asker(cluster, {}, 1.0, Waiter()).ask_all([Invocation("get", key) for key in range(10)], send)
     cluster.destroy()
     assert (len(sent), len(heard.answers), list(heard.errors)) == (asked, refused, ["n1"])
+
+
+def ask_two_nodes(*, local=True, voters=None, hooks=("status", "group_of"), routes=False, send=lambda node, query: 1):
+    """`voters` are those of the only named group, if there is one."""
+    cluster = SimpleNamespace(
+        client_nodes=[SimpleNamespace(name=name) for name in ("n1", "n2")],
+        node=str,
+        statuses=lambda: {"n1": NodeStatus("n1", term=3), "n2": None},
+        groups=SimpleNamespace(are_named=bool(voters), voter_sets=lambda: [voters or []], voters=lambda group: voters),
+        system=SimpleNamespace(capabilities=lambda: hooks, client_routes=routes, group_of=lambda node, key: "g"),
+    )
+    return Asker(cluster, {"get": QueryRule(local=local)}, 1.0, Waiter()).ask_all([Invocation("get", 0)], send)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "asked"),
+    [
+        ({}, ["n1", "n2"]),
+        ({"voters": ["n2"]}, ["n2"]),
+        ({"voters": ["n2"], "local": False}, ["n1", "n2"]),
+        ({"voters": ["n2"], "hooks": ()}, ["n2"]),
+    ],
+)
+def test_a_local_query_goes_only_to_nodes_that_certainly_hold_its_object(cluster, asked):
+    assert [list(by_node) for by_node in ask_two_nodes(**cluster).answers.values()] == [asked]
+
+
+@pytest.mark.parametrize("cluster", [{"hooks": ()}, {"voters": ["n1"]}, {"routes": True}])
+def test_statuses_are_left_out_if_they_say_nothing_about_the_answers(cluster):
+    assert ask_two_nodes().statuses == {"n1": {"term": 3}}
+    assert ask_two_nodes(**cluster).statuses == {}
+
+
+@pytest.mark.parametrize("link", ["__cause__", "__context__"])
+def test_a_query_that_never_arrived_is_no_refusal_of_the_node(link):
+    def send(node, query):
+        error = DefiniteError("not sent")
+        setattr(error, link, ConnectionRefusedError())
+        raise error
+
+    assert ask_two_nodes(send=send).answers == {}
