@@ -69,7 +69,7 @@ RANDOM_TESTS = (
     "tests/checker/spec/test_generated.py",
     "tests/checker/timers/test_against_brute_force.py",
 )
-SLOW_TESTS = ("tests/run/survival/test_experiment.py", "tests/run/survival/test_scripted.py")
+SLOW_TESTS = ("tests/run/survival/test_virtual_runs.py", "tests/run/survival/test_scripted_runs.py")
 """The only slow tests that run: whole experiments in virtual time."""
 MUTATIONS = ("name", "keyword", "operator", "operator.unary", "if_expression")
 MIN_SCORE = 0.9

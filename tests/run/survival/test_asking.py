@@ -1,4 +1,5 @@
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
@@ -6,7 +7,7 @@ from fake_cluster import FakeSystem, World, cluster_of
 from capsize.checker.survival.rules import QueryRule
 from capsize.cluster.system import NodeStatus
 from capsize.errors import DefiniteError, NotLeader
-from capsize.history.operation import Invocation
+from capsize.history.operation import Invocation, Reply
 from capsize.history.unknown_replies import UnknownReply
 from capsize.run.survival.asking import MAX_FAILURES, Asker
 from capsize.waiter import Waiter
@@ -35,13 +36,17 @@ def test_a_node_gets_all_queries_while_it_responds_and_only_its_own_refusals_cou
     assert (len(sent), len(heard.answers), list(heard.errors)) == (asked, refused, ["n1"])
 
 
-def ask_two_nodes(*, local=True, voters=None, hooks=("status", "group_of"), routes=False, send=lambda node, query: 1):
-    """`voters` are those of the only named group, if there is one."""
+def ask_two_nodes(
+    *, local=True, voters=None, others=(), hooks=("status", "group_of"), routes=False, send=lambda node, query: 1
+):
+    """If groups are named, `voters` are those of the object's group, and `others` those of further groups."""
     cluster = SimpleNamespace(
         client_nodes=[SimpleNamespace(name=name) for name in ("n1", "n2")],
         node=str,
         statuses=lambda: {"n1": NodeStatus("n1", term=3), "n2": None},
-        groups=SimpleNamespace(are_named=bool(voters), voter_sets=lambda: [voters or []], voters=lambda group: voters),
+        groups=SimpleNamespace(
+            are_named=bool(voters), voter_sets=lambda: [voters or [], *others], voters=lambda group: voters
+        ),
         system=SimpleNamespace(capabilities=lambda: hooks, client_routes=routes, group_of=lambda node, key: "g"),
     )
     return Asker(cluster, {"get": QueryRule(local=local)}, 1.0, Waiter()).ask_all([Invocation("get", 0)], send)
@@ -54,6 +59,9 @@ def ask_two_nodes(*, local=True, voters=None, hooks=("status", "group_of"), rout
         ({"voters": ["n2"]}, ["n2"]),
         ({"voters": ["n2"], "local": False}, ["n1", "n2"]),
         ({"voters": ["n2"], "hooks": ()}, ["n2"]),
+        ({"voters": ["n1", "n2"], "others": [["n2"]]}, ["n1", "n2"]),
+        ({"voters": ["n1", "n2"], "others": [["n2"]], "hooks": ()}, ["n2"]),
+        ({"routes": True}, ["n1"]),
     ],
 )
 def test_a_local_query_goes_only_to_nodes_that_certainly_hold_its_object(cluster, asked):
@@ -74,3 +82,19 @@ def test_a_query_that_never_arrived_is_no_refusal_of_the_node(link):
         raise error
 
     assert ask_two_nodes(send=send).answers == {}
+
+
+@pytest.mark.parametrize(("first", "connections"), [(Reply(1), 1), (TimeoutError(), 2), (DefiniteError("closed"), 2)])
+def test_a_client_is_replaced_unless_it_got_an_answer(monkeypatch, first, connections):
+    monkeypatch.setattr("capsize.run.survival.asking.BoundedClient", lambda client, timeout_s: client)
+    client, system = Mock(**{"invoke.side_effect": [first, Reply(2)]}), FakeSystem()
+    system.client = lambda node, process: client
+    cluster, waiter, get = cluster_of(World(1), system), Waiter(), Invocation("get", 0)
+    asker = Asker(cluster, {}, 1.0, waiter)
+    asker.ask_all([get])
+    assert asker.ask_all([get]).answers == {get: {"n1": 2}}
+    waiter.cancel()
+    asker.ask_all([get])
+    asker.close()
+    cluster.destroy()
+    assert (client.open.call_count, client.invoke.call_count, client.close.call_count) == (connections, 2, connections)

@@ -30,10 +30,10 @@ class Leases(Spec):
 class Server:
     """Stands in for the requests and the clock. It answers each command with a new id."""
 
-    def __init__(self, operations=(), outcome="ok", takes_s=0.001):
+    def __init__(self, operations=(), outcome="ok", takes_s=0.001, spec=Leases):
         self.operations, self.outcome, self.takes_s = operations, outcome, takes_s
         self.sent, self.ids = [], itertools.count(900)
-        self.workload, self.waiter = workload_of(Leases)(1, 1), Waiter()
+        self.workload, self.waiter = workload_of(spec)(1, 1), Waiter()
         self.commands = Commands(self.workload, self, self, self.waiter)
 
     def now_ns(self):
@@ -99,8 +99,22 @@ def test_the_youngest_objects_are_cloned_first_and_only_complete_clones_count(be
 )
 def test_further_commands_end_at_a_lost_answer_or_when_their_time_is_over(behaviour, sent):
     server = Server(**behaviour)
-    server.commands.send_further([server.workload.new_object()])
-    assert len(server.sent) == sent
+    keys = [server.workload.new_object()]
+    assert (server.commands.send_further(keys), len(server.sent)) == (keys, sent)
+
+
+@pytest.mark.parametrize(
+    ("one_state", "sent"), [(True, [{"ttl": 3}, {"lease": 99}]), (False, [{"ttl": 1}] * 3 + [{"ttl": 3}])]
+)
+def test_a_server_with_one_state_is_its_own_clone_and_gets_only_its_latest_commands(monkeypatch, one_state, sent):
+    monkeypatch.setattr("capsize.run.survival.commands.MAX_REPEATED", 2)
+    key = 0 if one_state else 50
+    grants = [operation(key, at_s, "grant", ttl=ttl, result=at_s) for at_s, ttl in enumerate((1, 1, 1, 3), 1)]
+    server = Server(
+        [*grants, operation(key, 9, "renew", lease=99)], spec=type("Leases", (Leases,), {}, one_state=one_state)
+    )
+    (clone,) = server.commands.build_clones([change_at_20_s(key)], None)
+    assert (clone["key"] == key, [arguments for _, _, arguments in server.sent]) == (one_state, sent)
 
 
 def test_an_interruption_ends_each_series():

@@ -1,34 +1,93 @@
-"""Which node gets the commands after the load."""
+"""Which requests after the load are operations, with which outcome, and which node gets the commands."""
 
 from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
+from virtual_time import VirtualWaiter
 
+from capsize.checker.spec.arguments import Arguments
+from capsize.checker.survival.by_model import SETTLED
 from capsize.checker.survival.rules import QueryRule
 from capsize.cluster.protocols.json_lines import NotKnown
+from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation
+from capsize.history.recorder import Recorder
 from capsize.history.unknown_replies import UnknownReply
+from capsize.run.survival.asking import NotConnected
 from capsize.run.survival.recorded import RecordedRequests
+
+RULES = {"get": QueryRule(has_body=True), "peek": QueryRule(has_body=True, local=True), "show": QueryRule()}
+PUT, GET, PEEK, SHOW = (Invocation(f, 0, Arguments()) for f in ("put", *RULES))
+UNKNOWN_REPLY = NotKnown(str(UnknownReply("400 ask n3", "client.py")))
 
 
 @pytest.fixture
-def requests():
+def errors():
+    """By node, what its client raises."""
+    return {}
+
+
+@pytest.fixture
+def requests(errors, tmp_path):
     def send(node, op):
-        if node != "n3":
-            raise NotKnown(str(UnknownReply("400 ask n3", "client.py")))
+        clock.advance(1)
+        if node in errors:
+            raise errors[node]
+        return node
 
-    workload = Mock(reads=["get"], query_rules={"get": QueryRule(has_body=False)})
-    return RecordedRequests(SimpleNamespace(nodes=["n1", "n2", "n3"], send=send), Mock(), workload)
+    clock = VirtualWaiter()
+    recorder = Recorder(tmp_path / "history.jsonl", clock)
+    asker = SimpleNamespace(nodes=["n1", "n2", "n3"], send=send)
+    yield RecordedRequests(asker, recorder, Mock(reads=list(RULES), query_rules=RULES))
+    recorder.close()
 
 
-def test_commands_avoid_a_node_whose_reply_the_client_did_not_know(requests):
-    requests.settled_queries([(Invocation("get", 0, {}), "n1")])
-    assert [requests.command(Invocation("put", 0))[0] for _ in range(3)] == ["info", "ok", "ok"]
+def test_commands_avoid_a_node_whose_reply_the_client_did_not_know(requests, errors):
+    errors.update(n1=UNKNOWN_REPLY, n2=UNKNOWN_REPLY)
+    requests.settled_queries([(GET, "n1")])
+    assert [requests.command(PUT)[0] for _ in range(3)] == ["info", "ok", "ok"]
 
 
-def test_queries_without_a_body_show_such_nodes_too(requests):
+def test_queries_without_a_body_show_such_nodes_too(requests, errors):
+    errors.update(n1=UNKNOWN_REPLY, n2=UNKNOWN_REPLY)
     for node in ("n1", "n2"):
         with pytest.raises(NotKnown):
-            requests.query(node, Invocation("get", 0, {}))
-    assert requests.command(Invocation("put", 0))[0] == "ok"
+            requests.query(node, SHOW)
+    assert requests.command(PUT)[0] == "ok"
+
+
+@pytest.mark.parametrize(
+    ("error", "meta"), [(NotLeader("ask n2"), {"not_leader": True}), (DefiniteError("full"), {}), (NotConnected(), {})]
+)
+def test_a_command_that_certainly_failed_goes_to_the_next_node(requests, errors, error, meta):
+    errors["n1"] = error
+    assert [requests.command(PUT) for _ in range(2)] == [("ok", "n2")] * 2
+    assert [(op.outcome, dict(op.meta or {})) for op in requests.history()] == [("fail", meta), ("ok", {}), ("ok", {})]
+
+
+def test_a_command_with_a_lost_answer_is_not_repeated_and_ends_its_process(requests, errors):
+    errors["n1"] = TimeoutError()
+    assert requests.command(PUT) == ("info", None)
+    errors.clear()
+    requests.query("n1", GET)
+    lost, later = requests.history()
+    assert lost.process != later.process
+
+
+def test_a_linearizable_query_is_an_operation_until_its_first_answer_in_each_stage(requests, errors):
+    errors["n1"] = TimeoutError()
+    with pytest.raises(TimeoutError):
+        requests.query("n1", GET)
+    errors.clear()
+    for _ in range(2):
+        assert [requests.query("n1", each) for each in (GET, GET, PEEK, SHOW)] == ["n1"] * 4
+        requests.begin_stage()
+    assert [(op.f, op.outcome) for op in requests.history()] == [("get", "fail"), ("get", "ok"), ("get", "ok")]
+
+
+def test_settled_queries_all_overlap(requests):
+    requests.settled_queries([(PEEK, "n1"), (GET, "n1"), (PEEK, "n2")])
+    history = list(requests.history())
+    assert [op.meta for op in history] == [SETTLED] * 3
+    assert max(op.call_ns for op in history) < min(op.return_ns for op in history)

@@ -1,5 +1,7 @@
 """Whole runs of a class without bodies."""
 
+from dataclasses import replace
+
 import pytest
 from retry import expect_verdict
 
@@ -76,3 +78,14 @@ def test_without_a_model_only_one_node_is_upgraded_during_the_load(workload, upg
     option, (_, other, *_) = next(iter(Booth.drawn.items()))
     plan = plan_run(config(workload=workload, faults=("upgrade",), then={option: other}, time_limit_s=20.0))
     assert sum(not step.optional for step in with_upgrade_postponed(plan).schedule.steps) == upgrades
+
+
+@pytest.mark.parametrize(
+    ("faults", "schedule"), [(("upgrade", "downgrade"), ""), (("upgrade",), "mine.json"), (("kill",), "")]
+)
+def test_other_faults_and_upgrades_that_the_user_has_arranged_are_not_postponed(faults, schedule):
+    option, (_, other, *_) = next(iter(Booth.drawn.items()))
+    then = {option: other} if "upgrade" in faults else {}
+    plan = plan_run(config(workload=f"{__name__}:Tickets", faults=faults, then=then, time_limit_s=40.0))
+    plan = replace(plan, config=replace(plan.config, schedule=schedule))
+    assert with_upgrade_postponed(plan).schedule.steps == plan.schedule.steps

@@ -1,80 +1,112 @@
-"""What the scripts and the first answers show about the steps of an idle cluster, in virtual time."""
+"""Which scripts wait for a step of the idle cluster. `test_scripted_runs.py` shows what they find."""
+
+import itertools
+from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
-from replicas import NODES, run
+from virtual_time import VirtualWaiter
 
-from capsize.spec import Spec, command, query
+from capsize.checker.cases.script import AwaitTimer, Script
+from capsize.checker.survival.rules import QueryRule
+from capsize.checker.survival.stages import Step
+from capsize.config import RunConfig
+from capsize.run.scripts.player import Player
+from capsize.run.survival import scripted
 
-pytestmark = pytest.mark.slow
-
-
-class Seats(Spec):
-    """No query shows whether the seats are sold out."""
-
-    def __init__(self):
-        self.sold, self.total = 0, 0
-
-    @command
-    def buy(self):
-        if self.sold == 30:
-            return "sold out"
-        self.sold += 1
-        self.total = 1
-        return "sold"
-
-    @query
-    def is_open(self):
-        return self.total
+SETUPS = {"new": (), "short": ("put",), "long": ("put",) * 2, "emptied": ("put",) * 3, "timed": (AwaitTimer(None),)}
 
 
-class ReadsTooEarly(Seats):
-    def is_open(self):
-        if self.total and getattr(self.on, "restarts", 0) < self.on.cluster.restarts:
-            self.on.restarts = self.on.cluster.restarts
-            return 0
-        return self.total
+class NotingPlayer:
+    """Notes the scripts instead of sending them. An object's key is the name of its script, and a number."""
+
+    run = Player.run
+
+    def __init__(self, names=SETUPS, *, takes_s=0.0, is_fully_modelled=True, local=False):
+        scripts = {name: Script(Mock(), SETUPS[name], "get", is_emptied=name == "emptied") for name in names}
+        self.workload = SimpleNamespace(
+            exploration=SimpleNamespace(scripts=lambda event: scripts),
+            is_fully_modelled=is_fully_modelled,
+            query_rules={"get": QueryRule(local=local)},
+        )
+        self.waiter, self.takes_s, self.numbers = VirtualWaiter(), takes_s, itertools.count()
+        self.clients, self.observe, self.missed = Mock(), Mock(), {7: "missed by n2"}
+        self.begun, self.finished = [], []
+
+    def new_objects(self, names):
+        return [SimpleNamespace(key=(name.partition(":")[2], next(self.numbers))) for name in names]
+
+    def set_up(self, target, script):
+        self.begun.append(target.key)
+        self.waiter.advance(self.takes_s)
+        yield 0.0
+        return True
+
+    def perform(self, target, actions, prefer):
+        self.finished.append(target.key)
+        yield 0.0
 
 
-class ForgetsTheLimit(Seats):
-    def restarted(self):
-        self.sold %= 30
+@pytest.fixture(autouse=True)
+def never_all_empty(monkeypatch):
+    monkeypatch.setattr(scripted, "ALL_EMPTY_SHARE", 0)
 
 
-def test_a_sound_server_passes(tmp_path):
-    assert run(Seats, Seats, tmp_path).verdict().valid is True
-
-
-def test_one_wrong_answer_after_a_restart_counts_although_the_next_one_is_right(tmp_path):
-    assert run(Seats, ReadsTooEarly, tmp_path, aim="none").verdict().valid is False
-
-
-@pytest.mark.parametrize(("aim", "valid"), [("", False), ("none", True)])
-def test_only_a_script_takes_a_deep_state_across_the_restart(tmp_path, aim, valid):
-    assert run(Seats, ForgetsTheLimit, tmp_path, aim=aim).verdict().valid is valid
-
-
-def fault(number, name, targets):
-    facts = {"id": number, "targets": targets, "fault": {"fault": name}, "landed": True}
-    return [(name, {**facts, "phase": phase}) for phase in ("intend", "inject", "probe", "heal", "heal-probe")]
-
-
-NEW_LEADER = [("leader", {"leader": "n2", "term": 1}), ("leader", {"leader": "n1", "term": 2})]
-SNAPSHOTS = fault(1, "snapshot", NODES)
-ALL_STEPS = ["leader-change", "restart", "snapshot", "snapshot-restart"]
+def scripts_of(player, aim=""):
+    return scripted.StepScripts(player, RunConfig(seed=1, aim=aim, time_limit_s=100.0), player.waiter)
 
 
 @pytest.mark.parametrize(
-    ("lines", "config", "left_out"),
+    ("aim", "begun"),
+    [("", SETUPS.keys() - {"timed"}), ("collision", SETUPS.keys() - {"timed"}), ("restart:long", {"long"})],
+)
+def test_each_script_that_waits_for_no_timer_begins_before_the_step_and_ends_once(aim, begun):
+    player = NotingPlayer()
+    scripts = scripts_of(player, aim)
+    scripts.finish()
+    scripts.prepare(Step.RESTART)
+    assert ({name for name, _ in player.begun}, player.finished) == (begun, [])
+    scripts.finish()
+    scripts.finish()
+    assert sorted(player.finished) == sorted(player.begun)
+
+
+@pytest.mark.parametrize(
+    ("names", "compared"), [(["short", "long"], ["long"] * scripted.COMPARED), (["new", "emptied"], [])]
+)
+def test_the_nodes_are_compared_on_the_objects_with_the_most_state(names, compared):
+    assert [name for name, _ in scripts_of(NotingPlayer(names)).prepare(Step.RESTART)] == compared
+
+
+@pytest.mark.parametrize(
+    ("names", "is_fully_modelled", "begun"),
     [
-        ([], {}, []),
-        (NEW_LEADER, {}, ["leader-change"]),
-        (NEW_LEADER, {"aim": "none"}, []),
-        (NEW_LEADER, {"faults": ("kill",)}, []),
-        (SNAPSHOTS + fault(2, "kill", NODES), {}, ["restart"]),
-        (SNAPSHOTS + fault(2, "kill", NODES[1:]), {}, []),
-        (SNAPSHOTS + fault(2, "kill", NODES), {"skip_faults": "snapshot"}, ["snapshot", "snapshot-restart"]),
+        (["short", "emptied"], True, {"emptied"}),
+        (["short", "emptied"], False, {"short", "emptied"}),
+        (["short"], True, {"short"}),
     ],
 )
-def test_a_default_run_leaves_out_the_steps_that_its_scripts_have_met(tmp_path, lines, config, left_out):
-    steps = run(Seats, Seats, tmp_path, lines=lines, **{"faults": ("default",), **config}).steps()
-    assert [step for step in ALL_STEPS if step not in steps] == left_out
+def test_some_steps_meet_only_emptied_objects_if_a_model_judges_them(monkeypatch, names, is_fully_modelled, begun):
+    monkeypatch.setattr(scripted, "ALL_EMPTY_SHARE", 1)
+    player = NotingPlayer(names, is_fully_modelled=is_fully_modelled)
+    scripts_of(player).prepare(Step.SNAPSHOT)
+    assert {name for name, _ in player.begun} == begun
+
+
+def test_a_slow_server_gets_fewer_scripts():
+    player = NotingPlayer(takes_s=0.4 * scripted.MAX_S)
+    scripts_of(player).prepare(Step.RESTART)
+    assert len(player.begun) == 3
+
+
+def test_collisions_get_their_share_of_the_time_limit(monkeypatch):
+    monkeypatch.setattr(scripted, "collide", collide := Mock())
+    player = NotingPlayer()
+    player.waiter.advance(200)
+    scripts_of(player).collide()
+    assert collide.call_args.args[-1] == 200 + 100 * scripted.COLLISIONS_SHARE
+
+
+@pytest.mark.parametrize(("local", "keys"), [(True, [7]), (False, [])])
+def test_objects_that_a_node_missed_are_compared_only_if_it_answers_from_its_own_copy(local, keys):
+    assert list(scripts_of(NotingPlayer(local=local)).missed_keys()) == keys
