@@ -121,6 +121,13 @@ def own_cache(tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.Monk
 
 
 @pytest.fixture
+def shared_go_builds(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Build with the flags of capsize's own Go builds. With others, Go compiles its standard library and gRPC again."""
+    monkeypatch.setenv("GOFLAGS", f"{os.environ.get('GOFLAGS', '')} -trimpath")
+    monkeypatch.setenv("CGO_ENABLED", "0")
+
+
+@pytest.fixture
 def shelf(own_cache: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     """A web server on loopback, and an empty cache."""
     from shelf import serving

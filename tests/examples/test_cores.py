@@ -23,7 +23,12 @@ BUILT = {
     "microraft": ("mvn -q package -Dtarget={to}", "java -jar {to}/driver.jar"),
 }
 """Folder -> the command that builds the driver, and the command that starts it."""
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(1000), pytest.mark.download]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.timeout(1000),
+    pytest.mark.download,
+    pytest.mark.usefixtures("shared_go_builds"),
+]
 
 
 def folder_of(name: str) -> Path:

@@ -63,7 +63,7 @@ def capsize(line, exit_code):
 
 
 @pytest.fixture(autouse=True)
-def project(tmp_path, monkeypatch):
+def project(tmp_path, monkeypatch, shared_go_builds):
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no.sock")  # init would use the containers of other tests
     monkeypatch.chdir(tmp_path)
 

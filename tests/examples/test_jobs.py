@@ -37,7 +37,7 @@ def capsize(line, exit_code):
 
 
 @pytest.fixture(autouse=True)
-def connected_server(tmp_path, monkeypatch):
+def connected_server(tmp_path, monkeypatch, shared_go_builds):
     """Take the guide's first step in a copy of the server."""
     monkeypatch.chdir(shutil.copytree(EXAMPLE, tmp_path / "jobs", ignore=shutil.ignore_patterns("capsize-tests")))
     assert invoke(re.search(r"^capsize (init .+)", GUIDE, re.MULTILINE)[1].split()) == 0

@@ -30,7 +30,9 @@ def test_a_dockerfile_goes_from_init_to_a_verdict_with_shifted_clocks(folder):
 @pytest.mark.program("go")
 def test_a_go_program_of_another_user_in_an_empty_image_gets_its_clocks(folder):
     source = ROOT / "tests/cluster/agent/clocks/programs/timers.go"
-    subprocess.run(["go", "build", "-o", "timers", source], check=True, env={**os.environ, "CGO_ENABLED": "0"})
+    subprocess.run(
+        ["go", "build", "-trimpath", "-o", "timers", source], check=True, env={**os.environ, "CGO_ENABLED": "0"}
+    )
     Path("Dockerfile").write_text('FROM scratch\nCOPY timers /\nUSER 1234\nENTRYPOINT ["/timers"]\n')
     with created(describe(folder, {"kv": {"build": "."}}, 'compose = "compose.yaml"')) as cluster:
         cluster.prepare(frozenset({"skip"}))

@@ -61,7 +61,9 @@ def engine(request, tmp_path_factory):
     """The command of an engine, without its last word."""
     if request.param == "bbolt":
         program = str(tmp_path_factory.getbasetemp() / "bbolt")
-        subprocess.run(["go", "build", "-buildvcs=false", "-o", program], cwd=PROGRAMS / "bbolt", check=True)
+        subprocess.run(
+            ["go", "build", "-trimpath", "-buildvcs=false", "-o", program], cwd=PROGRAMS / "bbolt", check=True
+        )
         return [program, "bbolt"]
     library = request.param.partition("-")[0]
     if library != "sqlite" and not ctypes.util.find_library(library) and not os.environ.get("CAPSIZE_REQUIRE_ALL"):

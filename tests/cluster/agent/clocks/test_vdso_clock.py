@@ -22,7 +22,7 @@ SLACK_S = 300
 BUILDS = {
     "c": lambda name: ["gcc", "-O1", "-pthread", f"{PROGRAMS}/{name}.c", "-o", "program"],
     "static-c": lambda name: ["gcc", "-O1", "-pthread", "-static", f"{PROGRAMS}/{name}.c", "-o", "program"],
-    "go": lambda name: ["go", "build", "-o", "program", f"{PROGRAMS}/{name}.go"],
+    "go": lambda name: ["go", "build", "-trimpath", "-o", "program", f"{PROGRAMS}/{name}.go"],
     "rust": lambda name: ["rustc", "--edition=2021", f"{PROGRAMS}/{name}.rs", "-o", "program"],
     "java": lambda name: ["javac", "-d", ".", f"{PROGRAMS}/{name.title()}.java"],
 }
