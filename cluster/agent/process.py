@@ -20,6 +20,7 @@ from capsize.cluster.agent.process_table import (
     all_processes,
     environment_of,
     has_other_root,
+    has_other_tracer,
     live_descendants,
     live_state,
     process_inodes,
@@ -133,6 +134,8 @@ class Process:
         letter = None if stat is None or stat.start != start else live_state(pid, stat.state)
         if letter is None:
             return ProcessState(False, pid, code=self.exit_code(pid))
+        if letter == "t" and not self.paused and not has_other_tracer(pid):
+            letter = "S"  # the node's clocks hold it for a moment, and it may go on at any time
         return ProcessState(True, pid, letter)
 
     @request("process", repeatable=True)

@@ -87,6 +87,16 @@ def runs(pid: int) -> bool:
     return stat is not None and live_state(pid, stat.state) is not None
 
 
+def has_other_tracer(pid: int) -> bool:
+    """Return whether a program other than this one traces a process, as a debugger does."""
+    try:
+        tracer = int(read_text(f"/proc/{pid}/status").partition("\nTracerPid:")[2].partition("\n")[0])
+    except (OSError, ValueError):
+        return False
+    # In this order: a thread of this program may end between the two questions.
+    return not os.access(f"/proc/self/task/{tracer}", os.F_OK) and runs(tracer)
+
+
 def environment_of(pid: int) -> dict[str, str]:
     """Return the variables that a process started with; none if it has ended, or hides or overwrote them."""
     try:

@@ -10,6 +10,7 @@ import pytest
 from agent_child import WAIT_S, Child, start, wait_until
 
 from capsize.cluster.agent.clocks import vdso, vdso_clock
+from capsize.cluster.agent.clocks.tracee import Tracee
 from capsize.cluster.agent.process_table import thread_states
 from capsize.errors import BackendError
 
@@ -256,6 +257,30 @@ def test_no_thread_runs_while_the_node_stands_still_even_if_it_is_resumed(node):
     assert thread_states(pid) == ["t", "t"]
     assert node.agent.heal() == []
     wait_until(lambda: thread_states(pid) == ["S", "S"])
+
+
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_a_process_that_only_its_clocks_hold_does_not_count_as_stopped(node, is_paused):
+    pid = start(node, "sleep", "60")
+    wait_until_idle(pid)
+    if is_paused:
+        node.agent.process.signal("SIGSTOP")
+    node.agent.clock.stand_still()
+    wait_until(lambda: thread_states(pid) == ["t"])
+    assert node.agent.process.probe().stopped is is_paused
+
+
+@pytest.mark.root
+def test_a_process_that_a_debugger_holds_counts_as_stopped(node):
+    pid = start(node, "sleep", "60")
+    wait_until_idle(pid)
+    tracee = Tracee(pid)
+    try:
+        tracee.interrupt()
+        tracee.wait()
+        assert node.agent.process.probe().stopped
+    finally:
+        tracee.detach()
 
 
 def test_a_node_that_is_killed_while_it_stands_still_keeps_its_exit_code_and_starts_again(node):
