@@ -51,7 +51,8 @@ test-long: $(VENV)/.dev      ## what does not fit into .ci/run: compilers, known
 	$(MAKE) $(BOTH_ROUNDS) MARKS="long and (known_bug or not ($(REAL)))" LIMIT_S=3600 REAL_JOBS=1 && [ $$variants = 0 ]
 
 # A known bug, or one of these tests alone, can take ten minutes.
-LONGEST := tests/soak tests/examples/test_jobs.py tests/examples/test_many_groups.py tests/cluster/containers/test_real_systems.py
+LONGEST := tests/soak tests/examples/test_jobs.py tests/examples/test_many_groups.py tests/cluster/containers/test_real_systems.py \
+           tests/cli/commands/test_shrink_and_replay.py
 test-share: $(VENV)/.dev     ## two minutes of the long tests, chosen by the commit; COMMIT=… repeats those of a CI run
 	$(BIN)/python -m pytest --verbose --timeout 1200 -m "long and not known_bug" $(LONGEST:%=--ignore=%) --share=$(COMMIT) $(ARGS)
 

@@ -81,13 +81,17 @@ def shrink(command, duration):
 @pytest.mark.program("go")
 @pytest.mark.timeout(1500)
 class TestOnRealNodes:
-    @pytest.mark.parametrize("backend", ["local", pytest.param("docker", marks=[pytest.mark.docker, pytest.mark.long])])
+    def test_the_doctor_passes_and_a_wrong_order_is_found(self):
+        capsize(f"{DOCTOR} --backend local", 0)
+        edit("scheduler.go", "case urgent:", "case !urgent:")
+        capsize(f"{RUN} --backend local --nodes 1 --disk plain --stop-at-anomaly", 1)
+
+    @pytest.mark.long
+    @pytest.mark.parametrize("backend", ["local", pytest.param("docker", marks=pytest.mark.docker)])
     @pytest.mark.parametrize(
         ("correct", "bug", "nodes"),
-        [
-            pytest.param("case urgent:", "case !urgent:", 1, id="order"),  # each failing run ends within seconds
-            pytest.param(CORRECT, BUG, 3, id="snapshot", marks=pytest.mark.long),
-        ],
+        [("case urgent:", "case !urgent:", 1), (CORRECT, BUG, 3)],
+        ids=["order", "snapshot"],
     )
     def test_a_bug_is_found_and_shrunk_and_its_fix_is_confirmed(self, correct, bug, nodes, backend):
         capsize(f"{DOCTOR} --backend {backend}", 0)

@@ -41,6 +41,7 @@ def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.realtime
 @pytest.mark.timeout(900)
 def test_the_bug_of_pebble_is_found_shrunk_repaired_and_confirmed(tmp_path):
