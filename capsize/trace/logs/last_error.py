@@ -18,7 +18,7 @@ SHUTDOWN_LINES = 30
 """How many lines of a lower level a server may log between its last error and its end."""
 FATAL_SIGNAL = re.compile(r"\bSIG(ABRT|SEGV|BUS|ILL|FPE)\b")
 """A handler of such a signal names it, and then prints the stack."""
-AFTER_REPORT = re.compile(r"=+\d+=+ABORTING|Exiting|SUMMARY: \w+Sanitizer: .*")
+AFTER_REPORT = re.compile(r"=+\d+=+ABORTING|Exiting|SUMMARY: \w+Sanitizer: .*|={18}")
 """The last line of a process that a sanitizer has ended."""
 
 
@@ -73,11 +73,14 @@ def from_last_error(log: str) -> str:
 
 
 def _final_report(log: str) -> Report | None:
-    """Return the sanitizer's report with which the log ends. A list of leaks comes after the reason for an exit."""
+    """Return the sanitizer's report with which the log ends.
+
+    A list of leaks, or a complaint about a signal handler, comes after the reason for an exit.
+    """
     lines = [line.rstrip() for line in COLOUR.sub("", log).splitlines() if line.strip()]
     first = max((at for at, line in enumerate(lines) if begins_report(line)), default=len(lines))
     report = parse_report(lines[first:])
-    if report is None or "leak" in report.error:
+    if report is None or "leak" in report.error or report.error.startswith("signal"):
         return None
     return report if first + len(report.lines) == len(lines) or AFTER_REPORT.fullmatch(lines[-1]) else None
 

@@ -169,6 +169,12 @@ def test_the_end_of_the_process_after_its_report_is_no_second_anomaly(tmp_path):
     assert {*names(checked(tmp_path, log, crash(log)))} == {"data-race-apply-snapshot", "crashed-panic-log-empty"}
 
 
+@pytest.mark.parametrize("sample", ["go-race", "thread-race"])
+def test_a_race_detector_that_halts_on_an_error_causes_no_second_anomaly(tmp_path, sample):
+    log = "".join(output(sample).splitlines(keepends=True)[:-1])  # without the count of a process that went on
+    assert [anomaly.name for anomaly in checked(tmp_path, log, crash(log)).anomalies] == ["data-race"]
+
+
 def test_a_fatal_signal_is_a_crash_that_a_fault_may_excuse(tmp_path):
     log = output("null")
     (anomaly,) = checked(tmp_path, log, crash(log)).anomalies
@@ -177,8 +183,23 @@ def test_a_fatal_signal_is_a_crash_that_a_fault_may_excuse(tmp_path):
     assert checked(tmp_path, log, crash(log), fault("full-disk", 3, "ends")).anomalies == ()
 
 
+def test_a_fatal_signal_hides_no_later_report(tmp_path):
+    assert names(checked(tmp_path, output("null") + output("go-race"))) == ["data-race-apply-snapshot"]
+
+
+def test_a_misused_mutex_is_undefined_behavior(tmp_path):
+    log = output("thread-race").replace("data race", "unlock of an unlocked mutex")
+    (anomaly,) = checked(tmp_path, log).anomalies
+    assert (anomaly.name, anomaly.details["at_s"]) == ("undefined-behavior", 5)
+
+
 def test_a_list_of_leaks_does_not_hide_why_a_process_ended():
     assert last_error(f"panic: log is empty\n{output('leak')}") == "panic: log is empty"
+
+
+def test_an_unsafe_signal_handler_does_not_hide_why_a_process_ended():
+    report = output("thread-race").replace("data race", "signal-unsafe call inside of a signal").splitlines()[:-1]
+    assert last_error("\n".join(["panic: log is empty", *report])) == "panic: log is empty"
 
 
 def test_only_earlier_damage_excuses_a_memory_error_and_nothing_a_race(tmp_path):
@@ -267,5 +288,7 @@ def test_ignoring_crashes_covers_only_a_report_that_ended_the_process(tmp_path):
 
     assert left(output("address"), crash(output("address"))) == ()
     assert left(output("address"), crash("==7==ABORTING")) == ()
+    assert left(output("undefined"), crash(output("undefined"))) == ()
     assert left(output("address")) == ("memory-error",)
+    assert left(output("address"), nemesis("crash", 6, node="n1", code=1, last_words="no log")) == ("memory-error",)
     assert left(output("go-race"), crash("panic: no log")) == ("data-race",)
