@@ -24,7 +24,7 @@ TELLING_LENGTH = 5
 
 
 class Exemptions:
-    """Answers for the rounds so far: make new exempts after each round."""
+    """Answers for the rounds so far: make a new object after each round."""
 
     def __init__(self, seen: Observations) -> None:
         self._seen, self._settings = seen, seen.settings

@@ -252,3 +252,23 @@ def test_a_node_is_applying_until_it_has_the_entries_of_a_moment_ago(
     rounds = (at(2 * n, {query: "a"}, applied, status={"commit_index": index}) for n, index in enumerate(committed))
     comparison = comparison_of(step("load", before), step("restart", *rounds))
     assert comparison.is_applying(comparison.seen.stages[1], 1.0) is is_applying
+
+
+@pytest.mark.parametrize(
+    ("query", "given", "nodes"),
+    [
+        (GET, ["b", "a"], ["n3"]),
+        (GET, [SILENT, BUSY, "b", "a"], ["n3"]),
+        (GET, [BUSY, "a"], []),
+        (GET, ["b", "b"], []),
+        (GET, ["b", "a", SILENT], []),
+        (GET, [SILENT], []),
+        (OWN, ["b", "a"], []),
+        (ask("modelled"), ["b", "a"], []),
+    ],
+)
+def test_a_change_has_passed_if_only_the_first_answer_after_the_step_shows_it(query, given, nodes):
+    rounds = (at(seconds, {query: ("a", "a", answer)}) for seconds, answer in enumerate(given))
+    rules = {"own": QueryRule(local=True), "modelled": QueryRule(has_body=True)}
+    comparison = comparison_of(step("load", at(0, {query: "a"})), step("restart", *rounds), rules=rules)
+    assert [each.right_nodes[0] for each in comparison.passing_changes(comparison.seen.stages[1])] == nodes

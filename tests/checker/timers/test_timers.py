@@ -276,6 +276,40 @@ class TestCoverage:
         assert "was overdue" in lack(of_run(story()))
         assert lack(story().line(-9, "liveness")) is None  # a run of an earlier release
         assert lack(story().line(-9, "time-check").line(60, "phase", phase="deadlines")) is None  # abandoned
+        assert kinds(story()) == {2: False}
+
+    @pytest.mark.parametrize(("held_s", "experiment_s", "overdue"), [(9, 9, 1), (9, 10, 0), (3, 1, 0), (None, 1, 0)])
+    def test_a_timer_is_overdue_only_if_the_experiment_saw_it_wait_too_long(self, held_s, experiment_s, overdue):
+        class Counting(Lock):
+            @query
+            def count(self):
+                return 1
+
+        story = acquired().fault(1, None).line(-9, "time-check").line(experiment_s, "phase", phase="deadlines")
+        if held_s is not None:
+            held(story, held_s)
+        (kind,) = check(story.call(20, "count", result=1), Counting).figures["timers"]["kinds"]
+        assert kind["overdue"] == overdue
+
+    @pytest.mark.parametrize(("at_s", "is_tested"), [(5.1, True), (5.3, False)])
+    def test_a_fault_without_an_end_leaves_only_the_usual_time_to_ask(self, at_s, is_tested):
+        assert kinds(gone(acquired().fault(1, None), at_s)) == {2: is_tested}
+
+    @pytest.mark.parametrize(("at_s", "is_tested"), [(22, True), (22.1, False)])
+    def test_a_deadline_that_a_fault_has_moved_is_tested_for_a_second(self, at_s, is_tested):
+        assert kinds(gone(held(acquired().fault(1, 16), 17), at_s)) == {2: is_tested}
+
+    @pytest.mark.parametrize(("story", "is_tested"), [(gone(acquired(), 20), True), (held(acquired(), 20), False)])
+    def test_a_timer_without_a_deadline_only_has_to_be_seen(self, story, is_tested):
+        (kind,) = check(story, NoDeadline).figures["timers"]["kinds"]
+        assert (kind["tested"], kind["in_time"]) == (is_tested, 0)
+
+    def test_a_renewal_counts_as_a_further_timer(self):
+        assert check(gone(acquired().call(1, "renew", {"ttl": 2}), 4)).figures["timers"]["started"] == 2
+
+    def test_the_advice_depends_on_whether_the_experiment_took_place(self):
+        assert "the run ended before" in lack(gone(acquired(), 20).line(-9, "time-check"))
+        assert "add a timer" in lack(of_run(gone(acquired(), 20)))
 
 
 def refuse(story, node, *times_s, **fields):
@@ -357,6 +391,14 @@ class TestLostCommand:
     )
     def test_a_command_that_was_held_up_may_carry_an_old_time(self, hold_up):
         assert names(hold_up(self.story())) == []
+
+    def test_trouble_before_or_after_it_does_not_hold_it_up(self):
+        assert names(self.story().call(-3, "release", is_lost=True, key=1).fault(8, 9)) == ["early-timer"]
+
+    def test_without_statuses_it_may_always_have_been_held_up(self):
+        story = self.story()
+        story.lines.clear()
+        assert names(story) == []
 
     def test_it_may_precede_a_query_that_also_fits_without_it(self):
         class Counting(Lock):
