@@ -86,6 +86,7 @@ class Agent:
             "a stopped process": self.process.state().stopped,
             "a paused disk": self.disk.frozen and not self.disk.slowed,
             "a slow disk": self.disk.slowed,
+            "a held file operation": self.disk.holds,
             "a full disk": self.disk.full,
             "a dead disk": self.disk.dead,
             "cut links": bool(self.firewall.drops),
@@ -107,6 +108,7 @@ class Agent:
                 problems.append(str(error))
 
         attempt(self.disk.disarm)
+        attempt(self.disk.release)
         attempt(self.disk.thaw)
         attempt(self.firewall.heal)
         attempt(self.clock.heal)

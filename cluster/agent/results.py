@@ -53,6 +53,14 @@ class ReachedPoint(NamedTuple):
     operations: list[str]
 
 
+class HeldOperation(NamedTuple):
+    """A file operation that a hold has delayed: its `point` has the kind of file, and `operation` the path."""
+
+    point: str
+    operation: str
+    is_waiting: bool
+
+
 class PowerCut(NamedTuple):
     """The confirmed steps of a power failure. With `--disk fuse`, also the lost data (`disk/power_loss.py`)."""
 

@@ -14,7 +14,7 @@ from typing import Any
 from capsize.cluster.agent.host import TOOLS_ENV, RequestError
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.protocol import request
-from capsize.cluster.agent.results import DiskProbe, PowerCut, ReachedPoint
+from capsize.cluster.agent.results import DiskProbe, HeldOperation, PowerCut, ReachedPoint
 
 UNMOUNTED_WITHIN_S = 5.0
 STOPPED_WITHIN_S = 3.0
@@ -33,6 +33,7 @@ class Disk:
         self.system = system
         self.frozen = False
         self.slowed = False
+        self.holds = False
         self.dead = False
         self.probes: list[subprocess.Popen[bytes]] = []
         self.process: subprocess.Popen[bytes] | None = None
@@ -94,8 +95,32 @@ class Disk:
         """Return how often the server has made each file operation since the last call."""
         return {}
 
+    @request(repeatable=True)
+    def counts(self) -> dict[str, int]:
+        """Return how often the server has made each file operation on this disk, such as "rename snapshot.*.tmp"."""
+        return {}
+
+    @request()
+    def hold(self, patterns: list[str], hold_s: float, times: int = 1) -> None:
+        """Delay the server's next `times` file operations that match, each for `hold_s`, also after a restart.
+
+        Patterns name crash points: "before create **" is any new file or folder. Only the calling thread waits.
+        A kill or a power loss ends its wait, and an operation that was held "before" then never happens.
+        A new hold replaces the last one.
+        """
+        raise RequestError("holding a file operation needs --disk fuse")
+
+    @request(repeatable=True)
+    def release(self) -> None:
+        """End the hold, if there is one; the operations that wait go on."""
+
+    @request(waits="wait_s", repeatable=True)
+    def held(self, count: int = 1, *, wait_s: float) -> list[HeldOperation]:
+        """Probe: return what the last hold has delayed. Until its release, wait for `count` operations."""
+        return []
+
     def kill_system(self, wait_s: float) -> bool:
-        """Kill the system, also if it waits at a crash point; return whether it is gone."""
+        """Kill the system, also if it waits at a crash point or is held; return whether it is gone."""
         return self.system.kill(wait_s)
 
     @contextlib.contextmanager

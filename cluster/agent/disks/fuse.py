@@ -19,7 +19,7 @@ from capsize.cluster.agent.host import RequestError, run
 from capsize.cluster.agent.launch import Helper, command
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.process import Process
-from capsize.cluster.agent.results import ReachedPoint
+from capsize.cluster.agent.results import HeldOperation, ReachedPoint
 from capsize.cluster.disk import sync_calls
 from capsize.cluster.disk.mapped_files import mapped_inodes
 
@@ -46,7 +46,7 @@ class FuseDisk(Disk):
         self.armed: set[int] = set()
         """The faults that wait for crash points."""
         self.halts = threading.Condition()
-        """Notified when the disk halts at a crash point, or a fault is disarmed."""
+        """Notified when the disk halts at a crash point or holds an operation, and when that is called off."""
         self.intercepted: set[int] = set()
         """The threads whose child processes have their sync() and syncfs() calls intercepted."""
 
@@ -175,9 +175,28 @@ class FuseDisk(Disk):
     def take_counts(self) -> dict[str, int]:
         return self.file_system.take_counts()
 
+    def counts(self) -> dict[str, int]:
+        return self.file_system.counts()
+
+    def hold(self, patterns: list[str], hold_s: float, times: int = 1) -> None:
+        self.holds = True
+        self.file_system.hold(patterns, hold_s, times)
+
+    def release(self) -> None:
+        with self.halts:
+            if self.holds and self.mounted:
+                self.file_system.release()
+            self.holds = False
+            self.halts.notify_all()
+
+    def held(self, count: int = 1, *, wait_s: float) -> list[HeldOperation]:
+        with self.halts:
+            self.halts.wait_for(lambda: not self.holds or len(self.file_system.held()) >= count, wait_s)
+        return self.file_system.held()
+
     def kill_system(self, wait_s: float) -> bool:
         def is_gone() -> bool:
-            if self.armed and self.mounted:  # a process that waits for the disk cannot end
+            if (self.armed or self.holds) and self.mounted:  # a process that waits for the disk cannot end
                 self.file_system.abandon()
             return not self.system.members()
 
