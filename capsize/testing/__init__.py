@@ -9,9 +9,9 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from capsize.run.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
     from capsize.testing.findings import replay_test
     from capsize.testing.fixture import ClusterUnderTest, LiveHistory
-    from capsize.testing.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
     from capsize.testing.recorded_client import Answer, NotDone, NotKnown, RecordedClient
 
 __all__ = [
@@ -30,8 +30,8 @@ __all__ = [
 
 def __getattr__(name: str) -> Any:
     if name in __all__:
-        for module in ("fixture", "manual_nemesis", "recorded_client", "findings"):
-            value = vars(import_module(f"{__name__}.{module}")).get(name)
+        for module in ("testing.fixture", "run.manual_nemesis", "testing.recorded_client", "testing.findings"):
+            value = vars(import_module(f"capsize.{module}")).get(name)
             if value is not None:
                 return value
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

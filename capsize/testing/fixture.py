@@ -21,11 +21,11 @@ from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.schedule import Schedule
 from capsize.run.clients.load import Load
 from capsize.run.ending import Ending
+from capsize.run.manual_nemesis import ManualNemesis
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.record import RunRecord
 from capsize.run.results import write_reports
 from capsize.run.session import ClusterSession
-from capsize.testing.manual_nemesis import ManualNemesis
 from capsize.testing.recorded_client import RecordedClient
 from capsize.workloads import Workload
 

@@ -9,11 +9,11 @@ import importlib
 from collections.abc import Iterable, Mapping
 from dataclasses import fields
 from difflib import get_close_matches
-from inspect import signature
+from inspect import isfunction, signature
 from random import Random
 from typing import Any, cast, get_args
 
-from capsize.class_loader import load_class, unknown_name
+from capsize.class_loader import load_object, unknown_name
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.system import OPTIONAL
 from capsize.errors import AdapterError, UsageError, no_such
@@ -21,6 +21,7 @@ from capsize.history.cluster.fault_table import Harm
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.faults.rare import Rare
+from capsize.nemesis.scenario import SCENARIOS, users_scenario
 from capsize.nemesis.target import SYMBOLS
 
 FAMILIES = (
@@ -84,7 +85,7 @@ def fault_names(given: Iterable[str], *, flag: str = "--faults") -> tuple[str, .
 
 
 def find(name: str, *, flag: str = "") -> type[Fault]:
-    """Return the fault called `name`, or written as `module:Class` (also from the working directory).
+    """Return the fault or scenario called `name`, or a user's `module:Class` or `module:function`.
 
     `name@role` hits only the nodes of that role.
     """
@@ -93,17 +94,25 @@ def find(name: str, *, flag: str = "") -> type[Fault]:
         return _aimed_at_role(find(plain, flag=flag), role)
     if name in FAULTS:
         return FAULTS[name]
+    if name in SCENARIOS:
+        return SCENARIOS[name]
     if ":" not in name:
         if name[:1].isupper():
             where = flag or "fault"
             raise UsageError(f"{where}: unknown fault {name!r}; expected module:{name} for a fault of your own")
-        raise unknown_name("fault", name, FAULTS, flag=flag, listing="faults")
+        raise unknown_name("fault", name, [*FAULTS, *SCENARIOS], flag=flag, listing="faults")
     try:
-        fault = load_class(name, flag=flag or "fault", what="fault")
+        fault = load_object(name, flag=flag or "fault", what="fault")
     except UsageError:
         if _resembles_a_known_fault(name):
-            raise no_such("fault", name, FAULTS, flag=flag, listing="faults") from None
+            raise no_such("fault", name, [*FAULTS, *SCENARIOS], flag=flag, listing="faults") from None
         raise
+    if isfunction(fault):
+        try:
+            signature(fault).bind("the session")
+        except TypeError:
+            raise UsageError(f"{flag or 'fault'}: the scenario {name} must take one argument, the session") from None
+        return users_scenario(name, fault)
     if not (isinstance(fault, type) and issubclass(fault, Fault)):
         raise UsageError(
             f"{flag or 'fault'}: {name} is not a subclass of capsize.nemesis.NodeFault (docs/how-to/extend.md)"
@@ -125,8 +134,8 @@ def _aimed_at_role(kind: type[Fault], role: str) -> type[Fault]:
 def _resembles_a_known_fault(name: str) -> bool:
     """Return whether a name with a colon is more likely a mistyped `fault:variant` than a `module:Class`."""
     kind, _, variant = name.partition(":")
-    kinds = {known.partition(":")[0] for known in FAULTS}
-    if get_close_matches(name.lower(), [known for known in FAULTS if ":" in known], n=1, cutoff=0.78):
+    kinds = {known.partition(":")[0] for known in (*FAULTS, *SCENARIOS)}
+    if get_close_matches(name.lower(), [known for known in (*FAULTS, *SCENARIOS) if ":" in known], n=1, cutoff=0.78):
         return True
     return not variant[:1].isupper() and bool(get_close_matches(kind, kinds, n=1, cutoff=0.8))
 

@@ -96,6 +96,9 @@ _CLOCK = FaultFacts("clock", _NO_HARM)
 _REMOVAL = FaultFacts("members", _ENDS | {"forgets"}, fewer_members=True)
 _RECOVERY = FaultFacts("members", _RESTARTS | {"forgets"}, fewer_members=True)
 
+STEP = FaultFacts("request", _NO_HARM)
+"""The row of a scenario, and of a step such as `lead`: the faults that they inject have lines of their own."""
+
 FAULT_TABLE: Mapping[str, FaultFacts] = {
     "kill": _KILL,
     "kill-leader": _KILL,

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from capsize.history.cluster.active_faults import ActiveFault
-from capsize.history.cluster.fault_table import FaultFacts, fault_facts, imported_fault_facts
+from capsize.history.cluster.fault_table import STEP, FaultFacts, fault_facts, imported_fault_facts
 from capsize.history.cluster.groups import GROUPS, KEY_GROUP, Groups
 from capsize.history.cluster.node_status import Status, integer
 from capsize.history.json_object import JsonObject
@@ -90,6 +90,10 @@ class RecordedFault:
     """Another tool's history names the fault; no probe checked it."""
     over_ns: int | None = None
     """When the nemesis was done with it."""
+    step: str | None = None
+    """"scenario" for a scenario, "step" for one of its steps that are no faults, and None for a fault."""
+    within: str | None = None
+    """The id of the scenario that injected it."""
 
     def add(self, line: Line) -> None:
         """Take the next line of this fault."""
@@ -102,6 +106,10 @@ class RecordedFault:
             self.plan = value["fault"]
         if isinstance(value.get("does"), list | tuple):
             self.declared_harm = frozenset(names(value["does"]))
+        if isinstance(value.get("step"), str):
+            self.step = value["step"]
+        if value.get("within") is not None:
+            self.within = str(value["within"])
         self.recorded |= value.get("proof") == "recorded"
         if phase == "probe" or (phase == "inject" and value.get("landed") is not None):
             self.landed = value.get("landed") is True
@@ -115,6 +123,8 @@ class RecordedFault:
         """Its row in the table of faults."""
         if self.recorded:
             return imported_fault_facts(self.name)
+        if self.step is not None:
+            return STEP
         if "fault" not in self.plan:  # a schedule may call a step anything, so its name rules out no harm
             return replace(fault_facts(self.name), does=self.declared_harm)
         return fault_facts(str(self.plan["fault"]), self.declared_harm)

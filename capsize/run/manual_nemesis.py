@@ -44,8 +44,6 @@ class InjectedFault:
     def __init__(self, step: Step, waiter: Waiter) -> None:
         self.step = step
         self.phases: dict[str, Mapping[str, Any]] = {}
-        self.decided = threading.Event()
-        """Set as soon as the fault has landed, has not landed, or was skipped."""
         self.waiter = waiter
         """Cancelling it heals the fault."""
         self.thread: threading.Thread
@@ -59,6 +57,11 @@ class InjectedFault:
     def landed(self) -> bool:
         """Whether its probe confirmed the effect."""
         return self.phases.get("probe", {}).get("landed") is True
+
+    @property
+    def is_decided(self) -> bool:
+        """Whether it has landed, has not landed, or was skipped."""
+        return not self.phases.keys().isdisjoint(("probe", "skip", "error"))
 
     @property
     def healed(self) -> bool:
@@ -116,7 +119,8 @@ class ManualNemesis:
         step = self._step(fault, on, at)
         self._refuse(step)
         injected = self._begin(step)
-        if not injected.decided.wait(LANDS_WITHIN_S) or not injected.landed:
+        self._session.waiter.until(lambda: injected.is_decided, LANDS_WITHIN_S, "the probe of a fault", every_s=0.005)
+        if not injected.landed:
             injected.waiter.cancel()
             injected.ends(HEALS_WITHIN_S)
             raise NotLanded(f"{step.kind} did not land: {injected.reason()}")
@@ -147,10 +151,10 @@ class ManualNemesis:
         began = time.monotonic()
         running: list[InjectedFault] = []
         for step in schedule.steps:
-            time.sleep(max(0.0, began + step.at_s - time.monotonic()))
+            self._session.waiter.sleep(began + step.at_s - time.monotonic(), "the time of the next fault")
             if not step.optional:
                 running.append(self._begin(step))
-        time.sleep(max(0.0, began + seconds - time.monotonic()))
+        self._session.waiter.sleep(began + seconds - time.monotonic(), "the load")
         for injected in running:
             if injected.step.queue and not injected.step.is_at_crash_point:  # an upgrade goes on until its last node
                 injected.ends(LANDS_WITHIN_S)
@@ -179,7 +183,6 @@ class ManualNemesis:
 
         def record(word: str, value: Mapping[str, Any]) -> None:
             phase = str(value["phase"])
-            injected.phases[phase] = dict(value)
             if phase in ("heal-probe", "skip"):
                 held_s = session.clock.now_ns() / 1e9 - began_s
                 injected.step = replace(injected.step, duration_s=round(held_s, 3))
@@ -187,8 +190,7 @@ class ManualNemesis:
             try:
                 session.recorder.nemesis(word, value)
             finally:
-                if phase in ("probe", "skip", "error"):  # only after it is on disk may the test continue
-                    injected.decided.set()
+                injected.phases[phase] = dict(value)  # only after it is on disk may the test continue
 
         injected.thread = session.nemesis.begin(step, injected.waiter, record)
         self._faults.append(injected)
