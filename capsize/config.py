@@ -23,7 +23,7 @@ DISKS = ("auto", "ext4", "fuse", "plain")
 """plain: a folder of the host, on which disk faults are impossible."""
 DEFAULT = "default"
 """The name for those of `DEFAULT_FAULTS` that are possible; like "none", it cannot be combined with others."""
-USUAL = "kills, pauses, partitions, a long outage, slow disks, power losses, snapshots and transfers, where possible"
+USUAL = "kills, pauses, partitions, crashes between file operations, power losses, slow disks and more"
 """What the help says about "default"."""
 
 USUAL_RATE = 300.0
@@ -423,7 +423,7 @@ class RunConfig:
         "auto picks the first one that works.",
         words=DISKS,
     )
-    name: str = option("", "Name of the folder in the store.", left_out="the workload's name")
+    name: str = option("", "Name of the run's folder below --store.", left_out="the workload's name")
     options: Mapping[str, str] = field(
         default_factory=dict[str, str],
         metadata={"option": Option("Set a system option as key=value; repeatable.", flag="--opt")},
@@ -436,7 +436,7 @@ class RunConfig:
     """Short: a client that waits for a write in a cut-off leader sends nothing to the next one meanwhile."""
     recovery_timeout_s: float = option(
         30.0,
-        "Seconds that a node may take to recover. Unless the adapter sets election_s, the cluster as a whole "
+        "Seconds that a node may take to recover. Unless the system sets election_s, the cluster as a whole "
         "may take three times as long.",
         metavar="SECONDS",
         between=(1, 3_600),

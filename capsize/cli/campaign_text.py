@@ -9,12 +9,22 @@ from itertools import groupby
 from capsize.analysis.coverage_gaps import Note
 from capsize.campaign.family_table import count_families
 from capsize.campaign.matrix import RunOutcome
-from capsize.cli.commands.run import hunt_command
+from capsize.cli.commands.run import hunt_command, shrink_command
 from capsize.config import RunConfig
 from capsize.diagnosis.known_bugs import matches
 from capsize.report.stored_run import StoredRun
-from capsize.report.text import faults_landed, first_line, gap_lines, headline, note_lines, operations_of, problems
+from capsize.report.text import (
+    checked_lines,
+    faults_landed,
+    first_line,
+    gap_lines,
+    headline,
+    note_lines,
+    operations_of,
+    problems,
+)
 from capsize.text.formatting import count, terminal_line
+from capsize.text.paths import relative
 from capsize.text.wrapping import wrapped
 
 VERDICT_BY_CODE = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
@@ -27,13 +37,14 @@ def ending(
 ) -> list[str]:
     """Return the last lines of a campaign; the first of them is its verdict. `given` has the user's options."""
     several = len({outcome.config.system for outcome in outcomes}) > 1
-    report = [f"  report  {outcome.page}" for outcome in outcomes[-1:] if outcome.page is not None]
+    report = [f"  report  {relative(outcome.page)}" for outcome in outcomes[-1:] if outcome.page is not None]
     if code == 1:
         return _failure(outcomes, planned, report, several=several)
     verdicts = [outcome.finished.verdict for outcome in outcomes if outcome.finished is not None]
     totals = f"{len(verdicts)} of {planned} runs", f"{operations_of(*verdicts):,} operations", faults_landed(*verdicts)
     passed = code == 0 and any(verdict.valid is False for verdict in verdicts)
     lines = [first_line("IGNORED" if passed else VERDICT_BY_CODE.get(code, "ERROR"), "campaign", *totals)]
+    lines += checked_lines(*verdicts) if code == 0 else []
     lines += [f"  known   {match}" for match in matches(a for verdict in verdicts for a in verdict.anomalies)]
     undecided = [outcome for outcome in outcomes if outcome.exit_code != 0]
     for outcome in undecided[:MAX_UNDECIDED]:
@@ -71,7 +82,7 @@ def _failure(outcomes: Sequence[RunOutcome], planned: int, report: Sequence[str]
     last = wrapped("  runs    ", f"{failed}; also {', '.join(others)}" if others else failed, 1)
     last += [*wrapped("  ignored ", str(first.ignored or "")), *report]
     summary = summarize(StoredRun.with_verdict(run.verdict, StoredRun.read(run.folder).facts), folder=run.folder)
-    last.append(f"  next    {summary.next_step}")
+    last.append(f"  next    {shrink_command(run.folder, first.ignored)}")
     return failure_lines(summary, f"campaign · {_name(first, several=several)} · seed {run.config.seed}", last)
 
 
@@ -104,7 +115,7 @@ def run_line(outcome: RunOutcome, *, several: bool) -> str:
     if outcome.finished is None:
         return first_line("error", name, f"seed {seed}", f"could not run: {outcome.error}")
     where = outcome.finished.report or outcome.finished.folder
-    return f"{headline(outcome.finished.verdict, workload=name, seed=seed)} · {where}"
+    return f"{headline(outcome.finished.verdict, workload=name, seed=seed)} · {relative(where)}"
 
 
 def _name(outcome: RunOutcome, *, several: bool) -> str:

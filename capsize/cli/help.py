@@ -8,7 +8,7 @@ import click
 
 EXAMPLES: Mapping[str, Mapping[str, str]] = {
     "run": {
-        "": "the reference Raft under the default faults",
+        "": "the built-in Raft under the default faults",
         "--system system.toml": "your own server",
         "--system etcd --faults kill,partition": "etcd under two kinds of faults",
     },
@@ -30,7 +30,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     "list": {
         "": "the names that other commands accept",
         "faults --backend local": "the faults, and which need Docker",
-        "runs": "the runs in the store",
+        "runs": "earlier runs",
     },
     "check": {
         "history.edn": "a history of Jepsen",
@@ -60,11 +60,11 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     "doctor": {
         "--system system.toml": "check the description of your server",
         "--system etcd --verbose": "also list every check and every fault",
-        "--system my:Raft --only answers": "one check of an adapter class",
+        "--system my:Raft --only answers": "one check of a system in Python",
     },
     "mutants": {
-        "": "all mutants, in the simulator",
-        "--only quorum.minority --runs 50": "one mutant, with more runs",
+        "": "all planted bugs, in the simulator",
+        "--only quorum.minority --runs 50": "one bug, with more runs",
         "--backend local --minutes 2": "on real nodes",
     },
     "simulate": {

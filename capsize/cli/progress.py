@@ -1,7 +1,7 @@
 """Progress on stderr: a bar and a table on a terminal, else plain lines.
 
-Plain means one line for each phase and one every few seconds. It is used for pipes and files, and on a terminal if `CI`
-is set or `TERM` is `dumb`.
+Plain means one line for each stage of a run and one every few seconds. It is used for pipes and files, and on a
+terminal if `CI` is set or `TERM` is `dumb`.
 """
 
 from __future__ import annotations
@@ -27,6 +27,21 @@ if TYPE_CHECKING:
 PLAIN_EVERY_S = 5.0
 RATE_OVER_S = 2.0
 STATUS_EVERY_S = 60.0
+OUTCOMES = {"ok": "ok", "fail": "refused", "info": "unanswered"}
+"""The outcomes of operations, for users. Under faults, a sound server has many of each."""
+STAGES = {
+    "trying a skip of time": "preparing",
+    "load": "testing",
+    "recovery": "recovering",
+    "checking": "checking the history",
+    "removing the cluster": "removing the cluster",
+}
+"""The phases of a run, for users. All others lie between the recovery and the check of the history."""
+FINAL_STAGE = "final requests"
+
+
+def _stage(progress: RunProgress) -> str:
+    return STAGES.get(progress.phase, FINAL_STAGE)
 
 
 def _term(words: str, term: int | None) -> str:
@@ -34,28 +49,26 @@ def _term(words: str, term: int | None) -> str:
 
 
 def _load_time(progress: RunProgress) -> str:
-    """Return how much of the time limit has passed, and how long the load has gone on since."""
-    limit_s, extra_s = progress.time_limit_s, progress.elapsed_s - progress.time_limit_s
-    if extra_s >= 1:
-        return f"{limit_s:g} s + {extra_s:.0f} s for late faults"
+    """Return how long the load has run, with its time limit until that has passed."""
+    limit_s = progress.time_limit_s
+    if progress.elapsed_s >= limit_s + 1:
+        return f"{progress.elapsed_s:.0f} s"
     return f"{min(round(progress.elapsed_s), limit_s):g}/{limit_s:g} s"
 
 
 def line(progress: RunProgress) -> str:
     """Return the state of a run in one line."""
-    parts = [progress.phase]
+    parts = [_stage(progress)]
     if progress.phase == "load":
         parts.append(_load_time(progress))
     if progress.outcomes:
-        total = sum(progress.outcomes.values())
-        by = " ".join(f"{word} {progress.outcomes.get(word, 0):,}" for word in ("ok", "fail", "info"))
-        parts.append(f"{total:,} operations ({by})")
+        parts.append(", ".join(f"{progress.outcomes.get(outcome, 0):,} {word}" for outcome, word in OUTCOMES.items()))
     if progress.leader is not None:
         parts.append(f"leader {progress.leader}{_term(' term', progress.term)}")
     elif progress.outcomes and progress.reports_leader:
         parts.append("no leader known")
     if progress.active:
-        parts.append("fault " + ", ".join(progress.active))
+        parts.append("faults: " + "; ".join(progress.active))
     if progress.waits_for:
         parts.append(f"waiting for {progress.waits_for}")
     return " · ".join(parts)
@@ -87,7 +100,7 @@ class Progress(Listener):
         self._until_end = contextlib.ExitStack()
         self._live: Any = None
         self._printed_s = 0.0
-        self._phase = ""
+        self._stage = ""
         self._counted: list[tuple[float, int]] = []
         self._backend_lines: set[str] = set()
         self._status_s = time.monotonic()
@@ -143,8 +156,8 @@ class Progress(Listener):
         if self._live is not None:
             self._live.update(self._table(progress), refresh=True)
             return
-        if progress.phase != self._phase:
-            self._phase, self._printed_s = progress.phase, progress.elapsed_s
+        if _stage(progress) != self._stage:
+            self._stage, self._printed_s = _stage(progress), progress.elapsed_s
             if progress.phase == "load":
                 return
         elif progress.elapsed_s - self._printed_s < PLAIN_EVERY_S:
@@ -172,18 +185,18 @@ class Progress(Listener):
         head = Table.grid(padding=(0, 1))
         done = min(progress.elapsed_s, progress.time_limit_s)
         head.add_row(
-            Text(f"{progress.phase:<11}"),
+            Text(f"{_stage(progress):<9}"),
             ProgressBar(total=progress.time_limit_s, completed=done, width=32),
             Text(_load_time(progress) if progress.phase == "load" else ""),
         )
         if not progress.outcomes:
             return head
-        cells = {word: f"{progress.outcomes.get(word, 0):,}" for word in ("ok", "fail", "info")}
+        cells = {word: f"{progress.outcomes.get(outcome, 0):,}" for outcome, word in OUTCOMES.items()}
         cells["per second"] = f"{self._rate(progress):.0f}"
         if progress.reports_leader:
             known = progress.leader is not None
             cells["leader"] = f"{progress.leader}{_term(', term', progress.term)}" if known else "unknown"
-        cells["faults now"] = ", ".join(progress.active) or "none"
+        cells["faults now"] = "; ".join(progress.active) or "none"
         if progress.waits_for:
             cells["waiting for"] = progress.waits_for
         table = Table.grid(padding=(0, 2))

@@ -13,11 +13,13 @@ from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
 from capsize.report.cases import case_notes
+from capsize.report.checked import checked
 from capsize.report.client_text import client_lines
 from capsize.report.survival_text import survival_notes
 from capsize.report.timers_text import timer_notes
 from capsize.text.formatting import count, terminal_line, visible
 from capsize.text.joining import joined
+from capsize.text.paths import relative
 from capsize.text.wrapping import wrapped
 
 ANOMALIES_SHOWN = 5
@@ -71,19 +73,36 @@ def first_line(word: str, *facts: str) -> str:
 
 
 def faults_landed(*verdicts: Verdict) -> str:
-    """Return "faults landed 8/9, 1 skipped", or "no faults" if the runs had none."""
+    """Return "faults landed 8/9 (1 skipped)", or "no faults" if the runs had none."""
     counts = landed_counts(*verdicts)
     return "no faults" if counts is None else f"faults landed {counts}"
 
 
 def landed_counts(*verdicts: Verdict) -> str | None:
-    """Return "8/9, 1 skipped": the faults that landed, of those intended; None if the runs had no faults."""
+    """Return `landed_of` for all faults of these runs; None if the runs had no faults."""
     kinds = [kind for verdict in verdicts for kind in HealthFigures.of(verdict.figures).faults.values()]
     if not kinds:
         return None
     intended, landed = sum(kind.intended for kind in kinds), sum(kind.landed for kind in kinds)
     skipped = sum(kind.skipped for kind in kinds)
-    return f"{landed}/{intended}" + (f", {skipped} skipped" if skipped else "")
+    return landed_of(landed, intended, skipped)
+
+
+def landed_of(landed: int, tried: int, skipped: int) -> str:
+    """Return how many of all faults landed, and what became of the others.
+
+    >>> landed_of(9, 9, 0), landed_of(7, 8, 2)
+    ('9/9', '7/10 (2 skipped, 1 missed)')
+    """
+    others = [f"{number} {word}" for word, number in (("skipped", skipped), ("missed", tried - landed)) if number > 0]
+    counts = f"{landed}/{tried + skipped}"
+    return f"{counts} ({', '.join(others)})" if others else counts
+
+
+def checked_lines(*verdicts: Verdict) -> list[str]:
+    """Return the line that says what these runs checked, if all of them are valid."""
+    is_valid = all(verdict.valid is True for verdict in verdicts)
+    return wrapped("  checked ", checked(*verdicts)) if is_valid else []
 
 
 def render(
@@ -107,7 +126,7 @@ def render(
     of_client = client_lines(verdict, run)
     ending += [*slow_probe_lines(verdict), *of_client]
     if report is not None:
-        ending.append(f"  report  {report}")
+        ending.append(f"  report  {relative(report)}")
     ending.append(f"  repeat  {repeat}" if next_step is None else f"  next    {next_step}")
     if verdict.valid is False:
         from capsize.report.stored_run import StoredRun
@@ -118,6 +137,7 @@ def render(
         facts = f"{workload} · seed {seed} · {count(operations_of(verdict), 'operation')}"
         return "\n".join(failure_lines(summary, facts, ending, HEIGHT + len(of_client)))
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
+    lines += checked_lines(verdict)
     lines += [line for note in case_notes(verdict) for line in wrapped("  cases   ", note)]
     lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note)]
     lines += [line for note in timer_notes(verdict) for line in wrapped("  time    ", note)]

@@ -16,6 +16,7 @@ from capsize.errors import BackendError, UsageError, no_such
 
 ANSWER_S, NAMED_S = 10, 30
 """How long a busy Docker engine may take to answer: with --backend auto, and if the user named docker."""
+LOCAL = "local: processes on this machine"
 
 
 def backend_for_run(config: RunConfig, label: str) -> tuple[Backend, str]:
@@ -60,7 +61,7 @@ def choose_backend(
     if name == "ssh" or (name == "auto" and nodes_file is not None):
         return _ssh(label, disk, nodes_file, way)
     if name == "local":
-        return LocalBackend(label, disk=disk), "local: processes on this machine"
+        return LocalBackend(label, disk=disk), LOCAL
     # Imported here, because it takes a quarter of a second, which a local run need not wait for.
     from capsize.cluster.backends.docker_engine import engine_answers, image_problem
 
@@ -78,7 +79,21 @@ def choose_backend(
             else "start Docker on this machine"
         )
         raise BackendError(f"--backend docker: {why}; {remedy}, or use --backend local")
-    return LocalBackend(label, disk=disk), f"local: {why}"
+    reason = "Docker is optional, and not running" if _has_no_socket() else f"Docker is optional; {why}"
+    return LocalBackend(label, disk=disk), f"{LOCAL} ({reason})"
+
+
+def _has_no_socket() -> bool:
+    """Return whether Docker is simply absent. For any other failure the user may want the reason."""
+    from capsize.cluster.backends.docker_engine import engine_address
+
+    try:
+        scheme, _, path = engine_address().partition("://")
+        if scheme == "unix":
+            Path(path).stat()
+    except (BackendError, OSError) as error:
+        return isinstance(error, FileNotFoundError)
+    return False
 
 
 def try_node_image(name: str, backend: Backend) -> None:

@@ -24,7 +24,7 @@ from capsize.cli.commands.run import as_text
 from capsize.cli.commands.run import run as run_command
 from capsize.cli.progress import Progress, line
 from capsize.cluster.fetch.announce import announced
-from capsize.config import RunConfig
+from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import CapsizeError
 from capsize.history.store import write_json
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe_code
@@ -206,7 +206,7 @@ def test_progress_is_plain_lines_without_a_terminal(capsys: pytest.CaptureFixtur
     assert out == ""
     lines = err.splitlines()
     assert len(lines) == 3
-    assert "load · 5/20 s · 51 operations (ok 50 fail 0 info 1) · leader n2 term 4 · fault kill-leader n3" in lines[0]
+    assert "testing · 5/20 s · 50 ok, 0 refused, 1 unanswered · leader n2 term 4 · faults: kill-leader n3" in lines[0]
 
 
 @pytest.mark.slow
@@ -252,7 +252,7 @@ def test_the_progress_line_reports_a_missing_leader() -> None:
     assert "no leader" in line(RunProgress(3, 20, "load", {"ok": 1}, None, None, ()))
     assert line(RunProgress(3, 20, "load", {"ok": 1}, "n2", None, ())).endswith("leader n2")
     without_status = RunProgress(3, 20, "load", {"ok": 1}, None, None, (), reports_leader=False)
-    assert line(without_status).endswith("1 operations (ok 1 fail 0 info 0)")
+    assert line(without_status).endswith("1 ok, 0 refused, 0 unanswered")
 
 
 def test_what_takes_long_is_shown_without_a_run(capsys: pytest.CaptureFixture[str]) -> None:
@@ -293,7 +293,7 @@ def judged(folder: Path, valid: Validity) -> Finished:
 
 def stored(folder: Path, config: RunConfig, valid: Validity, name: str = "raft") -> Finished:
     folder.mkdir()
-    write_json(folder / "run.json", {"config": config.to_json(), "attributes": {"name": name}})
+    write_json(folder / "run.json", {"config": plan_run(config).config.to_json(), "attributes": {"name": name}})
     write_json(folder / "verdict.json", {"valid": valid})
     (folder / "schedule.json").write_text(plan_run(replace(config, faults=("kill",))).schedule.to_text())
     return replace(judged(folder, valid), config=plan_run(config).config)
@@ -316,6 +316,38 @@ def test_the_advice_after_a_repair_names_no_run_of_another_system(tmp_path: Path
     assert "INVALID before" not in as_text(stored(tmp_path / "2-s7", RunConfig(seed=7), True))
 
 
+@pytest.mark.parametrize(
+    "other", [{"faults": ("partition",)}, {"faults": ()}, {"pattern": SchedulePattern(mix="storm")}]
+)
+def test_the_advice_after_a_repair_names_no_run_with_other_faults(tmp_path: Path, other: dict[str, Any]) -> None:
+    config = RunConfig(seed=7, faults=("kill",))
+    stored(tmp_path / "1-s7", config, False)
+    text = as_text(stored(tmp_path / "2-s7", replace(config, **other), True))
+    assert ("INVALID before" in text, "--schedule" in text) == (False, False)
+
+
+def test_the_advice_after_a_repair_stays_while_the_user_follows_the_earlier_schedule(tmp_path: Path) -> None:
+    schedule = stored(tmp_path / "1-s7", RunConfig(seed=7), False).folder / "schedule.json"
+    valid = stored(tmp_path / "2-s7", RunConfig(seed=7), True)
+    assert "INVALID before" in as_text(replace(valid, config=replace(valid.config, schedule=str(schedule))))
+    (other := tmp_path / "other.json").write_text(plan_run(RunConfig(seed=7, faults=("partition",))).schedule.to_text())
+    assert "INVALID before" not in as_text(replace(valid, config=replace(valid.config, schedule=str(other))))
+
+
+def test_the_next_hunt_skips_what_the_run_had_to_skip(tmp_path: Path) -> None:
+    given = RunConfig(seed=7, skip_faults="kill-all", skip_operations="cas")
+    command = shlex.split(as_text(judged(tmp_path, True), given=given).splitlines()[-1])
+    assert command[-4:] == ["--skip-faults", "kill-all", "--skip-operations", "cas"]
+
+
+def test_the_next_shrink_takes_an_anomaly_that_is_not_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    run = judged(tmp_path / "run", False)
+    verdict = replace(run.verdict, anomalies=(*run.verdict.anomalies, Anomaly("stale-read", ("it is old",))))
+    text = as_text(replace(run, verdict=verdict), ignore=["lost-write"])
+    assert text.splitlines()[-1] == "  next    capsize shrink run --anomaly stale-read"
+
+
 def test_a_campaign_ends_with_its_first_failure_and_one_line_on_the_others(tmp_path: Path) -> None:
     lost = [RunOutcome(RunConfig(seed=seed), judged(tmp_path / "my run", False), None) for seed in (7, 8)]
     failed = RunOutcome(RunConfig(seed=9), None, CapsizeError("no engine"))
@@ -329,7 +361,8 @@ def test_a_campaign_ends_with_its_first_failure_and_one_line_on_the_others(tmp_p
 def test_after_a_valid_campaign_the_next_step_is_a_hunt_with_only_the_users_options(tmp_path: Path) -> None:
     given = RunConfig(seed=7, options={"raft.fsync": "off"}, nodes=3, backend="local", time_limit_s=5)
     valid = RunOutcome(replace(given, options={"fsync": "off", "append_max": "2"}), judged(tmp_path, True), None)
-    head, last = ending([valid], 1, 0, "capsize campaign", [], given)
+    head, checked, last = ending([valid], 1, 0, "capsize campaign", [], given)
+    assert checked.startswith("  checked ")
     assert head.startswith("VALID    campaign")
     assert last == "  next    capsize hunt --for 10m --system raft --opt fsync=off --nodes 3 --backend local"
     assert invoke([*last.split()[2:], "--help"]) == 0

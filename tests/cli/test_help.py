@@ -73,6 +73,13 @@ def test_the_list_has_every_fault_within_two_screens(capsys):
     assert max(map(len, text.splitlines())) <= 80
 
 
+def test_the_help_gives_the_first_step_before_the_commands_and_uses_no_term_of_its_own(capsys):
+    assert invoke(["--help"]) == 0
+    text = capsys.readouterr().out
+    assert text.index("capsize run") < text.index("capsize init") < text.index("Options:")
+    assert re.findall(r"\b(?:adapter|store|mutant|histor\w+)\b", text) == []
+
+
 def test_the_help_and_the_page_have_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["--help"]) == 0
     commands = re.findall(r"^  ([a-z]+)  ", capsys.readouterr().out, re.MULTILINE)

@@ -57,10 +57,10 @@ def on_a_terminal(**environment: str) -> str:
 def test_on_a_terminal_a_bar_and_a_table_are_renewed_in_place() -> None:
     seen = on_a_terminal(TERM="xterm-256color")
     assert "\x1b[" in seen
-    for word in ("faults now", "partition", "n2, term 4", "1,200", "100", "12/12 s", "━"):
+    for word in ("refused", "unanswered", "faults now", "partition", "n2, term 4", "1,200", "100", "12/12 s", "━"):
         assert word in seen, word
     assert "[bold]here[/bold]" in seen
-    assert "1,213 operations" not in seen
+    assert "1,200 ok" not in seen
 
 
 @pytest.mark.slow
@@ -70,8 +70,8 @@ def test_where_lines_cannot_be_renewed_plain_ones_are_printed(environment: dict[
     assert "\x1b" not in seen
     lines = seen.splitlines()
     assert lines[0] == "backend   [bold]here[/bold]"
-    assert [line.split(" · ")[0].strip() for line in lines[1:]] == ["load", "load", "checking"]
-    assert "fault partition" in lines[2]
+    assert [line.split(" · ")[0].strip() for line in lines[1:]] == ["testing", "testing", "checking the history"]
+    assert "1,000 ok, 10 refused, 1 unanswered · leader n2 term 4 · faults: partition" in lines[2]
 
 
 def test_quiet_leaves_warnings_alone(capsys: pytest.CaptureFixture[str]) -> None:
@@ -82,11 +82,18 @@ def test_quiet_leaves_warnings_alone(capsys: pytest.CaptureFixture[str]) -> None
     assert capsys.readouterr().err == "warning   no disk\n"
 
 
-@pytest.mark.parametrize(
-    ("elapsed_s", "shown"), [(12.4, "12/30 s"), (30.7, "30/30 s"), (41.2, "30 s + 11 s for late faults")]
-)
+@pytest.mark.parametrize(("elapsed_s", "shown"), [(12.4, "12/30 s"), (30.7, "30/30 s"), (41.2, "41 s")])
 def test_the_time_of_the_load_never_passes_its_limit(elapsed_s: float, shown: str) -> None:
-    assert line(RunProgress(elapsed_s, 30, "load", {}, None, None, ())) == f"load · {shown}"
+    assert line(RunProgress(elapsed_s, 30, "load", {}, None, None, ())) == f"testing · {shown}"
+
+
+def test_the_phases_after_the_recovery_are_one_stage_with_one_line(capsys: pytest.CaptureFixture[str]) -> None:
+    with Progress() as progress:
+        for phase in ("recovery", "final reads", "last write", "collisions", "checking"):
+            progress.show(RunProgress(31, 30, phase, {}, None, None, ()))
+    assert capsys.readouterr().err.split("\n")[:-1] == [
+        f"          {stage}" for stage in ("recovering", "final requests", "checking the history")
+    ]
 
 
 def test_the_bar_of_a_later_phase_shows_no_time() -> None:

@@ -32,18 +32,38 @@ def text(of: Verdict, report: Path | None = None) -> str:
     return re.sub(r"\n {10}(?! )", " ", wrapped)
 
 
-def test_a_valid_run_is_three_lines() -> None:
+def test_a_valid_run_is_four_lines() -> None:
     assert text(verdict(True), REPORT).splitlines() == [
         "VALID    register · seed 7 · 4,812 operations · faults landed 9/9",
+        "  checked the workload's rules",
         "  report  store/register/x/report.html",
         f"  repeat  {REPEAT}",
     ]
 
 
+def test_a_valid_run_names_only_the_checks_that_had_evidence() -> None:
+    figures = {
+        "linearizability": {"operations": 9},
+        "crashes": {"ended": []},
+        "progress": {},
+        "polled-state": {"polls": 7, "terms_led": 2},
+        "replicas": {"compared": 0},
+        "raft-invariants": {"unchecked": {"Raft's invariants": "a restore"}},
+    }
+    assert "  checked linearizability, no crashes, one leader per term\n" in text(
+        replace(verdict(True), figures=figures)
+    )
+    assert "  checked" not in text(replace(verdict("unknown"), figures=figures))
+
+
+def test_the_report_is_shown_relative_to_the_working_directory() -> None:
+    assert f"  report  {REPORT}\n" in text(verdict(True), Path.cwd() / REPORT)
+
+
 def test_a_rate_that_was_not_reached_is_a_note_and_no_reason() -> None:
     output = text(verdict(True, rate={"wanted": 100_000.0, "asked": 1044.5})).splitlines()
     assert output[0].startswith("VALID")
-    assert re.match(r"  note \D*1,044 \D*per second\D*100,000\D*--rate", output[1])
+    assert re.match(r"  note \D*1,044 \D*per second\D*100,000\D*--rate", output[2])
     waits = text(verdict(True, rate={"wanted": 200.0, "asked": 6.0}, failures={"no answer came in time": 33}))
     assert re.search(r"\b33 operations.*in time.*--concurrency.*shorter timeouts", waits)
     for enough in ({"wanted": 90.0, "asked": 46.0}, {"wanted": None, "asked": 5.0}, {"wanted": 9.0, "asked": None}):
@@ -84,8 +104,8 @@ def test_why_faults_were_skipped_is_a_note_unless_the_verdict_gives_it_as_a_reas
     }
     why = {"kill-leader": ["no node is 'leader' now", "no quorum to spare"], "partition": ["no node is 'leader' now"]}
     output = text(verdict(True, faults=faults, skipped_because=why)).splitlines()
-    assert re.match(rf"  note +kill-leader: 2 skipped: {why['kill-leader'][0]}\D*1 other reason.*report", output[2])
-    assert re.match(rf"  note +partition: skipped: {why['partition'][0]}", output[1])
+    assert re.match(rf"  note +kill-leader: 2 skipped: {why['kill-leader'][0]}\D*1 other reason.*report", output[3])
+    assert re.match(rf"  note +partition: skipped: {why['partition'][0]}", output[2])
     unknown = text(verdict("unknown", faults=faults, skipped_because=why))
     assert "partition" not in unknown, "that it never landed is a reason of its own"
 
@@ -115,7 +135,7 @@ def test_a_valid_run_with_a_report_has_one_whole_note_on_what_it_left_out() -> N
         "untested": {"summary": "not tested: " + "clocks, " * 150 + "disks"},
     }
     of = replace(valid, figures={**valid.figures, **gaps})
-    _, *note, _, _ = render(of, workload="kv", seed=7, report=REPORT, repeat=REPEAT).splitlines()
+    _, _, *note, _, _ = render(of, workload="kv", seed=7, report=REPORT, repeat=REPEAT).splitlines()
     assert "digests" in note[0]
     assert " ".join(map(str.strip, note)).endswith(gaps["untested"]["summary"])
     assert max(map(len, note)) <= WIDTH
@@ -128,7 +148,7 @@ def test_warnings_stay_in_the_terminal_although_there_is_a_report() -> None:
 
 def test_skipped_faults_are_not_counted_as_intended() -> None:
     faults = {"kill-leader": {"intended": 2, "landed": 1, "skipped": 1, "failed": 0}}
-    assert "faults landed 1/2, 1 skipped" in text(verdict(True, faults=faults))
+    assert "faults landed 1/3 (1 skipped, 1 missed)" in text(verdict(True, faults=faults))
     assert "no faults" in text(verdict(True, faults={}))
 
 
@@ -136,7 +156,7 @@ def test_a_long_note_is_wrapped_and_its_command_stands_alone() -> None:
     summary, command = "not tested: " + "clock jumps, " * 30, "capsize run " + "--opt a=b " * 20 + "--seed 1"
     figures = {"untested": {"summary": summary, "commands": [{"label": "", "command": command}]}}
     verdict = Verdict("run", {Axis.SAFETY: Finding(True)}, figures=figures)
-    _, *note, alone, last = render(verdict, workload="kv", seed=1, report=None, repeat="again").splitlines()
+    _, _, *note, alone, last = render(verdict, workload="kv", seed=1, report=None, repeat="again").splitlines()
     assert " ".join(note).split() == ["note", *summary.split()]
     assert max(map(len, note)) <= WIDTH
     assert (alone.strip(), last) == (command, "  repeat  again")

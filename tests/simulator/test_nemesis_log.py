@@ -78,7 +78,7 @@ def test_the_report_of_a_cluster_that_did_not_recover_names_its_faults_and_its_e
     write_html(folder)
     page = (folder / "report.html").read_text().partition('id="issue"')[0]
     text = " ".join(re.sub(r"<[^>]+>", "", page).split())
-    assert "faults landed 3/3 · 1 skipped" in text
+    assert "faults landed 3/4 (1 skipped)" in text
     assert re.search(r"last fault\D*slow-disk\D*n3\D*0\.800 s\D*healed\D*2\.000 s", text)
     assert re.search(r"n1\D*leader\D*term 5\D*applied\D*9\D+n2\D*follower\D*term 3\D*applied", text)
     assert "The members since 0.900 s were n1, n2 and n3." in text

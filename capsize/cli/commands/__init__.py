@@ -13,14 +13,14 @@ from capsize.version import __version__
 COMMAND_GROUPS = {
     "Plug in your system": {
         "init": "Write the files that you need to test the system in this folder.",
-        "doctor": "Check an adapter before you test with it.",
+        "doctor": "Check that capsize can start and use your server.",
     },
     "Find a bug": {
-        "run": "Test a cluster once, and check its history.",
+        "run": "Test a cluster once: send requests, inject faults, check.",
         "campaign": "Run many tests, and print one verdict.",
         "hunt": "Search for bugs for minutes or hours, and write them up.",
         "simulate": "Run a Raft library in virtual time.",
-        "check": "Check histories and stored runs.",
+        "check": "Check a log of requests and answers, or an earlier run.",
     },
     "Fix it": {
         "shrink": "Reduce a failure to a small, reliable reproducer.",
@@ -29,16 +29,23 @@ COMMAND_GROUPS = {
     },
     "More": {
         "list": "List systems, workloads, faults and models.",
-        "serve": "Show the store in a browser.",
+        "serve": "Show earlier runs in a browser.",
         "cleanup": "Remove leftovers of crashed runs.",
         "trace": "Trace one write through the cluster.",
-        "mutants": "Count how many known bugs capsize catches.",
+        "mutants": "Count how many planted bugs capsize catches.",
     },
 }
 """The commands by heading, in the order of use. Each is a function in a module of the same name."""
 COMMANDS = {name: summary for group in COMMAND_GROUPS.values() for name, summary in group.items()}
 MODULES = {"list": "listing"}
 """Modules that have another name, because `list` is Python's."""
+HELP = """Try to capsize your Raft: real nodes, real faults, and a verdict with its reasons.
+
+\b
+Start here:
+  capsize run     see a test of the built-in Raft
+  capsize init    in the folder of your own server: set up its test
+"""
 
 
 class Commands(click.Group):
@@ -67,7 +74,7 @@ class Commands(click.Group):
 @click.group(
     cls=Commands,
     context_settings={"show_default": True, "max_content_width": 120},
-    help="Try to capsize your Raft: real nodes, real faults, and a verdict with its reasons.",
+    help=HELP,
     epilog="Exit codes: 0 valid, 1 invalid, 2 unknown, 254 usage, 255 could not run.",
 )
 @click.version_option(__version__, message="capsize %(version)s", help="Show the version.")

@@ -91,7 +91,7 @@ from capsize.history.formats import FORMATS
 @options.as_json
 @options.quiet
 def check(paths: Sequence[Path], **given: Any) -> int:
-    """Check histories and stored runs.
+    """Check a log of requests and answers, or an earlier run.
 
     Is there an order of the operations that explains every result? FILE may also be a folder of histories, a run,
     a pipe, or - for stdin. Files may be compressed.

@@ -70,10 +70,10 @@ def doctor(
     timeout_s: float,
     **more: Any,
 ) -> int:
-    """Check an adapter before you test with it.
+    """Check that capsize can start and use your server.
 
-    Starts a cluster of SYSTEM, tries everything that runs rely on, and reports what the adapter does wrong. If there is
-    a problem, the nodes' logs are kept in the store under doctor/.
+    Starts a cluster of SYSTEM, tries everything that runs rely on, and reports what its description or its client does
+    wrong. If there is a problem, the nodes' logs are kept in store/doctor/.
 
     SYSTEM is a name from `capsize list systems`, module:Class or file.toml. Or name a program with --bin.
     """

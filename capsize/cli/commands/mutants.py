@@ -62,7 +62,7 @@ def mutants(
     store: Path,
     as_json: bool,
 ) -> int:
-    """Count how many known bugs capsize catches.
+    """Count how many planted bugs capsize catches.
 
     Each mutant is the reference Raft with one bug. Prints which check caught it, and after how long. Mutants run on the
     simulator or, with --backend, on real nodes. Some, such as those of transactions and upgrades, need real nodes.

@@ -17,8 +17,10 @@ from capsize.api.run_config import keyword_of
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.config import RunConfig, SchedulePattern, replay_limit_s, words_of
+from capsize.errors import CapsizeError
 from capsize.history.store import SCHEDULE
 from capsize.report.text import note_lines, render
+from capsize.text.paths import relative
 from capsize.text.wrapping import wrapped
 from capsize.workloads.registry import WORKLOADS
 
@@ -26,8 +28,8 @@ if TYPE_CHECKING:
     from capsize.report.stored_run import StoredRun
     from capsize.run.runner import Finished
 
-KEPT_IN_HUNTS = ("nodes", "backend", "disk", "ssh", "timeout_s", "recovery_timeout_s")
-"""Options that a system may need in order to run at all."""
+KEPT_IN_HUNTS = ("skip_faults", "skip_operations", "nodes", "backend", "disk", "ssh", "timeout_s", "recovery_timeout_s")
+"""Options that a system may need in order to run at all, or to pass."""
 
 
 @click.command("run")
@@ -48,10 +50,11 @@ def run(
     quiet: bool,
     **settings: Any,
 ) -> int:
-    """Test a cluster once, and check its history.
+    """Test a cluster once: send requests, inject faults, check.
 
     capsize starts the cluster and injects faults while clients send requests. It verifies that each fault took effect.
-    Then it heals all faults, reads every key on every node, and checks the history of all clients.
+    Then it heals all faults, reads every key on every node, and checks the history: what the clients asked,
+    and which answers they got.
     """
     flags = {option.name: option.opts[0] for option in run.params}
     given = {keyword_of(flags[name]): value for name, value in options.only_given(settings).items()}
@@ -93,10 +96,10 @@ def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | N
     ignored = Ignored.of(finished.verdict, ignore)
     notes = wrapped("  ignored ", str(ignored))
     if again := _earlier_failure(finished):
-        notes += note_lines("this seed gave INVALID before, and one valid run can be luck; repeat it a few times")
+        notes += note_lines("this seed gave INVALID before with the same faults, and one valid run can be luck")
     next_steps = {
         0: again or hunt_command(given or config, ignore),
-        1: shlex.join(["capsize", "shrink", str(finished.folder)]),
+        1: shrink_command(finished.folder, ignored),
     }
     return render(
         finished.verdict,
@@ -109,6 +112,12 @@ def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | N
         run=run.facts,
         notes=notes,
     )
+
+
+def shrink_command(folder: Path, ignored: Ignored | None) -> str:
+    """Return the command that shrinks the failure of a run; with --ignore, one that the user did not ignore."""
+    other = ["--anomaly", ignored.left[0]] if ignored is not None and ignored.names and ignored.left else []
+    return shlex.join(["capsize", "shrink", str(relative(folder)), *other])
 
 
 def hunt_command(config: RunConfig, ignore: Sequence[str]) -> str:
@@ -127,7 +136,7 @@ def _repeat(config: RunConfig, ignore: Sequence[str]) -> str:
 
 
 def _earlier_failure(finished: Finished) -> str | None:
-    """Return a command for a valid run whose seed was invalid before: one valid run proves no fix.
+    """Return a command for a valid run whose seed and faults were invalid before: one valid run proves no fix.
 
     The command tests today's program and options under the earlier faults.
     """
@@ -141,18 +150,36 @@ def _earlier_failure(finished: Finished) -> str | None:
         earlier = StoredRun.read(path)
         if path == folder or earlier.word != "invalid" or _test_of(earlier) != _test_of(now):
             continue
+        if not _has_same_faults(config, path, earlier):
+            continue
         if config.faults and (path / SCHEDULE).is_file():
-            limit_s = replay_limit_s(earlier.facts)
-            config = replace(config, schedule=str(path / SCHEDULE), pattern=SchedulePattern(), time_limit_s=limit_s)
+            schedule, limit_s = str(relative(path / SCHEDULE)), replay_limit_s(earlier.facts)
+            config = replace(config, schedule=schedule, pattern=SchedulePattern(), time_limit_s=limit_s)
         return config.command()
     return None
+
+
+def _has_same_faults(config: RunConfig, folder: Path, earlier: StoredRun) -> bool:
+    """Return whether `config` follows the schedule of the run in `folder`, or asks for the same faults."""
+    try:
+        before = RunConfig.from_json(earlier.facts.child("config"))
+        if config.schedule:
+            return Path(config.schedule).read_bytes() == (folder / SCHEDULE).read_bytes()
+    except (OSError, CapsizeError):
+        return False
+    return _faults_of(before) == _faults_of(config)
+
+
+def _faults_of(config: RunConfig) -> tuple[object, ...]:
+    pattern = replace(config.pattern, given=())
+    return config.schedule, config.faults, set(config.skipped_faults), pattern, set(config.then)
 
 
 def _test_of(run: StoredRun) -> tuple[object, ...]:
     """Return what tells one test from another. Release and options do not count: changing them may be the fix."""
     config, name = run.facts.child("config"), run.facts.child("attributes").get("name")
     system = config.get("system"), name, config.child("options").get("bin")
-    return system, run.facts.array("nodes"), config.get("workload"), bool(config.array("faults"))
+    return system, run.facts.array("nodes"), config.get("workload")
 
 
 def as_data(finished: Finished, ignore: Sequence[str] = ()) -> dict[str, Any]:

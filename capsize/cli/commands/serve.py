@@ -21,7 +21,7 @@ HOST, PORT = "127.0.0.1", 8080
 @click.option("--port", "-p", type=options.Number(int), default=PORT, help="Port to listen on; 0 picks a free one.")
 @options.quiet
 def serve(store: Path, host: str, port: int, quiet: bool) -> int:
-    """Show the store in a browser.
+    """Show earlier runs in a browser.
 
     Lists runs and campaigns, with their reports and logs. Changes nothing. Press Ctrl-C to end it.
     """

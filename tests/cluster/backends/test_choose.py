@@ -16,6 +16,7 @@ from capsize.campaign.matrix import where
 from capsize.cluster.backends.choose import choose_backend
 from capsize.cluster.backends.docker_engine import engine_address
 from capsize.cluster.backends.local import LocalBackend
+from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.config import RunConfig
 from capsize.errors import BackendError, UsageError
 from capsize.run.plan.planner import create_cluster, plan_run
@@ -84,7 +85,14 @@ def test_without_an_engine_local_is_chosen_and_the_reason_told(monkeypatch: pyte
     monkeypatch.setenv("DOCKER_HOST", NOWHERE)
     backend, why = choose_backend("auto", "t")
     assert isinstance(backend, LocalBackend)
-    assert why == f"local: no Docker engine answers at {NOWHERE} (No such file or directory)"
+    assert why == "local: processes on this machine (Docker is optional, and not running)"
+
+
+def test_an_engine_that_is_there_but_does_not_answer_gets_its_reason(monkeypatch, tmp_path):
+    (tmp_path / "s").touch()
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/s")
+    _, why = choose_backend("auto", "t")
+    assert why.startswith("local: processes on this machine (Docker is optional; no Docker engine answers at unix:")
 
 
 def test_docker_by_name_without_an_engine_is_one_clear_error(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -156,7 +164,8 @@ def test_an_unknown_value_of_the_relays_variable_is_refused(engine: Engine, monk
 
 @pytest.mark.slow
 def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by_name(engine, monkeypatch, tmp_path):
-    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))  # the record of the failed Docker run stays behind
+    monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path))
+    engine.answers |= {"containers/json": [], "networks": [], "volumes": {"Volumes": []}}  # for the clean-up
     asked = RunConfig(seed=1, nodes=1, system="raft", faults=(), disk="plain")
     place = create_cluster(plan_run(asked), "test-instead")
     try:
@@ -166,6 +175,8 @@ def test_an_engine_that_cannot_make_nodes_is_replaced_unless_it_was_asked_for_by
         place.cluster.destroy()
     with pytest.raises(BackendError, match="cannot create 1 nodes"):
         create_cluster(plan_run(RunConfig(seed=1, nodes=1, system="raft", faults=(), backend="docker")), "test-instead")
+    assert list((tmp_path / "capsize").iterdir()) == []
+    assert "test-instead" not in [manifest.label for manifest in run_manifests()]
 
 
 def test_a_pull_that_fails_during_its_download_keeps_its_reason(

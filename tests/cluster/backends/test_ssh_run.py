@@ -51,7 +51,7 @@ def test_a_run_over_ssh_is_one_command_and_leaves_nothing_on_the_hosts(
     code = invoke([*words, "--time-limit", "8", "--store", str(tmp_path), "--quiet"])
     output = capsys.readouterr()
     expect_exit(code, 0, output)
-    counts = r"faults landed (\d+)/(\d+)(?:, (\d+) skipped)?"  # on a busy machine, the load ends before the last ones
+    counts = r"faults landed (\d+)/(\d+)(?: \((\d+) skipped)?"  # on a busy machine, the load ends before the last ones
     headline = re.match(rf"VALID    register · seed 3 · [\d,]+ operations · {counts}", output.out)
     assert headline is not None, output
     landed, intended, skipped = map(int, headline.groups("0"))

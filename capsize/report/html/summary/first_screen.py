@@ -12,7 +12,7 @@ from capsize.report.html.imported import length_text
 from capsize.report.html.timeline.faults import RECORDED, FaultRow
 from capsize.report.stored_run import StoredRun
 from capsize.report.summary import Summary
-from capsize.report.text import reasons_of, upgrade_text
+from capsize.report.text import landed_of, reasons_of, upgrade_text
 from capsize.text.formatting import count, name_text, visible
 
 FEW_ROWS = 6
@@ -74,14 +74,13 @@ def _facts(run: StoredRun, history: History, faults: Sequence[FaultRow]) -> list
     system, workload, seed = (name_text(settings.get(name), 200) for name in ("system", "workload", "seed"))
     facts = [system, workload, seed and f"seed {seed}", count(len(history), "operation"), length_text(history)]
     tried = [fault for fault in faults if fault.state != "skipped"]
+    skipped = len(faults) - len(tried)
     if recorded := sum(fault.state == RECORDED for fault in tried):
-        facts.append(f"{count(recorded, 'fault')} recorded")
+        facts += [f"{count(recorded, 'fault')} recorded", f"{skipped} skipped" if skipped else ""]
     elif faults:
-        facts.append(f"faults landed {sum(fault.landed for fault in tried)}/{len(tried)}")
+        facts.append(f"faults landed {landed_of(sum(fault.landed for fault in tried), len(tried), skipped)}")
     elif "history" not in settings:
         facts.append("no faults")
-    if len(tried) < len(faults):
-        facts.append(f"{len(faults) - len(tried)} skipped")
     return [fact for fact in (*facts, upgrade_text(run.verdict)) if fact]
 
 
