@@ -30,6 +30,7 @@ from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.schedule_clock import ScheduleClock
 from capsize.nemesis.targeting import LeaderOf, Record, Shared
 from capsize.nemesis.trigger import StepsDone
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
 
 log = logging.getLogger(__name__)
@@ -75,7 +76,7 @@ class Nemesis:
             threading.Lock(),
             self.under_way,
         )
-        self._threads: dict[threading.Thread, Step] = {}
+        self._threads: dict[SupervisedThread, Step] = {}
         self._by_hand: list[Waiter] = []
         self._numbers = itertools.count(len(schedule.steps) + 1)
         """For faults by hand. The number of a step is its position in the schedule."""
@@ -84,7 +85,7 @@ class Nemesis:
         self._began_ns = 0
         self._optional_until_s = math.inf
         self._crash_points = CrashPointWatch(self._shared, schedule.crash_points or KnownPoints())
-        self._timeline = threading.Thread(target=self._follow, name="nemesis", daemon=True)
+        self._timeline = SupervisedThread("nemesis", self._follow)
 
     def start(self, *, optional_until_s: float = math.inf) -> None:
         """Start the schedule. Its times count from now. Queues leave out optional steps after `optional_until_s`."""
@@ -99,7 +100,7 @@ class Nemesis:
                 if not step.optional:
                     self._shared.late.add(number)
         for name, steps in queues.items():
-            thread = threading.Thread(target=self._follow_queue, args=(steps, optional_until_s), name=name, daemon=True)
+            thread = SupervisedThread(name, self._follow_queue, steps, optional_until_s)
             self._threads[thread] = steps[0][1]
             thread.start()
         self._timeline.start()
@@ -217,7 +218,7 @@ class Nemesis:
     def _elapsed_s(self) -> float:
         return (self.clock.now_ns() - self._began_ns) / 1e9
 
-    def begin(self, step: Step, waiter: Waiter, record: Record) -> threading.Thread:
+    def begin(self, step: Step, waiter: Waiter, record: Record) -> SupervisedThread:
         """Inject one fault now, and return its thread. It lasts until `waiter` is cancelled, or its time is over.
 
         `record` writes its phases.
@@ -242,9 +243,9 @@ class Nemesis:
         waiter.join([self.begin(step, waiter.child(), record)], math.inf, "a skip of time")
         return any(landed)
 
-    def _begin(self, injection: Injection) -> threading.Thread:
+    def _begin(self, injection: Injection) -> SupervisedThread:
         number, step = injection.number, injection.step
-        thread = threading.Thread(target=injection.run, name=f"{number} ({step.kind})", daemon=True)
+        thread = SupervisedThread(f"{number} ({step.kind})", injection.run)
         thread.start()
         self._threads[thread] = step
         return thread

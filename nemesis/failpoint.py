@@ -7,7 +7,6 @@ is injected, and the node continues. The process table shows both from outside.
 from __future__ import annotations
 
 import contextlib
-import threading
 from collections.abc import Callable
 from dataclasses import dataclass
 from signal import SIGCONT
@@ -16,6 +15,7 @@ from capsize.cluster.node import SIGKILL
 from capsize.errors import BackendError
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.trigger import Failpoint, LogTail
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 
 POLL_S = 0.005
@@ -148,7 +148,7 @@ class ArmedFailpoint:
         pid = self._active.node(name).process().pid
         if not self._disarm(name, pid):
             self._disarming.add(name)
-            threading.Thread(target=self._keep_disarming, args=(name, pid), name=f"disarm-{name}", daemon=True).start()
+            SupervisedThread(f"disarm-{name}", self._keep_disarming, name, pid).start()
 
     def _keep_disarming(self, name: str, pid: int | None) -> None:
         """Repeat `_disarm`. If it never succeeds, the node's death stays excused."""

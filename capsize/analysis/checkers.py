@@ -35,7 +35,7 @@ from capsize.checker.cluster.readmission import check_readmission
 from capsize.checker.cluster.replaced_leaders import was_asked
 from capsize.checker.cluster.replica_digests import ReplicaDigests
 from capsize.checker.cluster.self_reports import check_self_reports
-from capsize.checker.cluster.trouble import list_troubles
+from capsize.checker.cluster.trouble import list_troubles, without_lost_data
 from capsize.checker.cluster.unsynced_files import check_synced_files
 from capsize.checker.linearizability import Linearizability
 from capsize.checker.liveness.progress import check_progress
@@ -255,6 +255,8 @@ def run_checkers(evidence: Evidence) -> CheckResults:
     for name in CHECKERS if is_whole else OF_SOUND_PART:
         try:
             results[name] = CHECKERS[name].check(evidence)
+            if not isinstance(evidence, SimulatedEvidence):
+                results[name] = [without_lost_data(verdict, evidence.timeline) for verdict in results[name]]
         except StoreError:
             raise
         except Exception as error:

@@ -18,7 +18,7 @@ from capsize.history.unknown_replies import may_be_answer
 
 FIRST = 1
 """The version of a file that states none, and of every file that uses nothing below."""
-NEWEST = {"finding.json": 4, "history.jsonl": 6, "run.json": 2, "trial.json": 3}
+NEWEST = {"finding.json": 4, "history.jsonl": 7, "run.json": 2, "trial.json": 3}
 """By the name of a file, the latest version that this capsize reads, unless that is the first."""
 
 SIMULATED_RUN = 2
@@ -39,6 +39,7 @@ NEMESIS_LINES = {
     "state-check": 5,
     "time-check": 6,
     "crash-point:power": 6,
+    "part-ended": 7,
 }
 """By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
 capsize may be killed before the rollback is recorded."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import logging
-import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -26,6 +25,7 @@ from capsize.history.columns import History
 from capsize.history.live import LiveView
 from capsize.history.operation import NEMESIS, freeze
 from capsize.history.verdict import Axis, Verdict
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
@@ -85,7 +85,7 @@ class EarlyStop:
         self._led_terms: dict[tuple[str | None, str], int] = {}
         """By group and node, the highest term in which it led."""
         self._waiter = Waiter()
-        self._thread = threading.Thread(target=self._poll, name="early-stop", daemon=True)
+        self._thread = SupervisedThread("early-stop", self._poll)
 
     def start(self) -> None:
         """Start watching."""

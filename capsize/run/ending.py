@@ -265,6 +265,7 @@ class Ending:
         self._session.clients.end_probes()
         self._session.groups.close()
         self._session.watch.stop()
+        self._session.supervisor.stop()
         self._recorder.phase("done")
         self._recorder.close()
         if self._recorder.failure is not None:  # the last fsync failed, so data may be missing on disk

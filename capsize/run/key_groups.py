@@ -6,7 +6,6 @@ A thread does the asking, so no client waits for it.
 from __future__ import annotations
 
 import logging
-import threading
 import time
 from collections.abc import Callable, Iterator
 
@@ -15,6 +14,7 @@ from capsize.errors import in_words
 from capsize.history.cluster.groups import KEY_GROUP
 from capsize.history.operation import Value
 from capsize.history.recorder import Recorder
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
@@ -48,7 +48,7 @@ class KeyGroups:
         self._searched: set[str] = set()
         self._node_number = 0
         self._waiter = Waiter()
-        self._thread = threading.Thread(target=self._watch, name="key-groups", daemon=True)
+        self._thread = SupervisedThread("key-groups", self._watch)
 
     def start(self) -> None:
         """Begin to ask, if the adapter can answer."""

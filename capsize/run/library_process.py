@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import math
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
 
 from capsize.analysis.library_verdict import FOLDER, MIN_RUNS, SUMS, find_invalid_run, read_results
+from capsize.supervisor import Part, Reporter, SupervisedThread
 from capsize.waiter import Waiter
 
 __all__ = ["DONE", "FOLDER", "RUNS", "SUMS", "LibrarySimulation"]
@@ -40,6 +42,13 @@ class LibrarySimulation:
         self._process = subprocess.Popen(
             argv, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
         )
+        self._is_ended = False
+        SupervisedThread("library", self._watch).start()
+
+    def _watch(self) -> None:
+        code = self._process.wait()
+        if not self._is_ended and code not in (0, -signal.SIGINT, -signal.SIGTERM):  # these signals also end the run
+            Reporter()(Part.WATCHER, f"capsize's process that simulates the library ended with code {code}")
 
     def finish(self, waiter: Waiter) -> None:
         """Wait a little if there are too few runs, or if a finding is being explained; then end the process."""
@@ -59,6 +68,7 @@ class LibrarySimulation:
 
     def end(self) -> None:
         """End the process. Safe at any time, and more than once."""
+        self._is_ended = True
         if self._process.poll() is None:
             self._process.terminate()
             try:

@@ -23,6 +23,7 @@ from capsize.checker.cluster.trouble import SHORTAGE, SHORTAGE_NS, STOOD_STILL, 
 from capsize.errors import StoreError, in_words
 from capsize.history.clock import Clock
 from capsize.history.recorder import Recorder
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
 
 BEAT_S = 0.25
@@ -126,8 +127,8 @@ class MachineWatch:
                 self._spare_files.append(os.open(os.devnull, os.O_RDONLY))
         _watches.add(self)
         # Two threads: a measurement that a slow disk delays must not look like a stop.
-        threading.Thread(target=self._beat, name="pulse", daemon=True).start()
-        threading.Thread(target=self._keep_measuring, name="machine-watch", daemon=True).start()
+        SupervisedThread("pulse", self._beat).start()
+        SupervisedThread("machine-watch", self._keep_measuring).start()
 
     def stop(self) -> None:
         """Record nothing more, and free the spare descriptors."""

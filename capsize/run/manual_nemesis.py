@@ -22,6 +22,7 @@ from capsize.run.plan import requirements
 from capsize.run.plan.upgrade import check_upgrades
 from capsize.run.session import ClusterSession
 from capsize.seed import stream
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
 
 LANDS_WITHIN_S = 30.0
@@ -46,7 +47,7 @@ class InjectedFault:
         self.phases: dict[str, Mapping[str, Any]] = {}
         self.waiter = waiter
         """Cancelling it heals the fault."""
-        self.thread: threading.Thread
+        self.thread: SupervisedThread
 
     @property
     def targets(self) -> tuple[str, ...]:

@@ -19,7 +19,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from capsize.checker.cluster.trouble import COPY_LACKS
+from capsize.checker.cluster.trouble import COPY_LACKS, PART_ENDED
 from capsize.checker.liveness.limits import ELECTIONS
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import Cluster
@@ -67,6 +67,7 @@ from capsize.run.teardown import (
     remove_cluster,
 )
 from capsize.run.voter_watch import VoterWatch
+from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
 from capsize.text.progress_lines import backend_line, left_out_line, warning
 from capsize.waiter import IDLE
 
@@ -113,6 +114,7 @@ class ClusterSession:
         """Every wait of the run uses this waiter, or one derived from it. It is cancelled when the run ends early."""
         self._heal_waiter = self.waiter.detached()
         """Is cancelled `HEAL_AFTER_SIGNAL_S` later."""
+        self.supervisor = Supervisor()
         self.messages: list[str] = []
         """All messages so far."""
         self._listener = None if listener is None else WatchedListener(listener)
@@ -135,6 +137,7 @@ class ClusterSession:
     def open(self, open_backend: ClusterFactory = create_cluster) -> None:
         """Start the cluster and begin to record. If that fails, remove everything and raise CapsizeError."""
         raise_file_limit()
+        self.supervisor.start()
         try:
             self._stack.enter_context(store.logged_to(self.record.folder))
             self.record.update()
@@ -230,9 +233,10 @@ class ClusterSession:
         except StoreError as error:
             self.log(warning(str(error)))
         self.interruption.gentle = True  # from now on, there is something to check
+        self.supervisor.listen(self._record_unexpected_end)
         admin = ClusterAdmin(cluster, timeout_s=self.config.recovery_timeout_s, waiter=self._heal_waiter)
         self._stack.callback(self._heal_waiter.cancel)
-        in_background("heal-limit", self._limit_healing)
+        SupervisedThread("heal-limit", self._limit_healing).start()
         active = self.active = ActiveFaults(cluster.nodes, cluster.restart, admin, self.waiter.detached())
         limits = choose_limits(self.plan.system, self.config.recovery_timeout_s, self._ready_s)
         limits = replace(limits, without_clients=frozenset(active.names) - {node.name for node in cluster.client_nodes})
@@ -276,6 +280,12 @@ class ClusterSession:
             self._prepare_survival()
         self.recorder.phase("load")
         in_background("imports", preload)
+
+    def _record_unexpected_end(self, end: UnexpectedEnd) -> None:
+        with contextlib.suppress(StoreError):  # kept in the recorder
+            self.recorder.nemesis(PART_ENDED, {"part": str(end.part), "reason": end.reason})
+        self._cut_short_by = self._cut_short_by or "a failure of capsize"
+        self.interruption.set()
 
     def _record_fault(self, word: str, value: Mapping[str, Any]) -> None:
         self.recorder.nemesis(word, value)
@@ -388,7 +398,7 @@ class ClusterSession:
                 self._cut_short_by = why
                 self.interruption.set()
 
-        in_background("time-limit", cut_short)
+        SupervisedThread("time-limit", cut_short).start()
 
     def check(self, *, remove: bool = False) -> Verdict:
         """Check the finished run, and keep the nodes' data if it is invalid.
@@ -466,6 +476,7 @@ class ClusterSession:
 
     def close(self) -> None:
         """Heal, and remove the cluster. Safe at any time, and more than once; bounded in time."""
+        self.supervisor.stop()
         self.interruption.gentle = True
         self.interruption.set()
         self._stack.close()

@@ -24,10 +24,11 @@ from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import GroupStatus, NodeStatus
-from capsize.errors import StoreError
+from capsize.errors import CapsizeError, StoreError
 from capsize.history.cluster.groups import GROUPS
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
@@ -67,17 +68,17 @@ class StatusPoller:
         self._answers: dict[str, NodeStatus] = {}
         """The statuses of the nodes that answered their last poll."""
         self._lock = threading.Lock()
-        self._crash_watch: threading.Thread | None = None
+        self._crash_watch: SupervisedThread | None = None
 
     def start(self) -> None:
         """Start polling; also after `stop`."""
         waiter = self._waiter = Waiter()
         self._answers.clear()
         self._times = dict.fromkeys(self._times, 0)
-        self._crash_watch = threading.Thread(target=self._watch_processes, args=(waiter,), name="crashes", daemon=True)
+        self._crash_watch = SupervisedThread("crashes", self._watch_processes, waiter)
         self._crash_watch.start()
         for node in self._cluster.nodes:
-            threading.Thread(target=self._poll, args=(node.name, waiter), name=f"poll-{node.name}", daemon=True).start()
+            SupervisedThread(f"poll-{node.name}", self._poll, node.name, waiter).start()
 
     def stop(self) -> None:
         """Stop polling, and record the last answer of every node. Answers that are under way are dropped."""
@@ -100,14 +101,14 @@ class StatusPoller:
                     if not waiter.is_cancelled:
                         self.hear(polls)
                         self._active.admin.elections.note(*self.current)  # for the trigger `leader`
-            except Exception as error:  # faults may keep the cluster from answering; polling continues
+            except CapsizeError as error:  # the recorder keeps its error; polling continues
                 log.debug("the poll of %s failed: %s", name, error)
 
     def _watch_processes(self, waiter: Waiter) -> None:
         for _ in waiter.ticks(CRASH_POLL_S):
             try:
                 self.detect_crashes()
-            except Exception as error:  # a host may be lost; the others are still watched
+            except CapsizeError as error:  # a host may be lost; the others are still watched
                 log.debug("the processes were not checked: %s", error)
 
     def hear(self, polls: Polls) -> None:

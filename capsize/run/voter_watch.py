@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import threading
 from collections.abc import Mapping
 from concurrent.futures import Future
 
@@ -16,6 +15,7 @@ from capsize.errors import StoreError
 from capsize.history.cluster.roster import VOTERS
 from capsize.history.recorder import Recorder
 from capsize.run.final_members import Answer
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
 
 POLL_S = 0.5
@@ -33,7 +33,7 @@ class VoterWatch:
         self._named: dict[str, list[str]] = {}
         self._asked: dict[str, Future[list[str]]] = {}
         self._waiter = Waiter()
-        self._thread = threading.Thread(target=self._watch, name="voter-watch", daemon=True)
+        self._thread = SupervisedThread("voter-watch", self._watch)
 
     def start(self, at_start: Mapping[str, Answer]) -> None:
         """Begin with the answers that the nodes gave before the first fault."""

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from capsize.errors import no_such
 from capsize.history.operation import Invocation, Outcome, Value, freeze
 from capsize.run.clients.worker import Worker
+from capsize.supervisor import SupervisedThread
 from capsize.workloads import Workload
 
 RETRY_S = 0.1
@@ -57,7 +58,7 @@ class RecordedClient:
             raise no_such(f"operation of the workload {self._workload}", f, self._words)
         op = Invocation(f, key, freeze(value))
         with self._turn:
-            caller = threading.Thread(target=self._worker.perform, args=(op,), name="test-client", daemon=True)
+            caller = SupervisedThread("test-client", self._worker.perform, op)
             caller.start()
             while caller.is_alive() and not self._worker.abandon_if_stuck():
                 caller.join(POLL_S)

@@ -1,25 +1,30 @@
-"""Decides whether capsize or its machine was in trouble: out of a resource, stopped, or asleep.
+"""Decides whether capsize or its machine was in trouble: out of a resource, stopped, asleep, or without a part.
 
 A stall or a crash at such a time proves nothing about the system, so each check that would report one asks
-`trouble_between` first. Trouble never excuses a wrong answer: a sound system gives none on any machine.
-`run/machine_watch.py` records the evidence.
+`trouble_between` first. A sound system gives no wrong answer on any machine, so only the loss of its data excuses one.
+`run/machine_watch.py` and the run's supervisor record the evidence.
 """
 
 from __future__ import annotations
 
 import statistics
 from collections.abc import Collection, Iterator
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 
 from capsize.history.cluster.roster import END_NS
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Verdict
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.supervisor import Part
 
 NAME = "trouble"
 SHORTAGE, STOOD_STILL, STARVED, COPY_LACKS = "shortage", "stood-still", "starved", "copy-lacks"
 """The lines that record trouble."""
+PART_ENDED = "part-ended"
+"""The line for a thread or helper process of capsize that has ended unexpectedly."""
+NOTICED_NS = 2_000_000_000
+"""Such an end is recorded within this time."""
 NEW_PROCESS = "new-process"
 """The line that says whether a client in a new process was served, after those in capsize's process were not."""
 SHORTAGE_NS = 2_000_000_000
@@ -41,6 +46,10 @@ class Kind(StrEnum):
     """The copy of a container lacks something that its server may need. This lasts for the whole run."""
     CLIENTS = "clients"
     """The adapter's clients share some state that keeps them from being served. It is unknown since when."""
+    WATCHER = Part.WATCHER.value
+    SERVICE = Part.SERVICE.value
+    STORAGE = Part.STORAGE.value
+    """Such a part of capsize has ended."""
 
 
 ADVICE = {
@@ -71,7 +80,8 @@ def trouble_between(
 
 def trouble_before_crash(timeline: Timeline, time_ns: int) -> Trouble | None:
     """Return trouble that may have ended a process at this time. A server must survive a machine that is only busy."""
-    return trouble_between(timeline, time_ns - AFTERMATH_NS, time_ns, kinds=set(Kind) - {Kind.PROCESSOR, Kind.CLIENTS})
+    kinds = set(Kind) - {Kind.PROCESSOR, Kind.CLIENTS, Kind.WATCHER}
+    return trouble_between(timeline, time_ns - AFTERMATH_NS, time_ns, kinds=kinds)
 
 
 def trouble_after_heal(timeline: Timeline) -> Trouble | None:
@@ -91,6 +101,7 @@ def every_trouble(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -
     """Return all trouble in the closed interval."""
     troubles = (
         *_shortages(timeline),
+        *_ended_parts(timeline),
         *_stops(timeline),
         *_starvation(timeline, start_ns, end_ns),
         *_copies(timeline),
@@ -100,7 +111,7 @@ def every_trouble(timeline: Timeline, start_ns: int = 0, end_ns: int = END_NS) -
 
 
 def list_troubles(timeline: Timeline) -> list[Verdict]:
-    """Return a verdict with figures only, if there was trouble. A system that served in spite of it is valid.
+    """Return a verdict if there was trouble. A system that served in spite of it is valid, unless a part has ended.
 
     What a copy lacks is not listed: it is the same in every run, so it must not keep runs from confirming a fix.
     """
@@ -109,7 +120,28 @@ def list_troubles(timeline: Timeline) -> list[Verdict]:
         for trouble in find_troubles(timeline)
         if trouble.kind is not Kind.COPY
     ]
-    return [Verdict(NAME, {}, figures={"troubles": troubles})] if troubles else []
+    ends = tuple(trouble.reason for trouble in _ended_parts(timeline))
+    axes = {Axis.HARNESS: Finding("unknown", ends)} if ends else {}
+    return [Verdict(NAME, axes, figures={"troubles": troubles})] if troubles else []
+
+
+def without_lost_data(verdict: Verdict, timeline: Timeline) -> Verdict:
+    """Return a checker's verdict without the anomalies that may come from data that capsize itself has lost."""
+    if verdict.valid is not False or (loss := trouble_between(timeline, 0, kinds={Kind.STORAGE})) is None:
+        return verdict
+    if earlier := tuple(anomaly for anomaly in verdict.anomalies if _proved_at_ns(anomaly) < loss.start_ns):
+        return replace(verdict, anomalies=earlier)
+    doubt = Finding("unknown", (f"the check {verdict.checker!r} failed, but {loss.reason}",))
+    axes = {axis: doubt if finding.valid is False else finding for axis, finding in verdict.axes.items()}
+    return replace(verdict, axes=axes, anomalies=())
+
+
+def _proved_at_ns(anomaly: Anomaly) -> int:
+    """Return the time of an anomaly's last evidence; the end of the run if it has none."""
+    times = [operation.return_ns or operation.call_ns for operation in anomaly.operations]
+    if anomaly.facts is not None and anomaly.facts.time_ns is not None:
+        times.append(anomaly.facts.time_ns)
+    return max(times, default=END_NS)
 
 
 def troubles_of(verdict: Verdict) -> list[Trouble]:
@@ -128,6 +160,13 @@ def _shortages(timeline: Timeline) -> Iterator[Trouble]:
             kind = Kind(value.text("of"))
             reason = f"capsize or its machine ran out of {kind} ({value.text('seen')}); {ADVICE[kind]}"
             yield Trouble(kind, line.time_ns - SHORTAGE_NS, line.time_ns + SHORTAGE_NS, reason)
+
+
+def _ended_parts(timeline: Timeline) -> Iterator[Trouble]:
+    for line in timeline.lines(PART_ENDED):
+        value = JsonObject.of(line.value)
+        kind = Kind(value.text("part")) if value.text("part") in tuple(Part) else Kind.STORAGE
+        yield Trouble(kind, line.time_ns - NOTICED_NS, END_NS, value.text("reason"))
 
 
 def _copies(timeline: Timeline) -> Iterator[Trouble]:

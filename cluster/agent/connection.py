@@ -13,6 +13,7 @@ from typing import Any
 from capsize.cluster.agent.agent import Agent
 from capsize.cluster.agent.protocol import Offer, Remote, from_line, offers_of, to_line
 from capsize.errors import BackendError
+from capsize.supervisor import Part
 
 Send = Callable[[bytes], None]
 
@@ -27,6 +28,7 @@ class AgentConnection:
     `send` writes bytes to it. `lines` yields its answers until it ends; `crash_output` then returns the reason.
     `again` reconnects after a lost connection, and returns a new `send` and `lines`, or raises BackendError. Requests
     that were under way then fail unless they are repeatable; new requests wait for the connection.
+    `report_end` learns when this `part` of capsize is gone, or has lost one of its threads or helpers.
     """
 
     def __init__(
@@ -37,6 +39,8 @@ class AgentConnection:
         crash_output: Callable[[], str] = lambda: "",
         *,
         again: Callable[[], tuple[Send, Iterable[bytes]]] | None = None,
+        report_end: Callable[[Part, str], object] = lambda part, reason: None,
+        part: Part = Part.STORAGE,
     ) -> None:
         self.name = name
         self.remote: Any = Remote(self._begin)
@@ -44,6 +48,8 @@ class AgentConnection:
         self._lines = lines
         self._crash_output = crash_output
         self._again = again
+        self._report_end, self._part = report_end, part
+        self._has_quit = False
         self._parked: list[bytes] | None = None
         """Requests that wait for a lost connection; None while there is a connection."""
         self._ids = itertools.count(1)
@@ -80,7 +86,7 @@ class AgentConnection:
                 return future
             self._open[number] = future, repeatable, line
             if call["do"] == "quit":
-                self._again = None
+                self._again, self._has_quit = None, True
             if self._parked is not None:
                 self._parked.append(line)
                 return future
@@ -95,6 +101,13 @@ class AgentConnection:
         return future
 
     def _run(self) -> None:
+        try:
+            self._receive_until_gone()
+        finally:
+            if not self._has_quit:
+                self._report_end(self._part, self._gone or f"{self.name}: capsize no longer reads the agent's answers")
+
+    def _receive_until_gone(self) -> None:
         while True:
             reason = self._receive()
             with self._lock:
@@ -142,6 +155,8 @@ class AgentConnection:
     def _take(self, line: bytes) -> None:
         answer = from_line(line)
         self._has_started = True
+        for part, reason in answer.get("ended", ()):
+            self._report_end(Part(part), f"{self.name}: {reason}")
         with self._lock:
             request = self._open.pop(answer["id"], None)
         if request is None:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import capsize
 from capsize.cluster.agent.host import RequestError
 from capsize.cluster.agent.protocol import Remote, from_line, to_line
+from capsize.cluster.agent.unexpected_ends import ENDS
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -30,15 +31,25 @@ def command(module: str, *arguments: str, python: str = sys.executable, path: st
 
 
 class Helper:
-    """A program that the agent starts. `remote` sends it requests, one at a time; errors call it `name`."""
+    """A program that the agent starts. `remote` sends it requests, one at a time; errors call it `name`.
 
-    def __init__(self, name: str, argv: list[str], pass_fds: tuple[int, ...] = ()) -> None:
+    Unless `may_end` was set, its end is reported as that of a `part` of capsize.
+    """
+
+    def __init__(self, name: str, argv: list[str], part: str, pass_fds: tuple[int, ...] = ()) -> None:
         self.name = name
         self.process = subprocess.Popen(
             argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/", pass_fds=pass_fds
         )
         self.remote: Any = Remote(self._request)
+        self.may_end = False
         self._lock = threading.Lock()
+        threading.Thread(target=self._watch, args=(part,), daemon=True).start()
+
+    def _watch(self, part: str) -> None:
+        code = self.process.wait()
+        if not self.may_end:
+            ENDS.put((part, f"{self.name} ended with code {code}"))
 
     def _request(self, do: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Callable[[], Any]:
         assert self.process.stdin is not None

@@ -12,6 +12,8 @@ The argument is a JSON object with `label`, `node` and `root`, and optionally:
     deadman_s   end if no request came for this long
     waits_s     after a lost connection, heal and wait this long for `--attach ROOT`; the system keeps running
 
+An answer with the id 0 and `ended` lists the agent's threads and helpers that have ended unexpectedly.
+
 The agent ends when stdin ends or the controller is silent for too long. It then heals every fault.
 """
 # ruff: noqa: PTH118 (paths are strings here)
@@ -33,6 +35,7 @@ from capsize.cluster.agent.agent import Agent
 from capsize.cluster.agent.host import use_private_mounts
 from capsize.cluster.agent.protocol import Offer, execute, from_line, offers_of, to_line
 from capsize.cluster.agent.spare_threads import run_in_thread
+from capsize.cluster.agent.unexpected_ends import ENDS, watch_threads
 
 
 class Server:
@@ -45,6 +48,7 @@ class Server:
         self.waits_s = waits_s
         self.last_request_at = time.monotonic()
         self.write_lock = threading.Lock()
+        self.ended: list[tuple[str, str]] = []
         self.lanes: dict[str, queue.SimpleQueue[dict[str, Any]]] = {}
         for lane in sorted({offer.lane for offer in offers_of(Agent).values()} - {""}):
             self.lanes[lane] = queue.SimpleQueue()
@@ -95,6 +99,7 @@ class Server:
                     with self.write_lock:
                         self.answers = connection.makefile("wb")
                     self.send(to_line({"id": 0, "ok": True, "healed": healed}))
+                    self.send_ends()
                     sources, rest, wait_s, healed = [listener, connection], b"", None, []
                     continue
                 source = sources[1]
@@ -118,6 +123,16 @@ class Server:
             time.sleep(min(1.0, self.deadman_s / 4))
         self.agent.quit()
         os._exit(0)
+
+    def forward_ends(self) -> None:
+        while True:
+            self.ended.append(ENDS.get())
+            self.send_ends()
+
+    def send_ends(self) -> None:
+        """Send all ends so far: a lost connection may have missed some."""
+        if self.ended:
+            self.send(to_line({"id": 0, "ok": True, "ended": self.ended}))
 
     def work(self, lane: queue.SimpleQueue[dict[str, Any]]) -> None:
         while True:
@@ -181,6 +196,8 @@ def main() -> None:
     if sys.platform.startswith("linux"):
         agent.process.adopt_orphans()
     server = Server(agent, answers, **waits)
+    watch_threads()
+    threading.Thread(target=server.forward_ends, daemon=True).start()
     try:
         server.serve(sys.stdin.buffer)
     finally:

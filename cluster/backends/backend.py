@@ -12,6 +12,7 @@ from capsize.cluster.agent.disks.ext4 import DISK_MB
 from capsize.cluster.fetch.platforms import Platform, this_machine
 from capsize.cluster.node import FIRST_PORT, Node, heal_all
 from capsize.errors import BackendError
+from capsize.supervisor import Reporter
 
 if TYPE_CHECKING:  # not imported at run time, to start faster
     from capsize.cluster.backends.run_manifest import RunManifest
@@ -38,6 +39,7 @@ class Backend(ABC):
         self.disk = disk
         self.missing: dict[str, str] = {}
         """Capability -> why it is missing here, and what the user can do about it."""
+        self._report_end = Reporter()
         self._manifest: RunManifest | None = None
         self._ports: dict[str, int] = {}
         self._lock = threading.Lock()

@@ -301,7 +301,9 @@ class DockerBackend(Backend):
         with self._lock:
             self._agents.append(process)
         api.start(made["Id"])
-        agent = AgentConnection(name, process.send, process.lines(), process.crash_output).remote
+        agent = AgentConnection(
+            name, process.send, process.lines(), process.crash_output, report_end=self._report_end
+        ).remote
         node = DockerNode(name, agent, ROOT, addresses[name], self._number, self.why_no_disks)
         node.container, node.engine = made["Id"], api
         prepared = begin(node.agent.firewall.prepare)

@@ -29,6 +29,7 @@ from capsize.cluster.agent.links.relay_stream import (
     unpack_address,
 )
 from capsize.errors import BackendError
+from capsize.supervisor import Part, Reporter, SupervisedThread
 
 Address = tuple[str, int]
 LOOPBACK = "127.0.0.1"
@@ -116,6 +117,7 @@ class Relay:
         self.leaked = frozenset[Address]()
         """Targets whose loopback address was sent to a server, where it leads nowhere."""
         self._far = far
+        self._report_end = Reporter()
         self._stream = Multiplexer(self._write, self._control)
         self._numbers = itertools.count(1)
         self._ports: dict[Address, Port] = {}
@@ -126,10 +128,10 @@ class Relay:
         self._stopped = threading.Event()
         self._loop = asyncio.new_event_loop()
         self._connecting: set[asyncio.Task[object]] = set()
-        self._thread = threading.Thread(target=self._run, name="relay", daemon=True)
+        self._thread = SupervisedThread("relay", self._run, part=Part.SERVICE)
         self._thread.start()
-        threading.Thread(target=self._read, name="relay reader", daemon=True).start()
-        threading.Thread(target=self._watch_beats, name="relay watchdog", daemon=True).start()
+        SupervisedThread("relay reader", self._read, part=Part.SERVICE).start()
+        SupervisedThread("relay watchdog", self._watch_beats, part=Part.SERVICE).start()
 
     def local_address(self, target: Address) -> Address:
         """Return the loopback address that stands for `target`; it stays the same until the relay is closed."""
@@ -206,6 +208,8 @@ class Relay:
             self._stopped.set()
             checks, self._checks = self._checks, {}
             self._loop.call_soon_threadsafe(self._loop.stop)
+        if failure is not None:
+            self._report_end(Part.SERVICE, str(failure))
         for check in checks.values():
             check.set_exception(BackendError(str(failure or "docker: the relay is closed")))
         self._far.close()  # also ends a write that waits for it

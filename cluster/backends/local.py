@@ -39,6 +39,7 @@ from capsize.cluster.link_quality import LinkQuality
 from capsize.cluster.network.callers import CONTROLLER
 from capsize.cluster.node import Node, names_of
 from capsize.errors import BackendError, Refused
+from capsize.supervisor import Part
 
 if TYPE_CHECKING:  # it imports asyncio, which takes long
     from capsize.cluster.network.proxy import Proxy
@@ -258,7 +259,12 @@ class LocalBackend(Backend):
         assert child.stdin is not None
         assert child.stdout is not None
         return AgentConnection(
-            name, _writer(child.stdin), _lines(child.stdout), lambda: _crash_output(child, log)
+            name,
+            _writer(child.stdin),
+            _lines(child.stdout),
+            lambda: _crash_output(child, log),
+            report_end=self._report_end,
+            part=Part.SERVICE if name == "proxy" else Part.STORAGE,
         ).remote
 
     def _number(self, port: str) -> int:

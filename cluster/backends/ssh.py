@@ -41,6 +41,7 @@ from capsize.cluster.backends.ssh_connection import (
 from capsize.cluster.fetch.platforms import PROBE, Platform
 from capsize.cluster.node import FIRST_PORT, Node, names_of
 from capsize.errors import BackendError, UsageError
+from capsize.supervisor import SupervisedThread
 
 log = logging.getLogger(__name__)
 
@@ -106,7 +107,7 @@ class SshBackend(Backend):
             with ThreadPoolExecutor(count) as pool:
                 self.nodes = tuple(pool.map(self._host, names_of(count, first), self.hosts))
                 self._check_capabilities(pool)
-            threading.Thread(target=self._keep_alive, name="ssh keepalive", daemon=True).start()
+            SupervisedThread("ssh keepalive", self._keep_alive).start()
         except BaseException:
             self.destroy()
             raise
@@ -138,12 +139,19 @@ class SshBackend(Backend):
 
         channel = channel_for(client, start(json.dumps(config)), silent_s=SILENT_S)
         stderr: deque[str] = deque(maxlen=5)
-        threading.Thread(target=_listen, args=(channel, stderr), name=f"stderr of {name}", daemon=True).start()
+        SupervisedThread(f"stderr of {name}", _listen, channel, stderr).start()
 
         def again() -> tuple[Send, Iterable[bytes]]:
             return self._reconnect(name, where, host, start("--attach", root))
 
-        agent = AgentConnection(name, channel.sendall, channel.makefile("rb"), partial(_last, stderr), again=again)
+        agent = AgentConnection(
+            name,
+            channel.sendall,
+            channel.makefile("rb"),
+            partial(_last, stderr),
+            again=again,
+            report_end=self._report_end,
+        )
         agent.remote.hello()
         return Node(name, agent.remote, root, _address(where, client), self._number, self.why_no_disks)
 

@@ -21,6 +21,7 @@ from capsize.cluster.node import Node
 from capsize.cluster.protocols.json_lines import ProgramClient
 from capsize.cluster.system import GroupStatus, NodeStatus, System
 from capsize.errors import AdapterError, DefiniteError
+from capsize.supervisor import SupervisedThread
 
 STATUS_S = 1.0
 MAX_TIMEOUTS = 3
@@ -134,7 +135,7 @@ class HookRequests:
         with self._lock:
             spare, self._kept[hook, node.name] = self._kept.get((hook, node.name)), client
             if self._kept_at_s is None:
-                threading.Thread(target=self._close_when_idle, name="status clients", daemon=True).start()
+                SupervisedThread("status clients", self._close_when_idle).start()
             self._kept_at_s = time.monotonic()
         if spare is not None:
             spare.close()

@@ -17,6 +17,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.protocols.json_lines import ProgramClient
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, Reply
+from capsize.supervisor import SupervisedThread
 
 IDLE_S = 30.0
 """A program that no client has used for this long is ended. All of them also end with capsize."""
@@ -50,7 +51,7 @@ class ProgramPool:
             self._idle[program] = key, time.monotonic() + IDLE_S
             if not self._is_expiring:
                 self._is_expiring = True
-                threading.Thread(target=self._expire, name="idle programs", daemon=True).start()
+                SupervisedThread("idle programs", self._expire).start()
 
     def _expire(self) -> None:
         """End the programs whose time is over, until none is idle."""

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import threading
 from collections.abc import Mapping
 from typing import NamedTuple
 
 from capsize.cluster.agent.results import ReachedPoint
 from capsize.errors import CapsizeError
 from capsize.nemesis.active import ActiveFaults
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
@@ -51,7 +51,7 @@ class ArmedDisks:
                 continue
             if name not in self._listeners:
                 listener = self._listeners[name] = self._waiter.child()
-                threading.Thread(target=self._listen, args=(name, listener), name=f"armed-{name}", daemon=True).start()
+                SupervisedThread(f"armed-{name}", self._listen, name, listener).start()
 
     def wait(self, timeout_s: float) -> str | None:
         """Return a node that may have reached a point, after disarming all others; None after the timeout."""

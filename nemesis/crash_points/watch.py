@@ -15,6 +15,7 @@ from capsize.errors import CapsizeError, StoreError
 from capsize.history.cluster.crash_points import DEPOSED, FILE_OPERATIONS, FOLLOWER, LEADER, RECOVERING, KnownPoints
 from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.targeting import Intent, Shared
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE
 
 log = logging.getLogger(__name__)
@@ -53,7 +54,7 @@ class CrashPointWatch:
         self._goals = [0, 0]
         """The highest applied index at the last polls, the oldest first."""
         self._lock = threading.RLock()
-        self._thread = threading.Thread(target=self._watch, name="crash-points", daemon=True)
+        self._thread = SupervisedThread("crash-points", self._watch)
         self._is_stopped = False
 
     def start(self) -> None:

@@ -7,12 +7,12 @@ fault is skipped.
 from __future__ import annotations
 
 import random
-import threading
 from dataclasses import dataclass, field, replace
 
 from capsize.errors import Declined, in_words
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, probe_until
+from capsize.supervisor import SupervisedThread
 
 REPORTED_WITHIN_S = 3.0
 
@@ -149,7 +149,7 @@ def request_transfer(active: ActiveFaults, leader: str, heir: str, wait_s: float
         except Exception as error:  # a client call
             answers.append(in_words(error))
 
-    asking = threading.Thread(target=ask, name="transfer", daemon=True)
+    asking = SupervisedThread("transfer", ask)
     asking.start()
     active.waiter.join([asking], wait_s, "a transfer of leadership")
     return answers[-1]

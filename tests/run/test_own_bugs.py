@@ -28,6 +28,9 @@ WRITE, READ = Invocation("write", 1, 5), Invocation("read", 1)
     [
         "capsize.nemesis.executor.Nemesis.start",
         "capsize.run.clients.pace.Pace.next_ns",
+        "capsize.run.status_poller.StatusPoller.hear",
+        "capsize.run.machine_watch.MachineWatch.measure",
+        "capsize.run.liveness.liveness_mode.LivenessMode._check_for_stall",
         "capsize.run.ending.Ending._recover",
         "capsize.run.ending.Ending._has_proved_stall",
     ],
@@ -104,3 +107,15 @@ def test_a_damaged_file_is_still_refused(tmp_path):
         file.write("rubbish\n")
     with pytest.raises(HistoryError, match="no JSON"):
         check_stored_run(tmp_path)
+
+
+@pytest.mark.parametrize(("part", "valid"), [("service", False), ("storage", "unknown")])
+def test_a_wrong_answer_after_the_end_of_a_disk_accuses_no_server(tmp_path, part, valid):
+    (tmp_path / store.RUN).write_text(json.dumps({"config": {"seed": 1, "workload": "register"}, "nodes": ["n1"]}))
+    recorder = Recorder(tmp_path / store.HISTORY, MonotonicClock())
+    recorder.nemesis("part-ended", {"part": part, "reason": "it has ended"})
+    for op in (WRITE, READ):
+        recorder.invoke(0, op, "n1")
+        recorder.complete(0, op, "n1", "ok")
+    recorder.close()
+    assert check_stored_run(tmp_path).valid == valid

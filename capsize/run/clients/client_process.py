@@ -20,7 +20,7 @@ from multiprocessing.connection import Connection, Pipe
 from pathlib import Path, PurePath
 from typing import Any
 
-from capsize.cluster.client import Client, GuardedClient, in_background
+from capsize.cluster.client import Client, GuardedClient
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import Node
@@ -30,6 +30,7 @@ from capsize.config import RunConfig
 from capsize.errors import AdapterError, DefiniteError
 from capsize.history.operation import Invocation, Reply, Value, freeze
 from capsize.run.clients.worker import error_text, is_client_bug
+from capsize.supervisor import SupervisedThread
 from capsize.workloads.framework import loading
 
 NODE_METHODS = ("listen", "reach", "run", "process")
@@ -152,7 +153,7 @@ class ProcessClient(Client):
                 pass_fds=descriptors,
                 start_new_session=True,
             )
-        in_background("client-process", lambda: self._answer_for_nodes(questions))
+        SupervisedThread("client-process", self._answer_for_nodes, questions).start()
         self._ask(replace(self._order, timeout_s=self.timeout_s))
 
     def invoke(self, op: Invocation) -> Reply:
@@ -188,7 +189,7 @@ class ProcessClient(Client):
 def main() -> None:
     """Make one client, and send its requests. The arguments are the descriptors of the two connections to capsize."""
     requests, questions = (Connection(int(descriptor)) for descriptor in sys.argv[1:])
-    threading.Thread(target=_end_with_capsize, daemon=True).start()
+    SupervisedThread("parent", _end_with_capsize).start()
     order: ClientOrder = requests.recv()
     try:
         client = _make_client(order, questions)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import threading
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 
@@ -12,6 +11,7 @@ from capsize.errors import NotLeader, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation
 from capsize.run.clients.worker import Worker, close_clients
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 
 RETRY_S, POLL_S = 0.1, 0.2
@@ -97,8 +97,8 @@ class FinalReads:
             self._spares[node] = worker.with_timeout(left_s + GRACE_S)
             self._launch(self._spares[node], range(len(self._requests)))
 
-    def _launch(self, worker: Worker, share: range) -> threading.Thread:
-        thread = threading.Thread(target=self._read, args=(worker, share), name=f"reader-{worker.process}", daemon=True)
+    def _launch(self, worker: Worker, share: range) -> SupervisedThread:
+        thread = SupervisedThread(f"reader-{worker.process}", self._read, worker, share)
         thread.start()
         return thread
 

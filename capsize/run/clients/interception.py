@@ -15,6 +15,7 @@ from typing import Literal
 
 from capsize.cluster.node import Node
 from capsize.cluster.node_view import view_of
+from capsize.supervisor import SupervisedThread
 
 Mode = Literal["pass", "cut", "silent"]
 """cut: close the connection as soon as the server answers; silent: drop the answers."""
@@ -70,7 +71,7 @@ class InterceptingProxy:
         self._open: list[socket.socket] = []
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.address: tuple[str, int] = ("127.0.0.1", int(self._listener.getsockname()[1]))
-        threading.Thread(target=self._accept, name="interception", daemon=True).start()
+        SupervisedThread("interception", self._accept).start()
 
     def arm(self, mode: Mode) -> None:
         """Set the mode. The traffic since the previous call counts as usual for one operation."""
@@ -108,8 +109,8 @@ class InterceptingProxy:
             server.settimeout(None)
             self._open += [client, server]
             link = _Link(client, server, is_later)
-            threading.Thread(target=self._up, args=(link,), daemon=True).start()
-            threading.Thread(target=self._down, args=(link,), daemon=True).start()
+            SupervisedThread("interception-up", self._up, link).start()
+            SupervisedThread("interception-down", self._down, link).start()
 
     def _up(self, link: _Link) -> None:
         buffer, is_first = bytearray(), True

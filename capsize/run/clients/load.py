@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import itertools
 import logging
-import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 
 from capsize.checker.liveness.tally import Tally
@@ -22,6 +21,7 @@ from capsize.run.clients.pace import Pace
 from capsize.run.clients.silent_groups import SilentGroups
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.scripts.aimed_load import AimedLoad
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 from capsize.workloads import Workload
 
@@ -100,7 +100,7 @@ class Load:
         ]
         self._requests = requests or [workload.load_requests(thread) for thread in range(workload.threads)]
         self._pace = Pace(workload.seed, workload.threads, rate, clock.now_ns())
-        self._running: dict[int, threading.Thread] = {}
+        self._running: dict[int, SupervisedThread] = {}
         self._timeout_s = timeout_s
         self._read_tallies = {f: Tally(max_pause_ns=0) for f in workload.reads}
         """By operation type, because followers may serve only some reads."""
@@ -118,7 +118,7 @@ class Load:
         """Start all client threads."""
         for thread in range(len(self._workers)):
             self._launch(thread)
-        threading.Thread(target=self._replace_stuck, name="load", daemon=True).start()
+        SupervisedThread("load", self._replace_stuck).start()
         if self.aimed is not None:
             self.aimed.start()
 
@@ -200,7 +200,7 @@ class Load:
 
     def _launch(self, number: int) -> None:
         arguments = (number, self._workers[number].epoch)
-        thread = threading.Thread(target=self._run_client, args=arguments, name=f"client-{number}", daemon=True)
+        thread = SupervisedThread(f"client-{number}", self._run_client, *arguments)
         self._running[number] = thread
         thread.start()
 

@@ -19,6 +19,7 @@ from capsize.history.operation import Invocation, Outcome, Reply, freeze
 from capsize.history.recorder import Recorder
 from capsize.history.unknown_replies import unknown_reply
 from capsize.run.machine_watch import note_error
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
@@ -213,7 +214,7 @@ class Worker:
 
 def close_clients(workers: Sequence[Worker]) -> None:
     """Disconnect all clients at once. Those that do not return in time are left behind."""
-    closing = [threading.Thread(target=worker.close, daemon=True) for worker in workers]
+    closing = [SupervisedThread("client-close", worker.close) for worker in workers]
     for thread in closing:
         thread.start()
     Waiter().join(closing, GRACE_S, IDLE)

@@ -9,8 +9,6 @@ Each Raft group that clients use is watched like the whole cluster. One experime
 
 from __future__ import annotations
 
-import logging
-import threading
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
@@ -25,10 +23,10 @@ from capsize.run.liveness.attempts import Attempts
 from capsize.run.liveness.deadlines import Deadline
 from capsize.run.liveness.group_probes import GroupProbes
 from capsize.run.liveness.write_probes import Probes
+from capsize.supervisor import SupervisedThread
 from capsize.text.joining import joined
 from capsize.waiter import IDLE, Waiter
 
-logger = logging.getLogger(__name__)
 
 POLL_S = 0.1
 RECENT_S = 1.0
@@ -99,7 +97,7 @@ class LivenessMode:
         self._connected: tuple[Sequence[Sequence[str]], int] = ((), 0)
         """The sets of connected nodes that may be a majority, and since when."""
         self._waiter = Waiter()
-        self._thread = threading.Thread(target=self._watch, name="liveness-mode", daemon=True)
+        self._thread = SupervisedThread("liveness-mode", self._watch)
 
     def start(self) -> None:
         """Test stalls from now on."""
@@ -201,9 +199,9 @@ class LivenessMode:
         try:
             while not self.has_stalled and self._waiter.sleep(POLL_S, IDLE):
                 self._check_for_stall()
-        except Exception:  # a bug here must not hold the faults for ever; the checker then finds the gap left open
-            logger.exception("liveness mode broke")
+        except Exception:  # a bug here must not hold the faults for ever
             self._schedule.release()
+            raise
         finally:
             self._end(UNDECIDED)
 

@@ -24,6 +24,7 @@ from capsize.run.scripts.spanning import play_across
 from capsize.run.scripts.stale import StaleNodes, revisit, scripted_questions, shared_questions, with_missed_command
 from capsize.run.scripts.stock import Deck, Stock, stock_size
 from capsize.seed import stream
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE
 
 SCRIPT_SHARE, SHARED_SHARE = 0.8, 0.1
@@ -48,7 +49,7 @@ class AimedLoad:
         self._lost_answers: LostAnswers | None = None
         self._held: dict[object, list[str]] = {}
         self._threads = [
-            threading.Thread(target=self._guarded, args=(task,), name=f"scripts-{event}", daemon=True)
+            SupervisedThread(f"scripts-{event}", self._guarded, task)
             for event in filter(self._is_wanted, Event)
             for task in (self._tasks if self._workload.has_scripts else self._shared_tasks)(event, self._rng(event))
         ]

@@ -11,6 +11,7 @@ from capsize.errors import StoreError
 from capsize.history.operation import Value, thaw
 from capsize.run.clients.worker import Worker
 from capsize.run.timers.objects import TimedObjects
+from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE
 from capsize.workloads.framework.spec_watchers import Watchers
 
@@ -34,7 +35,7 @@ class CatchUp:
         """Return when no watcher lacks an event, an answer is wrong, or the limit for a silence has passed."""
         self._watchers.keep_only(self._workers)
         threads = [
-            threading.Thread(target=self._read, args=(number, worker.epoch), name=f"watcher-{number}", daemon=True)
+            SupervisedThread(f"watcher-{number}", self._read, number, worker.epoch)
             for number, worker in self._workers.items()
         ]
         for thread in threads:

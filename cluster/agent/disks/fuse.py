@@ -20,6 +20,7 @@ from capsize.cluster.agent.launch import Helper, command
 from capsize.cluster.agent.polling import wait_until
 from capsize.cluster.agent.process import Process
 from capsize.cluster.agent.results import HeldOperation, ReachedPoint
+from capsize.cluster.agent.unexpected_ends import STORAGE
 from capsize.cluster.disk import sync_calls
 from capsize.cluster.disk.mapped_files import mapped_inodes
 
@@ -99,7 +100,7 @@ class FuseDisk(Disk):
             raise RequestError(f"sync() and syncfs() cannot be intercepted here: {why}")
         ringing, bell = os.pipe()
         argv = command("disk.mount", json.dumps({**self.config, "bell": bell}))
-        self.helper = Helper("the process behind the data disk", argv, (bell,))
+        self.helper = Helper("the process behind the data disk", argv, STORAGE, (bell,))
         os.close(bell)
         self.process = self.helper.process
         threading.Thread(target=self.watch, args=(self.process, ringing), daemon=True).start()
@@ -124,8 +125,9 @@ class FuseDisk(Disk):
 
     def unmount(self) -> None:
         """End the process that serves the disk; it unmounts, and system calls that wait for the disk fail."""
-        if self.process is None:
+        if self.process is None or self.helper is None:
             return
+        self.helper.may_end = True
         assert self.process.stdin is not None
         with contextlib.suppress(OSError):
             self.process.stdin.close()

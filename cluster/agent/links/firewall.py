@@ -12,6 +12,7 @@ from typing import Any
 from capsize.cluster.agent.host import RequestError, run
 from capsize.cluster.agent.launch import Helper, command
 from capsize.cluster.agent.protocol import request
+from capsize.cluster.agent.unexpected_ends import SERVICE
 
 SHAPER_QUEUE = 7199
 
@@ -107,7 +108,7 @@ class Firewall:
         """Delay, lose or damage packets from these senders; if the shaper fails, no rule is changed."""
         if shapes or self.shaper is not None:
             if self.shaper is None or self.shaper.process.poll() is not None:
-                self.shaper = Helper("the shaper", command("network.shaper"))
+                self.shaper = Helper("the shaper", command("network.shaper"), SERVICE)
             try:
                 self.shaper.remote.set(shapes, seed)
             except RequestError as error:
@@ -147,6 +148,7 @@ class Firewall:
     def remove(self) -> None:
         """Remove the chain and the jump to it."""
         if self.shaper is not None:
+            self.shaper.may_end = True
             self.shaper.process.kill()
             self.shaper.process.wait()
             self.shaper = None

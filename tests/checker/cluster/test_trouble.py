@@ -8,6 +8,7 @@ import pytest
 from mentions import mentions
 from nemesis_lines import S, fault, line
 
+from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.readmission import check_readmission
 from capsize.checker.cluster.trouble import (
@@ -16,10 +17,12 @@ from capsize.checker.cluster.trouble import (
     trouble_after_heal,
     trouble_between,
     troubles_of,
+    without_lost_data,
 )
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.verdict import Axis, Verdict, merge
+from capsize.history.operation import Operation
+from capsize.history.verdict import Anomaly, Axis, Facts, Verdict, merge
 
 NO_FILES = line(20, "shortage", of="files", seen="Too many open files")
 STOP = line(20, "stood-still", for_s=10.0)
@@ -88,3 +91,46 @@ def test_a_stored_verdict_lists_each_kind_of_trouble_once():
         ("disk", 0, 0)
     ]
     assert list_troubles(Timeline()) == []
+
+
+def ended(part):
+    return line(20, "part-ended", part=part, reason="it has ended")
+
+
+@pytest.mark.parametrize("part", ["watcher", "service", "storage"])
+def test_the_end_of_a_part_is_never_valid_and_excuses_later_stalls(part):
+    timeline = Timeline([ended(part)])
+    (verdict,) = list_troubles(timeline)
+    assert (verdict.valid, verdict.axes[Axis.HARNESS].because) == ("unknown", ("it has ended",))
+    assert [at for at in range(99) if trouble_between(timeline, at * S, at * S)] == list(range(18, 99))
+
+
+@pytest.mark.parametrize(
+    ("part", "crash_s", "valid"),
+    [("watcher", 60, False), ("service", 60, "unknown"), ("storage", 19, "unknown"), ("storage", 5, False)],
+)
+def test_a_crash_stands_if_the_server_did_not_need_the_part_that_ended(part, crash_s, valid):
+    lines = [ended(part), line(crash_s, "crash", node="n1", code=1, last_words="no such file")]
+    assert check_crashes(History.from_events(sorted(lines, key=lambda each: each["time_ns"]))).valid == valid
+
+
+def wrong_read(return_s):
+    return Anomaly("stale-read", ("stale",), (Operation(0, "read", 1, None, S, return_s * S, "ok"),))
+
+
+EARLY, LATE, TIMELESS = wrong_read(5), wrong_read(25), Anomaly("lost-write", ("lost",))
+EARLY_VOTE = Anomaly("split-brain", ("two leaders",), facts=Facts(time_ns=5 * S))
+
+
+@pytest.mark.parametrize(
+    ("part", "found", "standing"),
+    [
+        ("service", [LATE, TIMELESS], [LATE, TIMELESS]),
+        ("storage", [EARLY, LATE, EARLY_VOTE], [EARLY, EARLY_VOTE]),
+        ("storage", [LATE, TIMELESS], []),
+        ("of a later release", [LATE], []),
+    ],
+)
+def test_after_capsize_has_lost_data_only_earlier_anomalies_stand(part, found, standing):
+    verdict = without_lost_data(safety_verdict("check", tuple(found)), Timeline([ended(part)]))
+    assert (list(verdict.anomalies), verdict.valid) == (standing, False if standing else "unknown")

@@ -1,0 +1,27 @@
+"""An agent reports the end of its threads and helper processes."""
+
+import sys
+import threading
+
+from capsize.cluster.agent.launch import Helper
+from capsize.cluster.agent.unexpected_ends import ENDS, SERVICE, STORAGE, watch_threads
+from capsize.supervisor import Part
+
+
+def test_only_a_helper_that_may_not_end_is_reported():
+    while not ENDS.empty():
+        ENDS.get()
+    for name, may_end in (("the first", True), ("the second", False)):
+        helper = Helper(name, [sys.executable, "-c", "input()"], STORAGE)
+        helper.may_end = may_end
+        with helper.process:
+            helper.process.kill()
+    assert ENDS.get(timeout=30) == (Part.STORAGE, "the second ended with code -9")
+    assert ENDS.empty()
+
+
+def test_a_thread_that_raises_is_reported(monkeypatch):
+    monkeypatch.setattr(threading, "excepthook", lambda failure: None)
+    watch_threads()
+    threading.Thread(target={}.pop, args=("oops",)).start()
+    assert ENDS.get(timeout=30) == (Part(SERVICE), "a thread of the agent failed: KeyError: 'oops'")
