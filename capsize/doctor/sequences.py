@@ -168,6 +168,7 @@ def _replay(
             request: Invocation | None = Invocation(op.f, keys[op.key], op.value)
             if isinstance(workload, SpecWorkload):
                 request = workload.renamed(Invocation(op.f, op.key, op.value), keys[op.key], results)
+                request = request and workload.recordable_repetition(request)
             if request is None:
                 continue
             if op.meta.get("settled"):

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from capsize.checker.cases.script import MAX_WAIT_S, Action, AwaitTimer, Earlier, Send, Unique
+from capsize.checker.cases.script import MAX_WAIT_S, Action, AwaitTimer, Earlier, Generated, Send
 from capsize.checker.cases.tracing import Case, Tracer
 from capsize.checker.models.model import SpecError
 from capsize.checker.spec.arguments import Arguments, Generator, Supply
@@ -84,9 +84,20 @@ class DryRun:
         actions = _timer_actions(position) if method is None else self._sample(position, method, 1)
         return self.play(position, actions[0]) if actions else None
 
-    def arguments(self, position: Position, action: Send) -> Arguments | None:
-        """Return the arguments of a request; None if it is impossible here."""
-        return action.resolve(Supply(self._rng, self._numbers, position.seen))
+    def arguments(self, position: Position, action: Send, *, is_repeated: bool = False) -> Arguments | None:
+        """Return the arguments of a request; None if it is impossible here.
+
+        The example of a generated argument stands in for it, but a value that may be unique does so only once.
+        """
+        earlier = (each.arguments for each in position.actions if isinstance(each, Send))
+        is_first = not is_repeated and all(each is not action.arguments for each in earlier)
+        examples = {
+            name: value.example
+            for name, value in action.arguments.items()
+            if isinstance(value, Generated) and (is_first or action.method.arguments[name].repeats(value.example))
+        }
+        request = replace(action, arguments={**action.arguments, **examples}) if examples else action
+        return request.resolve(Supply(self._rng, self._numbers, position.seen))
 
     def play(self, position: Position, action: Action, arguments: Arguments | None = None) -> Position | None:
         """Return the position after an action; None if the action is impossible, or the class raises an exception."""
@@ -142,7 +153,8 @@ class DryRun:
                 name: _for_any_object(value, method.arguments[name], position.seen)
                 for name, value in method.generate(supply).items()
             }
-            sampled.setdefault(repr(arguments), Send(method, arguments))
+            kinds = {name: _kind_of(value, method.arguments[name]) for name, value in arguments.items()}
+            sampled.setdefault(repr(kinds), Send(method, arguments))
         return list(sampled.values())
 
 
@@ -152,11 +164,19 @@ def _timer_actions(position: Position) -> list[Action]:
 
 
 def _for_any_object(value: Any, generator: Generator, seen: Mapping[str, list[Any]]) -> Any:
-    """Return an argument without the made-up ids and unique numbers of this dry run."""
+    """Return an argument without the made-up ids of this dry run, and without a value that may be unique."""
     for source in generator.sources():
         if value in seen.get(source, ()):
             return Earlier(source, seen[source][::-1].index(value))
-    return Unique() if generator.is_unique() else value
+    return Generated(value) if generator.is_unique() else value
+
+
+def _kind_of(argument: Any, generator: Generator) -> Any:
+    """Return what tells arguments apart: all values of `unique()` are alike."""
+    is_number = isinstance(argument, Generated) and not (
+        generator.calls_function() or generator.repeats(argument.example)
+    )
+    return Generated if is_number else argument
 
 
 def _made_up(unknown: UnknownId, number: int) -> IdValue:

@@ -125,7 +125,8 @@ class Exploration:
         if not isinstance(rival, Send) or not isinstance(action, Send):
             return False
         play = self._dry_run.play
-        of_rival, of_action = (self._dry_run.arguments(position, each) for each in (rival, action))
+        of_rival = self._dry_run.arguments(position, rival)
+        of_action = self._dry_run.arguments(position, action, is_repeated=action.arguments is rival.arguments)
         rival_first, action_first = play(position, rival, of_rival), play(position, action, of_action)
         if rival_first is None or action_first is None:
             return False

@@ -58,16 +58,18 @@ class Earlier:
 
 
 @dataclass(frozen=True, slots=True)
-class Unique:
-    """An argument that is generated anew for each request."""
+class Generated:
+    """An argument that is generated anew for each request, as like `example` as possible.
 
-    def __str__(self) -> str:
-        return "<unique>"
+    The example is never sent as it is: it may be the id of a request. So the request may take another case.
+    """
+
+    example: Any
 
 
 @dataclass(frozen=True, slots=True)
 class Send:
-    """A request. Each argument is a JSON value, `Earlier` or `Unique`."""
+    """A request. Each argument is a JSON value, `Earlier` or `Generated`."""
 
     method: Method
     arguments: Mapping[str, Any]
@@ -78,8 +80,8 @@ class Send:
         """Return the arguments for one object; None if its answers lack a value."""
         resolved = Arguments(self.arguments)
         for name, value in self.arguments.items():
-            if isinstance(value, Unique):
-                resolved[name] = self.method.arguments[name].generate(supply)
+            if isinstance(value, Generated):
+                resolved[name] = self.method.arguments[name].generate_like(supply, value.example)
             elif isinstance(value, Earlier):
                 values = supply.seen.get(value.source, ())
                 if value.age >= len(values):
@@ -88,11 +90,16 @@ class Send:
         return resolved
 
     def __str__(self) -> str:
-        texts = (
-            f"{name}={value if isinstance(value, Earlier | Unique) else brief(value)}"
-            for name, value in self.arguments.items()
-        )
+        texts = (f"{name}={self._text_of(name, value)}" for name, value in self.arguments.items())
         return f"{self.method.name}({', '.join(texts)})"
+
+    def _text_of(self, name: str, value: Any) -> str:
+        if not isinstance(value, Generated):
+            return str(value) if isinstance(value, Earlier) else brief(value)
+        generator = self.method.arguments[name]
+        if generator.repeats(value.example):
+            return brief(value.example)
+        return f"<like {brief(value.example)}>" if generator.calls_function() else "<unique>"
 
 
 @dataclass(frozen=True, slots=True)

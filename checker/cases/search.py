@@ -59,7 +59,7 @@ class Search:
         kind = position.cases[-1:], position.next_timer, cases
         if kind not in self._kinds:
             self._kinds.add(kind)
-            self.states[position] = successors
+            self.states.setdefault(position, []).extend(successors)  # a second visit samples other arguments
             self.cases |= cases
         return kind, successors
 

@@ -50,7 +50,7 @@ class Tracer:
             inspect.unwrap(member).__code__.co_filename
             for base in self._cls.__mro__
             if base is not Spec
-            for member in vars(base).values()
+            for member in (*vars(base).values(), *(each.function for each in machine.definition.methods.values()))
             if inspect.isfunction(member)
         }
         self._lines: set[SourceLine] = set()

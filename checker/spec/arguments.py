@@ -4,18 +4,27 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from enum import Enum
 from functools import cached_property
 from random import Random
 from typing import Any
 
-from capsize.history.operation import freeze, thaw
+from capsize.checker.spec.enums import Enums, as_json
+from capsize.history.operation import freeze
 
 RECENT, RECENT_SHARE = 4, 0.7
 """This share of `seen` arguments is one of the last few values, which are most likely still in use."""
 BOUNDARY_SHARE = 0.5
-ID_SAMPLES = 1000
-"""A function that returns this many different values in a row may make the ids of requests."""
+SAMPLES = 2000
+"""A function is called this often to see which values it repeats, and which enums it uses."""
+MAX_SAMPLED_LENGTH = 2_000_000
+"""The sampling ends early once its values have this many characters."""
+MAX_TRIED_LENGTH = 15_000
+"""The calls for a value among the samples end after about this many characters."""
+TRIES = 8
+"""A function is called this often for a value that is like a rare one."""
 
 
 class Arguments(dict[str, Any]):
@@ -41,6 +50,14 @@ class Generator(ABC):
     def generate(self, supply: Supply) -> Any:
         """Return a JSON value. Call it only if `is_ready`."""
 
+    def generate_like(self, supply: Supply, example: Any) -> Any:
+        """Generate a value that equals `example`, or else is similar. A value that is made only once never returns."""
+        return example if self.repeats(example) else self.generate(supply)
+
+    def repeats(self, value: Any) -> bool:
+        """Return whether it is known to generate this value again and again. That is a guess if it calls a function."""
+        return False
+
     def is_ready(self, supply: Supply) -> bool:
         """Return whether there is a value to generate."""
         return True
@@ -54,7 +71,15 @@ class Generator(ABC):
         return []
 
     def is_unique(self) -> bool:
-        """Return whether it may generate a value that no other request may have."""
+        """Return whether it may generate a value that no other request may have, as any function may."""
+        return False
+
+    def written_values(self) -> Sequence[Any]:
+        """Return some of its values as the user wrote them, with their enums."""
+        return ()
+
+    def calls_function(self) -> bool:
+        """Return whether a function of the user makes some of its values."""
         return False
 
 
@@ -69,6 +94,9 @@ class _Seen(Generator):
     def is_ready(self, supply: Supply) -> bool:
         return bool(self.examples(supply))
 
+    def generate_like(self, supply: Supply, example: Any) -> Any:
+        return example if example in self.examples(supply) else self.generate(supply)
+
     def examples(self, supply: Supply) -> Sequence[Any]:
         return supply.seen.get(self.source, ())
 
@@ -76,40 +104,84 @@ class _Seen(Generator):
         return [self.source]
 
 
-@dataclass(frozen=True, slots=True)
-class _Computed(Generator):
-    compute: Callable[[Supply], Any]
-    unique: bool = False
+@dataclass(frozen=True, slots=True, eq=False)
+class _Constant(Generator):
+    written: Any
+    value: Any
 
     def generate(self, supply: Supply) -> Any:
-        return self.compute(supply)
+        return as_json(self.value)
+
+    def repeats(self, value: Any) -> bool:
+        return repr(value) == repr(self.value)
+
+    def written_values(self) -> Sequence[Any]:
+        return [self.written]
+
+
+@dataclass(frozen=True, slots=True)
+class _Unique(Generator):
+    template: str | None
+
+    def generate(self, supply: Supply) -> Any:
+        number = next(supply.numbers)
+        return number if self.template is None else self.template.replace("{}", str(number))
 
     def is_unique(self) -> bool:
-        return self.unique
+        return True
 
 
 @dataclass(frozen=True)
 class _Function(Generator):
+    """Each value that it generates comes from a call of its own. The samples only decide how many calls to try."""
+
     function: Callable[[Random], Any]
 
     def generate(self, supply: Supply) -> Any:
-        return thaw(freeze(self.function(supply.rng)))
+        value = self.function(supply.rng)
+        if (member := self._enums.unknown_in(value)) is not None:
+            raise TypeError(f"the enum {type(member).__name__} is too rare here to be recognised; return its value")
+        return as_json(value)
+
+    def generate_like(self, supply: Supply, example: Any) -> Any:
+        text = repr(example)
+        if text in self._by_text:
+            written = self._by_text[text]
+            for _ in range(min(SAMPLES, MAX_TRIED_LENGTH // len(text))):
+                if (value := self.function(supply.rng)) == written and repr(as_json(value)) == text:
+                    return as_json(value)
+        return max((self.generate(supply) for _ in range(TRIES)), key=lambda value: _likeness(value, example))
+
+    def repeats(self, value: Any) -> bool:
+        return repr(value) in self._by_text
 
     def is_unique(self) -> bool:
-        return self._never_repeats
+        return True
+
+    def written_values(self) -> Sequence[Any]:
+        return self._samples
+
+    def calls_function(self) -> bool:
+        return True
 
     @cached_property
-    def _never_repeats(self) -> bool:
-        rng, hashes = Random(0), set[int]()
-        for _ in range(ID_SAMPLES):
-            try:
-                value = self.function(rng)
-            except Exception:  # it is the user's function; a request that meets the error reports it
-                return False
-            if isinstance(value, float) or (hashed := hash(repr(value))) in hashes:
-                return False
-            hashes.add(hashed)
-        return True
+    def _samples(self) -> list[Any]:
+        rng, samples, length = Random(0), list[Any](), 0
+        for _ in range(SAMPLES):
+            with suppress(Exception):  # it is the user's function; a request that meets the error reports it
+                length += len(repr(as_json(value := self.function(rng))))
+                samples.append(value)
+            if length > MAX_SAMPLED_LENGTH:
+                break
+        return samples
+
+    @cached_property
+    def _by_text(self) -> dict[str, Any]:
+        return {repr(as_json(value)): value for value in self._samples}
+
+    @cached_property
+    def _enums(self) -> Enums:
+        return Enums(self._samples)
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +192,9 @@ class _Numbers(Generator):
         if supply.rng.random() < BOUNDARY_SHARE:
             return supply.rng.choice(self._boundaries())
         return supply.rng.randrange(self.numbers.start, self.numbers.stop, self.numbers.step)
+
+    def repeats(self, value: Any) -> bool:
+        return type(value) is int and value in self.numbers
 
     def examples(self, supply: Supply) -> Sequence[Any]:
         return sorted({*self._boundaries(), *self.numbers[:16]})
@@ -135,6 +210,15 @@ class _OneOf(Generator):
     def generate(self, supply: Supply) -> Any:
         return supply.rng.choice([option for option in self.options if option.is_ready(supply)]).generate(supply)
 
+    def generate_like(self, supply: Supply, example: Any) -> Any:
+        ready = [option for option in self.options if option.is_ready(supply)]
+        fitting = [option for option in ready if option.repeats(example)] or ready
+        values = [option.generate_like(supply, example) for option in fitting]
+        return max(values, key=lambda value: _likeness(value, example))
+
+    def repeats(self, value: Any) -> bool:
+        return any(option.repeats(value) for option in self.options)
+
     def is_ready(self, supply: Supply) -> bool:
         return any(option.is_ready(supply) for option in self.options)
 
@@ -147,6 +231,24 @@ class _OneOf(Generator):
     def is_unique(self) -> bool:
         return any(option.is_unique() for option in self.options)
 
+    def written_values(self) -> Sequence[Any]:
+        return [value for option in self.options for value in option.written_values()]
+
+    def calls_function(self) -> bool:
+        return any(option.calls_function() for option in self.options)
+
+
+def _likeness(value: Any, example: Any) -> float:
+    """Return a number from 0 for values of different types to 1 for equal ones."""
+    if type(value) is not type(example):
+        return 0.0
+    if isinstance(value, list):
+        value, example = dict(enumerate(value)), dict(enumerate(example))
+    if not isinstance(value, dict) or not (value or example):
+        return 1.0 if value == example else 0.5
+    shared = sum(_likeness(item, example[name]) for name, item in value.items() if name in example)
+    return (1 + shared / len(value.keys() | example.keys())) / 2
+
 
 def seen(source: str) -> Generator:
     """Generate a value from an earlier answer about the same object.
@@ -158,11 +260,9 @@ def seen(source: str) -> Generator:
 
 def unique(template: str | None = None) -> Generator:
     """Generate a number that no other request has, or a text with that number in place of `{}`."""
-    if template is None:
-        return _Computed(lambda supply: next(supply.numbers), unique=True)
-    if "{}" not in template:
+    if template is not None and "{}" not in template:
         raise ValueError(f'unique({template!r}) has no place for the number; use unique("{template}-{{}}")')
-    return _Computed(lambda supply: template.replace("{}", str(next(supply.numbers))), unique=True)
+    return _Unique(template)
 
 
 def as_generator(given: Any) -> Generator:
@@ -171,6 +271,8 @@ def as_generator(given: Any) -> Generator:
         return given
     if isinstance(given, range) and given:
         return _Numbers(given)
+    if isinstance(given, type) and issubclass(given, Enum):
+        given = list(given)
     if isinstance(given, list | tuple) and given:
         return _OneOf(tuple(map(_as_option, given)))
     if callable(given) and not isinstance(given, type) and given not in (seen, unique):
@@ -179,7 +281,6 @@ def as_generator(given: Any) -> Generator:
 
 
 def _as_option(given: Any) -> Generator:
-    if isinstance(given, Generator | range) or callable(given):
+    if isinstance(given, Generator | range) or (callable(given) and not isinstance(given, Enum)):
         return as_generator(given)
-    value = freeze(given)
-    return _Computed(lambda _: thaw(value))
+    return _Constant(given, as_json(given))

@@ -111,7 +111,8 @@ class Call:
                 ids = [known for kind, known in self.ledger.known(value).items() if kind in kinds]
                 if ids:
                     arguments[name] = for_class(value if value in ids else ids[0], is_guarded=self._is_guarded)
-        return arguments
+        enums = self.request.method.enums
+        return {name: enums[name].restored(value) if name in enums else value for name, value in arguments.items()}
 
     def new_id(self, kind: str, *, increasing: bool) -> Any:
         request, ledger = self.request, self.ledger

@@ -15,8 +15,10 @@ from typing import Any, ClassVar, Protocol, TypeVar, overload
 from capsize.checker.models.model import SpecError
 from capsize.checker.spec.answers import as_answer, without_ignored
 from capsize.checker.spec.arguments import Arguments, Generator, Supply, as_generator
+from capsize.checker.spec.enums import Enums
 from capsize.checker.spec.source import Constants, constants_of, has_body
 from capsize.checker.spec.timers import EVENTS, Delay, cancel_timer, start_timer
+from capsize.checker.spec.wrappers import as_function, functions_in
 from capsize.class_loader.scope import once_per_call
 from capsize.errors import in_words, line_of
 
@@ -141,6 +143,7 @@ class Method:
     has_body: bool
     constants: Constants
     arguments: Mapping[str, Generator]
+    enums: Mapping[str, Enums]
     optional: frozenset[str]
     weight: float
     ignore: tuple[str, ...]
@@ -219,10 +222,10 @@ def raised_in(function: Callable[..., Any], call: str, error: BaseException) -> 
 def _read_class(cls: type[Spec]) -> Definition:
     methods: dict[str, Method] = {}
     declared = {
-        name: member
+        name: marked
         for base in reversed(cls.__mro__)
         for name, member in vars(base).items()
-        if hasattr(member, "__operation__")
+        if (marked := _marked_function(base, name, member)) is not None
     }
     for name, member in declared.items():  # an overriding method without a decorator keeps the declaration
         try:
@@ -245,8 +248,20 @@ def _read_class(cls: type[Spec]) -> Definition:
     return Definition(cls, methods, copy_context() if thread is current_thread() else context)
 
 
+def _marked_function(cls: type, name: str, member: object) -> Any:
+    """Return the function with `@command` or `@query` that a member is, or that its decorators hide; None if none."""
+    if inspect.isfunction(member) and hasattr(member, "__operation__"):
+        return member
+    for each in functions_in(member):
+        inner = (function.__name__ for function in functions_in(each))
+        owner = next((own for own in inner if own == name or hasattr(cls, own)), name)
+        if hasattr(each, "__operation__") and owner == name:  # a helper may hold another method of the class
+            return each
+    return None
+
+
 def _read_method(cls: type[Spec], name: str, is_query: bool, keywords: Mapping[str, Any]) -> Method:
-    function = getattr(cls, name)
+    function = as_function(inspect.getattr_static(cls, name), name)
     if name in RESERVED:
         raise TypeError(f"this is the name of {RESERVED[name]}; choose another")
     parameters = list(inspect.signature(function).parameters.values())[1:]
@@ -270,6 +285,7 @@ def _read_method(cls: type[Spec], name: str, is_query: bool, keywords: Mapping[s
         has_body=has_body(function),
         constants=constants_of(function, cls),
         arguments=arguments,
+        enums={name: Enums(generator.written_values()) for name, generator in arguments.items()},
         optional=optional,
         weight=weight,
         ignore=_paths(options.get("ignore", ())),

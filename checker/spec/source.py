@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Any
 
 from capsize.checker.spec.ids import IdValue, UnknownId
+from capsize.checker.spec.wrappers import functions_in
 
 Place = tuple[str | int, ...]
 """The names of fields and the indexes that lead to a part of an answer."""
@@ -134,7 +135,7 @@ class _Function:
 
 
 def _functions_of(cls: type) -> list[Callable[..., Any]]:
-    return [member for base in cls.__mro__ for member in vars(base).values() if inspect.isfunction(member)]
+    return [each for base in cls.__mro__ for member in vars(base).values() for each in functions_in(member)]
 
 
 def _assigned_attributes(cls: type) -> set[str]:

@@ -45,7 +45,14 @@ def time_steps(definition: Definition) -> dict[str, Method]:
 
         vars(function)["__wrapped__"] = command.function
         return replace(
-            command, name=name, function=function, has_body=True, constants=frozenset(), arguments={}, ignore=()
+            command,
+            name=name,
+            function=function,
+            has_body=True,
+            constants=frozenset(),
+            arguments={},
+            enums={},
+            ignore=(),
         )
 
     return {RUN_TIMER: as_method(RUN_TIMER, run_timer), FINISH_STEP: as_method(FINISH_STEP, finish_step)}

@@ -117,6 +117,9 @@ def _store(instance: object, timers: list[Timer]) -> None:
 
 def _name_of(instance: object, method: Any) -> str:
     name: str = getattr(method, "__name__", "")
+    if (function := getattr(method, "__func__", None)) is not None and getattr(instance, name, None) != method:
+        members = (each for base in type(instance).__mro__ for each in vars(base).items())  # a decorator has renamed it
+        name = next((own for own, member in members if member is function), name)
     if getattr(method, "__self__", None) is not instance or getattr(instance, name, None) != method:
         raise TypeError(f"a timer needs a method of the class, as in self.after(2, self.expire, job); got {method!r}")
     return name

@@ -108,12 +108,16 @@ class SpecRequests(Workload):
                     op,
                     is_unknown=outcome == "info",
                     accumulates=op.f in self._rehearsal.accumulating,
-                    may_repeat=op.f not in self._unrepeatable,
+                    may_repeat=outcome == "info" and target.is_lasting and self._may_repeat(op),
                 )
             self._note_values(target, op, result)
             self._note_effect(target, op, result)
             if target in self._live and self._is_worn(target):
                 self._replace(target)
+
+    def _may_repeat(self, op: Invocation) -> bool:
+        """Return whether the generators give the arguments of a request once more."""
+        return op.f not in self._unrepeatable or thaw(self.recordable_repetition(op).value) == thaw(op.value)
 
     def _note_values(self, target: ServerObject, op: Invocation, result: Any) -> None:
         """Collect the values for `seen`. In the random load, the ids that are alive come first."""
@@ -177,8 +181,9 @@ class SpecRequests(Workload):
         if self.definition.one_state:
             return None
         changes = self._first_changes(self._spare(key), number)
-        op = max(changes, key=changes.__getitem__)
-        if all(changes[op]) or key != READY_KEY:  # any other key stands for its Raft group
+        best = max(changes, key=changes.__getitem__)
+        op = self.recordable_repetition(best)
+        if all(changes[best]) or key != READY_KEY:  # any other key stands for its Raft group
             return op
         # An object may refuse this command the second time, as a lock does.
         return Invocation(op.f, self._spare(f"{key}-{next(self._probe_numbers)}"), op.value)
@@ -188,11 +193,12 @@ class SpecRequests(Workload):
         if not self.definition.one_state:
             return None
         changes = self._first_changes(0, 0)
-        return min(changes, key=lambda op: (op.f in self._unrepeatable, changes[op][1], not changes[op][0]))
+        op = min(changes, key=lambda op: (op.f in self._unrepeatable, changes[op][1], not changes[op][0]))
+        return self.recordable_repetition(op)
 
     def recordable_repetition(self, op: Invocation) -> Invocation:
-        """Return `op` with new values for its `unique()` arguments."""
-        if op.f not in self.definition.methods:
+        """Return `op` with those arguments generated anew that may be unique. Common values stay the same."""
+        if op.f not in self._unrepeatable:
             return op
         generators, arguments = self.definition.methods[op.f].arguments, Arguments(thaw(op.value))
         with self._lock:
@@ -200,7 +206,7 @@ class SpecRequests(Workload):
             supply = Supply(stream(self.seed, "again", next(self._probe_numbers)), self._numbers, seen)
             for name in arguments:
                 if generators[name].is_unique():
-                    arguments[name] = generators[name].generate(supply)
+                    arguments[name] = generators[name].generate_like(supply, arguments[name])
         return _invocation(self.definition.methods[op.f], op.key, arguments)
 
     def probe_query(self, key: Value) -> Invocation | None:

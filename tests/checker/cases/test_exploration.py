@@ -7,8 +7,10 @@ import pytest
 from leases import Lease
 
 from capsize.checker.cases.aim import Aim
+from capsize.checker.cases.dry_run import DryRun
 from capsize.checker.cases.exploration import explore
 from capsize.checker.cases.script import Event
+from capsize.checker.cases.search import Search
 from capsize.checker.spec.arguments import Supply
 from capsize.checker.spec.definition import Definition
 from capsize.errors import UsageError
@@ -148,24 +150,70 @@ def test_the_setup_of_a_timer_goes_on_until_a_query_would_show_its_end():
     assert [[action.method.name for action in setup] for setup in setups.values()] == [["grant", "put"]] * 2
 
 
-class Payments(Spec):
-    def __init__(self):
-        self.total = 0
-
-    @command(header=lambda rng: {"request_id": f"{rng.getrandbits(64):x}"}, amount=lambda rng: rng.randint(1, 500))
-    def pay(self, header, amount):
-        self.total += amount
-
-    @query
-    def read(self):
-        return self.total
+def new_id(rng):
+    return f"{rng.getrandbits(64):x}"
 
 
-def test_a_script_never_repeats_a_random_request_id_but_keeps_other_random_arguments():
-    workload = workload_of(Payments)(1, 2)
-    action = workload.exploration.scripts(Event.RESTART)["pay#1.1"].action
-    sent = [workload.script_request(target, action).value for target in workload.script_objects(2) * 2]
-    assert len({each["header"]["request_id"] for each in sent}) == 4
-    assert len({each["amount"] for each in sent}) == 1
-    op = workload.next_command(0)
-    assert workload.recordable_repetition(op).value["header"] != op.value["header"]
+def payments(request, **options):
+    class Payments(Spec, **options):
+        def __init__(self):
+            self.total = 0
+
+        @command(request=request, amount=lambda rng: rng.randint(1, 50))
+        def pay(self, request, amount):
+            self.total = amount
+
+        @query
+        def read(self):
+            return self.total
+
+    return workload_of(Payments)(1, 2)
+
+
+REQUEST_IDS = [
+    pytest.param(lambda rng: rng.choice([None, new_id(rng)]), id="sometimes"),
+    pytest.param(new_id, id="always", marks=pytest.mark.slow),
+    pytest.param(lambda rng: {"id": new_id(rng), "n": rng.randrange(2)}, id="in an object", marks=pytest.mark.slow),
+    pytest.param([None, new_id], id="in a list", marks=pytest.mark.slow),
+    pytest.param(lambda rng: rng.random(), id="with a fraction", marks=pytest.mark.slow),
+]
+
+
+def ids_in(operations):
+    return [repr(op.value["request"]) for op in operations if op.value["request"]]
+
+
+@pytest.mark.parametrize("generator", REQUEST_IDS)
+def test_no_script_repeats_what_a_function_made_once_but_each_keeps_its_common_arguments(generator):
+    workload = payments(generator)
+    scripts = [each for event in Event for each in workload.exploration.scripts(event).values()]
+    actions = [each for script in scripts for each in (*script.setup, script.action) if each.method.name == "pay"]
+    sent = [[workload.script_request(target, each) for target in workload.script_objects(2)] for each in actions]
+    ids = ids_in(itertools.chain(*sent))
+    assert len(ids) == len(set(ids)) > 0
+    assert all(first.value["amount"] == second.value["amount"] for first, second in sent)
+
+
+@pytest.mark.parametrize("generator", REQUEST_IDS)
+def test_neither_the_load_nor_a_probe_repeats_what_a_function_made_once(generator):
+    workload, sent = payments(generator, one_state=True), []
+    for op in itertools.islice(workload.requests(0), 150):
+        workload.on_answer(0, op, "info" if op.f == "pay" and len(sent) < 4 else "ok", None)
+        sent += [op] if op.f == "pay" else []
+    sent += [*map(workload.recordable_repetition, sent), *(workload.recorded_change() for _ in range(3))]
+    assert len(ids_in(sent)) == len(set(ids_in(sent))) > 0
+
+
+def test_a_command_with_an_unknown_outcome_is_repeated_if_its_functions_repeat_their_values():
+    workload = payments(lambda rng: rng.choice("abc"), one_state=True)
+    commands = (op for op in workload.requests(0) if op.f == "pay")
+    workload.on_answer(0, lost := next(commands), "info", None)
+    assert sum(op == lost for op in itertools.islice(commands, 20)) > 10
+
+
+def test_a_state_that_is_visited_twice_keeps_the_successors_of_both_visits():
+    dry_run = DryRun(Definition.of(Lease), ())
+    search, acquired = Search(dry_run), dry_run.successors(dry_run.start)[0]
+    search._visit(dry_run.start, [dry_run.successors(acquired)[0]])
+    search._visit(dry_run.start)
+    assert {after.cases[-1] for after in search.states[dry_run.start]} == search.cases

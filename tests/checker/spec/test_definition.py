@@ -102,3 +102,43 @@ def test_an_error_names_the_line_that_raised_it_or_else_the_method():
         method_of(divide)[1].function(None)
     assert str(raised_in(divide, "f()", raised.value)).startswith(f"test_definition.py:{first + 1}: f()")
     assert str(raised_in(divide, "f()", ValueError())).startswith(f"test_definition.py:{first}: f()")
+
+
+def hidden(method):
+    def wrapper(self, *arguments, **keywords):
+        return method(self, *arguments, **keywords)
+
+    return wrapper
+
+
+def test_a_helper_that_wraps_a_command_is_no_further_command():
+    class Wrapped(Plain):
+        @command
+        @hidden
+        def stop(self): ...
+
+        safe_stop = hidden(stop)
+
+    assert list(Definition.of(Wrapped).methods) == ["change", "read", "stop"]
+
+
+def test_a_command_in_an_object_that_is_no_method_is_named():
+    class Counted:
+        def __init__(self, function):
+            self.function = function
+
+        def __call__(self): ...
+
+    with pytest.raises(SpecError, match="stop: it is a Counted"):
+        Definition.of(type("Odd", (Plain,), {"stop": Counted(command(lambda self: 1))}))
+
+
+def test_a_decorator_may_hide_the_name_of_a_timer():
+    class Timed(Plain):
+        @hidden
+        def expire(self): ...
+
+    instance = Timed()
+    instance.__server__ = SimpleNamespace(require_command=str)
+    instance.after(1, instance.expire)
+    assert [timer.method for timer in timers_of(instance)] == ["expire"]
