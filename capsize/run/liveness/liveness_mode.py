@@ -27,7 +27,6 @@ from capsize.supervisor import SupervisedThread
 from capsize.text.joining import joined
 from capsize.waiter import IDLE, Waiter
 
-
 POLL_S = 0.1
 RECENT_S = 1.0
 """A node serves if it has done so within this time."""
