@@ -10,6 +10,7 @@ In JSON, a trigger is the key `when` of a step. `delay_ms` adds a delay, `within
     {"serving": 0.5}                                  the working majority takes writes, and still does 0.5 s later
     {"failpoint": "after_append", "node": "leader"}   the node reaches this point in its code, and dies or waits there
     {"failpoint": "after rename *.tmp"}               the same at a crash point, that is, a file operation
+    {"point": "after rename *.tmp"}                   exactly the crash point that a run has recorded under this name
 
 Triggers are polled, and notice an event about 20 ms later. A failpoint is exact, because the node itself stops there
 (see `failpoint`).
@@ -38,7 +39,8 @@ ANY_POINT = "*"
 LOG = "<log>"
 """As the file of a crash point: the one that the server writes and syncs most often."""
 POINT_SYNTAX = "before or after; create, write, sync, truncate, rename or delete; a file, as in 'after rename *.tmp'"
-CRASH_POINT = re.compile(r"(before|after) (create|write|sync|truncate|rename|delete|\*) .+", re.DOTALL)
+VERBS = ("create", "write", "sync", "truncate", "rename", "delete")
+CRASH_POINT = re.compile(rf"(before|after) ({'|'.join(VERBS)}|\*) .+", re.DOTALL)
 POLL_S = 0.02
 ANSWER_S = 0.15
 """How long a poll waits for nodes that do not respond."""
@@ -289,6 +291,26 @@ class Failpoint(Trigger):
 
     def check(self, nodes: Sequence[str]) -> None:
         check_target(self.node, nodes)
+
+
+@dataclass(frozen=True)
+class RecordedPoint(Failpoint):
+    """A node reaches the crash point with exactly this name. Its `*` stands only for numbers and random names."""
+
+    word = "point"
+
+    def __post_init__(self) -> None:
+        if self.place and not CRASH_POINT.fullmatch(self.place):
+            raise UsageError(f"the trigger point: {self.place!r} is not a crash point; expected {POINT_SYNTAX}")
+
+
+@dataclass(frozen=True)
+class AdapterFailpoint(Failpoint):
+    """A failpoint of the adapter whose name looks like a crash point."""
+
+    @property
+    def is_on_disk(self) -> bool:
+        return False
 
 
 def trigger_from_json(data: object) -> Trigger:

@@ -47,6 +47,8 @@ class Bisection:
     """Results by version."""
     missing: dict[str, str] = field(default_factory=dict[str, str])
     """Versions that cannot be installed or tested, with the reason."""
+    loads: int = 1
+    """The attempts take turns with this many loads, of which only one may show the bug."""
 
     def search(self) -> Bisected:
         """Find both changes. Raises UsageError if `versions` lacks the known one."""
@@ -85,7 +87,7 @@ class Bisection:
     def _shows(self, version: str) -> bool | None:
         """Return whether a version has the bug; None if it cannot be tested."""
         if version not in self.tallies and version not in self.missing:
-            self._try(version, 1, min(self.rate.clean_runs_needed or MAX_TRIES, MAX_TRIES))
+            self._try(version, 1, self.loads * min(self.rate.clean_runs_needed or MAX_TRIES, MAX_TRIES))
         return None if version in self.missing else self.tallies[version].came_back > 0
 
     def _try(self, version: str, failures: int, tries: int) -> Tally:

@@ -12,6 +12,7 @@ from typing import Any
 
 from capsize.campaign.milder_faults import milder_steps, severity, with_length
 from capsize.campaign.trial import Trial
+from capsize.checker.cases.aim import NO_AIM
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.crash_points.steps import chooses_point
 from capsize.nemesis.schedule import Schedule, Step, by_time, parse
@@ -100,8 +101,9 @@ class Candidate:
 
     @property
     def aim(self) -> str:
-        """The scripts that its load plays; "" for all."""
-        return str(self.others.get("aim", ""))
+        """The scripts to which its load is narrowed; "" if it has the usual ones, or none."""
+        aim = str(self.others.get("aim", ""))
+        return "" if aim == NO_AIM else aim
 
     def without_setting(self, name: str) -> Candidate:
         """Return the candidate with one setting at its default."""

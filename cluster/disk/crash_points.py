@@ -38,6 +38,8 @@ ON_NAMES = {
 """The verb of each request, and where its names begin."""
 WRITE_FLAGS_AT = 20
 MAX_RECENT = 6
+ANY_TARGET = " to **"
+"""After the recorded name of a rename: whatever the file becomes."""
 
 
 def point_regex(pattern: str) -> re.Pattern[str]:
@@ -67,7 +69,10 @@ class FileOperation:
 
 
 class Trap:
-    """The points at which one fault waits: those that are true in `points`, and of all others those of `patterns`."""
+    """The points at which one fault waits: those that are true in `points`, and of all others those of `patterns`.
+
+    `points` has recorded names, which must be equal. `patterns` are what users write.
+    """
 
     def __init__(self, patterns: Sequence[str], points: dict[str, bool], nth: int) -> None:
         self._patterns = [point_regex(pattern) for pattern in patterns]
@@ -76,8 +81,9 @@ class Trap:
 
     def matches(self, side: str, operation: FileOperation) -> bool:
         point = f"{side} {operation.name}"
-        if point in self._points:
-            return self._points[point]
+        for name in (point, point.partition(" to ")[0] + ANY_TARGET):
+            if name in self._points:
+                return self._points[name]
         return any(each.fullmatch(point) or each.fullmatch(f"{side} {operation.text}") for each in self._patterns)
 
 

@@ -13,6 +13,7 @@ from dataclasses import replace
 from functools import cache
 
 from capsize.cluster.agent.results import ReachedPoint
+from capsize.cluster.disk.crash_points import ANY_TARGET
 from capsize.history.cluster.crash_points import CRASH_POINT, DEPOSED, LEADER, RECOVERING, SWITCHES
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.roster import MIN_VOTERS
@@ -27,7 +28,7 @@ from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.injection import Injection
 from capsize.nemesis.step import Step
 from capsize.nemesis.targeting import Shared
-from capsize.nemesis.trigger import ANY_POINT, LOG, Failpoint, Trigger
+from capsize.nemesis.trigger import ANY_POINT, LOG, VERBS, Failpoint, RecordedPoint, Trigger
 from capsize.seed import stream
 from capsize.waiter import IDLE
 
@@ -114,11 +115,13 @@ class CrashPointInjection(Injection):
         names, place = self._candidates(), self._trigger.place
         if place == ANY_POINT:
             return self._chosen_points(names)
-        if place.endswith(LOG):
-            if (file := self._watch.log_file()) is None:
-                return {}
-            place = place.removesuffix(LOG) + file
-        return dict.fromkeys(names, Points([place], {}, self._trigger.nth))
+        if isinstance(self._trigger, RecordedPoint):
+            return dict.fromkeys(names, Points([], {place: True}, self._trigger.nth))
+        if not place.endswith(LOG):
+            return dict.fromkeys(names, Points([place], {}, self._trigger.nth))
+        if (log := self._watch.log_file()) is None:
+            return {}
+        return dict.fromkeys(names, Points([], dict.fromkeys(_points_of_log(place, log), True), self._trigger.nth))
 
     def _candidates(self) -> list[str]:
         """Return all nodes that the trigger may mean now. The first one to reach a point is hit."""
@@ -262,3 +265,10 @@ class CrashPointInjection(Injection):
                 waiter.sleep(SERVE_S, IDLE)
         finally:
             watch.inspected.discard(name)
+
+
+def _points_of_log(pattern: str, log: str) -> list[str]:
+    """Return the exact points that a pattern with `<log>` names, given the log's kind of file."""
+    side, verb, _ = pattern.split(" ", 2)
+    points = [f"{side} {each} {log}" for each in VERBS if verb in (each, "*")]
+    return points + [point + ANY_TARGET for point in points if point.startswith(f"{side} rename")]

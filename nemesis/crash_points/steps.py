@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 
 from capsize.cluster.system import System
-from capsize.history.cluster.crash_points import DEPOSED, FOLLOWER, LEADER, RECOVERING
+from capsize.history.cluster.crash_points import DEPOSED, LEADER, RECOVERING
 from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.process import CrashInWrite
 from capsize.nemesis.step import Step, step_of
-from capsize.nemesis.trigger import ANY_POINT, LOG, Failpoint
+from capsize.nemesis.trigger import ANY_POINT, LOG, AdapterFailpoint, Failpoint, RecordedPoint
 from capsize.seed import stream
 
 QUEUE = "crash-points"
@@ -59,22 +60,24 @@ def named_point(step: Step) -> str | None:
 
 
 def at_point(step: Step, point: str, state: str) -> Step:
-    """Return the step for this point alone, on a node in this state."""
+    """Return the step for this recorded point alone, on a node in this state."""
     node = {LEADER: "leader", RECOVERING: "recovered", DEPOSED: "recovered"}.get(state, "one")
-    return replace(step, when=Failpoint(place=point, node=node), fault=replace(step.fault, target=node))
+    return replace(step, when=RecordedPoint(place=point, node=node), fault=replace(step.fault, target=node))
 
 
 def at_any_point(step: Step) -> Step:
     """Return the step for a point that capsize chooses, on any node."""
-    return at_point(step, ANY_POINT, FOLLOWER)
+    return replace(step, when=Failpoint(place=ANY_POINT, node="one"), fault=replace(step.fault, target="one"))
 
 
 def at_known_failpoint(step: Step, system: System) -> Step:
     """Move a step to the disk if the system lacks its failpoint, and a `crash-in-write` to one that exists."""
     when = step.when
-    if not isinstance(when, Failpoint) or when.is_on_disk:
+    if not isinstance(when, Failpoint) or isinstance(when, RecordedPoint) or isinstance(step.fault, AtCrashPoint):
         return step
     own = list(system.failpoints()) if when.hooks <= system.capabilities() else []
+    if when.is_on_disk:
+        return replace(step, when=AdapterFailpoint(**asdict(when))) if when.place in own else step
     known = [place for place in own if place in CrashInWrite.places] or list(ON_DISK)
     if step.kind.partition("@")[0] == CrashInWrite.word and when.place not in known:
         when = replace(when, place=known[step.nth % len(known)])

@@ -1,25 +1,28 @@
 """The rules by which runs confirm a fix. They are the same for real and simulated findings.
 
 A fix is confirmed if the program has changed, no run failed or may have failed, and so many runs gave the bug its
-chance that luck does not explain them.
+chance that luck does not explain them. A run gave it that chance only if its history shows the conditions under which
+the rate was measured.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass, field, replace
 
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
-from capsize.campaign.finding.removed_points import RemovedPoints
+from capsize.campaign.finding.point_evidence import MIN_FAULTS, PointEvidence
 from capsize.campaign.finding.scenario import RealScenario
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.verdict import Validity
+from capsize.nemesis.schedule import Schedule
 from capsize.text.formatting import count
 
 MAX_DOUBTFUL = 8
 """After this many runs in a row that prove nothing, more are unlikely to help."""
-MIN_FAULTS, MIN_ANSWERS = 0.5, 0.25
-"""A clean run needs these shares of what a failure usually took. They leave room for a fix that costs speed."""
+MIN_ANSWERS = 0.25
+"""A clean run needs this share of the answers that a failure usually took. A fix may cost speed."""
 UNCHANGED_FACTOR = 3
 """An unchanged program gets this many times the runs of a fixed one to show its bug again."""
 
@@ -45,15 +48,34 @@ class Replay:
     """The first run that may show the bug; without one, the latest run that does not count."""
     ended_by: str | None = None
     seconds: float = 0.0
-    points: RemovedPoints = field(default_factory=RemovedPoints)
+    aims: tuple[str, ...] = ()
+    """The loads under which the rate may have been measured. Each needs its own clean runs."""
+    clean_by_aim: Counter[str] = field(default_factory=Counter[str])
+    points: PointEvidence = field(init=False)
+    _planned: int = 0
 
-    def add_points(self, of_run: KnownPoints) -> None:
+    def __post_init__(self) -> None:
+        self.points = PointEvidence(self.finding, self.needed or 0)
+
+    def next_scenario(self) -> RealScenario:
+        """Return what the next real run should be, so that it adds what is missing."""
+        scenario = self.finding.scenario
+        assert isinstance(scenario, RealScenario)
+        scenario = self.points.next_scenario(scenario, has_clean_runs=self._has_clean_runs())
+        aims = self._aims_without(self._wanted_factor) or self.aims
+        self._planned += 1
+        return scenario.with_aim(aims[(self._planned - 1) % len(aims)]) if aims else scenario
+
+    def add_points(self, of_run: KnownPoints, schedule: Schedule) -> None:
         """Take the crash points of the last real run. If a point was only rare, the runs without it prove nothing."""
-        if self.has_changed and isinstance(self.finding.scenario, RealScenario):
-            removed = set(self.points.removed)
-            self.points.add(of_run, self.finding.scenario.schedule)
-            if removed.difference(self.points.removed):
-                self.clean = self.clean_before = 0
+        if not self.has_changed or self.last is None:
+            return
+        removed, missed = set(self.points.removed), self.points.missed.copy()
+        self.points.add(of_run, schedule, self.last)
+        if removed.difference(self.points.removed):
+            self.clean, self.clean_before, self.clean_by_aim = 0, 0, Counter()
+        if self.points.missed - missed:  # the next runs wait at other points
+            self.doubtful_in_a_row = 0
 
     def add_exact(self, outcome: Outcome) -> None:
         """Take the outcome of a stored trial. It can show the bug, but it does not count toward a fix."""
@@ -70,6 +92,7 @@ class Replay:
             return
         if outcome.doubt is None:
             self.clean += 1
+            self.clean_by_aim[outcome.aim] += 1
             self.doubtful_in_a_row = 0
             return
         self.doubtful += 1
@@ -82,14 +105,25 @@ class Replay:
         """Whether further runs are of no use."""
         if self.anomaly is not None or self.doubtful_in_a_row >= MAX_DOUBTFUL:
             return True
-        if self.needed is None or self.points.needs_more_runs:
-            return False
-        return self.clean >= self.needed * (1 if self.may_be_fixed else UNCHANGED_FACTOR)
+        return not self.points.needs_more_runs and self._has_clean_runs(self._wanted_factor)
 
     @property
     def needed(self) -> int | None:
         """The clean runs that confirm a fix; None if no number does."""
-        return self.finding.clean_runs_needed
+        needed = self.finding.clean_runs_needed
+        return needed and needed * max(1, len(self.aims))
+
+    @property
+    def _wanted_factor(self) -> int:
+        return 1 if self.may_be_fixed else UNCHANGED_FACTOR
+
+    def _has_clean_runs(self, factor: int = 1) -> bool:
+        return self.needed is not None and self.clean >= factor * self.needed and not self._aims_without(factor)
+
+    def _aims_without(self, factor: int) -> list[str]:
+        """Return the loads that have had too few clean runs."""
+        needed = factor * (self.finding.clean_runs_needed or 0)
+        return [aim for aim in self.aims if self.clean_by_aim[aim] < needed]
 
     @property
     def may_be_fixed(self) -> bool:
@@ -117,9 +151,7 @@ class Replay:
         """True if the fix is confirmed, False if a run failed, else "unknown"."""
         if self.anomaly is not None:
             return False
-        if self.points.needs_more_runs:
-            return "unknown"
-        if self.may_be_fixed and not self.is_suspect and self.needed is not None and self.clean >= self.needed:
+        if self.may_be_fixed and not self.is_suspect and self._has_clean_runs() and self.points.lack is None:
             return True
         return "unknown"
 
@@ -144,11 +176,27 @@ def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
         return f"the state was not compared at the step `{finding.must_survive}`, which showed the anomaly"
     if not isinstance(finding.scenario, RealScenario):
         return None
-    if len(outcome.strikes) < MIN_FAULTS * finding.after_faults:
-        landed = count(len(outcome.strikes), "fault")
-        return f"only {landed} landed, but the anomaly usually took {finding.after_faults}"
+    if lack := _lack_of_faults(outcome, finding, finding.scenario.schedule):
+        return lack
+    if finding.script not in (None, *outcome.played):
+        return f"the load had no script for the event {finding.script}, which showed the anomaly"
     config = finding.scenario.config
     usual = min(finding.after_answers, round(config.rate * config.time_limit_s))  # a stall prolongs the load
     if outcome.answers < MIN_ANSWERS * usual:
         return f"only {count(outcome.answers, 'operation')} succeeded, but the anomaly usually took {usual:,}"
+    return None
+
+
+def _lack_of_faults(outcome: Outcome, finding: Finding, schedule: Schedule) -> str | None:
+    """The verdict does not tell this: it only knows the faults that the run still had in its plan."""
+    kinds, landed = {strike.kind for strike in outcome.strikes}, Counter(strike.name for strike in outcome.strikes)
+    for step in schedule.steps:
+        if not step.optional and step.kind not in kinds:
+            return f"{step.kind} never landed"
+    for name, usual in finding.landed.items():
+        if landed[name] < MIN_FAULTS * usual:
+            return f"{name} landed {count(landed[name], 'time')}, but the anomaly usually took {usual}"
+    if len(outcome.strikes) < MIN_FAULTS * finding.after_faults:
+        faults = count(len(outcome.strikes), "fault")
+        return f"only {faults} landed, but the anomaly usually took {finding.after_faults}"
     return None

@@ -28,8 +28,8 @@ VERSION = 2
 """Readers of version 1 compute another fingerprint, and let one simulated run confirm a fix."""
 VERSION_AFTER_0_7 = 3
 """With a masked option, or a fingerprint of other files. Readers of version 2 would take the program for changed."""
-VERSION_WITH_AIM = 4
-"""Readers of version 3 would send a random load, and take its clean runs for a fix."""
+VERSION_WITH_CONDITIONS = 5
+"""Of a finding on real nodes. Earlier readers would count runs with another load, other faults or other points."""
 MIN_FRESH_SEEDS = 24
 """Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
 UNMEASURED_FRESH_SEEDS = 59
@@ -67,6 +67,15 @@ class Finding:
     """The digest of the capsize under which the simulated trial failed."""
     must_survive: str | None = None
     """The step after the load that showed the anomaly. A run that skips this step does not count."""
+    landed: Mapping[str, int] = field(default_factory=dict[str, int])
+    """The faults that usually landed before the anomaly, by their `Strike.name`, and how often."""
+    script: str | None = None
+    """The event on whose scripts the anomaly usually showed. A run without such scripts does not count."""
+    point: str | None = None
+    after_crashes: int = 0
+    """The crash point that usually led to the anomaly, and the usual number of crashes there until then."""
+    file_operations: tuple[str, ...] = ()
+    """Those of the program with the bug, if it was crashed at points. They show which points of a fix are new."""
 
     @property
     def clean_runs_needed(self) -> int | None:
@@ -121,11 +130,10 @@ class Finding:
         """Return the content of its file in `folder`."""
         directory, scenario = self.scenario.anchored(self.directory)
         lacks_credentials = any(is_masked(masked(str(value))) for value in scenario.settings.values())
-        has_aim = isinstance(self.scenario, RealScenario) and bool(self.scenario.config.aim)
-        is_newer = lacks_credentials or SEPARATOR in (self.fingerprint or "")
+        version = VERSION_AFTER_0_7 if lacks_credentials or SEPARATOR in (self.fingerprint or "") else VERSION
         data = {
             "capsize": MARK,
-            "version": VERSION_WITH_AIM if has_aim else VERSION_AFTER_0_7 if is_newer else VERSION,
+            "version": version if self.exact else VERSION_WITH_CONDITIONS,
             "anomaly": self.anomaly,
             "came_back": self.tally.came_back,
             "tries": self.tally.tries,
@@ -136,6 +144,11 @@ class Finding:
             "causes": self.causes,
             "operations": self.operations,
             "must_survive": self.must_survive,
+            "landed": dict(self.landed) or None,
+            "script": self.script,
+            "point": self.point,
+            "after_crashes": self.after_crashes or None,
+            "file_operations": self.file_operations or None,
             "run_s": self.run_s,
             "origin": self.origin,
             "fingerprint": self.fingerprint,
@@ -180,6 +193,11 @@ class Finding:
                 data.text("origin") or None,
                 data.text("capsize_digest") or None,
                 data.text("must_survive") or None,
+                {name: int(times) for name, times in data.child("landed").items()},
+                data.text("script") or None,
+                data.text("point") or None,
+                data.whole("after_crashes") or 0,
+                tuple(data.texts("file_operations")),
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

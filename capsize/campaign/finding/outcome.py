@@ -21,9 +21,9 @@ from capsize.checker.survival.verdict import NAME as SURVIVAL
 from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
 from capsize.diagnosis.crash_points import by_suspicion, last_right_ns
 from capsize.history import store
-from capsize.history.cluster.crash_points import crashes_of
+from capsize.history.cluster.crash_points import CRASH_POINT, KnownPoints, crashes_of
 from capsize.history.cluster.script_lines import scripted_objects
-from capsize.history.cluster.timeline import Timeline
+from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
@@ -72,6 +72,15 @@ class Strike(NamedTuple):
     step: int
     start_s: float
     end_s: float
+    target: str | None = None
+    """As the schedule has it, such as "leader"."""
+    point: str | None = None
+    """The crash point at which it landed."""
+
+    @property
+    def name(self) -> str:
+        """What tells it from the other faults of a finding. At a crash point, the point decides which node is hit."""
+        return self.kind if self.target is None or self.point is not None else f"{self.kind} on {self.target}"
 
 
 class SuspectPoint(NamedTuple):
@@ -122,6 +131,12 @@ class Outcome:
     """The crash points that may have caused the anomaly, the most suspect first."""
     script: str | None = None
     """The script on whose object the anomaly showed, as --aim names it."""
+    played: tuple[str, ...] = ()
+    """The events for which the load had scripts."""
+    aim: str = ""
+    """The run's value of --aim."""
+    file_operations: tuple[str, ...] = ()
+    """What the disks saw, if the run had crash points."""
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -188,7 +203,7 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
     if seen_ns is None and related and (stopped_s := run.facts.child("stopped").number("at_s")) is not None:
         seen_ns = round(stopped_s * 1e9)
     strikes = [
-        Strike(fault.name, int(number) - 1, _seconds(fault.start_ns), _seconds(fault.lines[-1].time_ns))
+        _strike(fault, int(number) - 1)
         for number, fault in timeline.faults.items()
         if fault.landed and number.isdecimal() and 1 <= int(number) <= len(steps)
         if seen_ns is None or fault.start_ns <= seen_ns
@@ -204,6 +219,9 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         witness=witness_of(shown),
         points=_suspect_points(timeline, shown, strikes),
         script=_failed_script(timeline, shown),
+        played=tuple(sorted({name.partition(":")[0] for name in scripted_objects(timeline).values()})),
+        aim=run.facts.child("config").text("aim"),
+        file_operations=tuple(sorted(KnownPoints.of(timeline).seen)),
         failed_step=next(filter(None, (JsonObject.of(each.details).text("step") for each in shown)), None),
         survived=tuple(JsonObject.of(figures).child(SURVIVAL).texts("survived")),
         fits=attempt.names if FIGURE in figures else None,
@@ -211,6 +229,14 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         fingerprint=run.facts.text("fingerprint") or None,
         legacy_fingerprint=run.facts.text("legacy_fingerprint") or None,
     )
+
+
+def _strike(fault: RecordedFault, step: int) -> Strike:
+    plan = JsonObject.of(fault.plan)
+    target = plan.text("target") or ", ".join(plan.texts("target"))
+    point = JsonObject(fault.detail("intend")).child(CRASH_POINT).text("point")
+    start_s, end_s = _seconds(fault.start_ns), _seconds(fault.lines[-1].time_ns)
+    return Strike(fault.name, step, start_s, end_s, target or None, point or None)
 
 
 def _suspect_points(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import time
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Generator, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -17,6 +17,7 @@ from capsize.campaign.finding.outcome import Outcome, observe
 from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.finding.replay_memory import ReplayMemory
 from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
+from capsize.campaign.finding.sources import schedule_of
 from capsize.campaign.finding.time_limit import time_limit
 from capsize.campaign.testbeds.simulated import close_drivers
 from capsize.campaign.trial import TrialResult
@@ -24,7 +25,6 @@ from capsize.campaign.workers import Workers, in_order
 from capsize.credentials import note_credentials, refuse_masked
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
-from capsize.nemesis.schedule import Schedule
 from capsize.run.interrupts import EndedEarly, Interruption
 
 RUNS = "replay"
@@ -77,7 +77,9 @@ def replay_finding(
         finding.scenario.open_workers(workers, log) as pool,
         time_limit(seconds, pool) as interruption,
     ):
-        replay = Replay(finding, has_changed=changed or not with_old_settings.scenario.has_settings(options or {}))
+        has_changed = changed or not with_old_settings.scenario.has_settings(options or {})
+        aims = finding.scenario.possible_aims() if isinstance(finding.scenario, RealScenario) else ()
+        replay = Replay(finding, has_changed=has_changed, aims=aims)
         session = _Session(replay, root, pool, interruption, log, trusts_fingerprint=not changed)
         with contextlib.suppress(EndedEarly):
             if isinstance(finding.scenario, RealScenario):
@@ -105,7 +107,8 @@ class _Session:
 
     def run_real(self) -> None:
         replay = self.replay
-        outcomes = repeat(replay.finding, self.root, RUNS, self.workers, self.interruption, replay.points.applied_to)
+        scenarios = (replay.next_scenario() for _ in itertools.count())
+        outcomes = repeat(replay.finding, scenarios, self.root, RUNS, self.workers, self.interruption)
         with contextlib.closing(outcomes):
             for outcome in outcomes:
                 self._recall(outcome.fingerprint)
@@ -152,8 +155,9 @@ class _Session:
 
     def _add(self, outcome: Outcome) -> None:
         self.replay.add(outcome)
-        if outcome.run:
-            self.replay.add_points(KnownPoints.of(read_timeline(self.root / RUNS / outcome.run / store.HISTORY)))
+        folder = self.root / RUNS / outcome.run
+        if outcome.file_operations:
+            self.replay.add_points(KnownPoints.of(read_timeline(folder / store.HISTORY)), schedule_of(folder))
         if self.memory is not None:
             self.memory.save()
         if self.replay.is_settled:
@@ -162,21 +166,24 @@ class _Session:
 
 def repeat(
     finding: Finding,
+    scenarios: Iterable[RealScenario],
     root: Path,
     name: str,
     workers: Workers,
     interruption: Interruption,
-    adapt: Callable[[Schedule], Schedule] = lambda schedule: schedule,
 ) -> Generator[Outcome, None, None]:
-    """Yield the outcomes of runs on real nodes, in the order of their starts. `adapt` may change each schedule.
+    """Yield the outcomes of runs on real nodes, in the order of their starts.
 
+    `scenarios` may differ from the finding's own in their faults, their length and their `aim`.
     After the interruption, yield those of the runs that it has cut short, and then raise EndedEarly.
     """
     scenario = finding.scenario
     assert isinstance(scenario, RealScenario)
     testbed = replace(scenario.testbed(root, name), returns_cut_runs=True)
-    adapted = (replace(trial, schedule=adapt(trial.schedule)) for trial in itertools.repeat(scenario.trial))
-    trials = itertools.takewhile(lambda _: not interruption.by, adapted)
+    trials = (
+        replace(each.trial, options={"aim": each.config.aim, "time_limit_s": each.config.time_limit_s})
+        for each in itertools.takewhile(lambda _: not interruption.by, scenarios)
+    )
     with contextlib.closing(in_order(workers, testbed, trials)) as futures:
         for _, future in futures:
             yield weigh(observe(finding.anomaly, future.result(), root / name), finding)

@@ -18,20 +18,29 @@ from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
 from capsize.campaign.trial import TRIAL, Trial
 from capsize.campaign.workers import Workers, open_workers
+from capsize.checker.cases.aim import NO_AIM
 from capsize.class_loader import file_of, relocate, same_class
 from capsize.cluster.loading.find import load, make
 from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between
 from capsize.credentials import is_stored_as
 from capsize.history.versions import check_version
 from capsize.nemesis.schedule import DAY_S, Schedule, parse
+from capsize.run.plan.planner import plan_run
 from capsize.run.plan.upgrade import option_value
 from capsize.simulator.drivers.reference import WORD
+from capsize.workloads.framework.spec_workload import SpecWorkload
+from capsize.workloads.register import Registers
 
-STATED = ("system", "options", "workload", "nodes", "concurrency", "rate", "timeout_s", "time_limit_s", "seed")
+STATED = (
+    *("system", "options", "workload", "skip_operations", "aim", "nodes", "concurrency", "rate"),
+    *("timeout_s", "recovery_timeout_s", "time_limit_s", "seed"),
+)
 """The fields of a config that the file always states, as a later release may have other defaults."""
-UNUSED = ("name", "faults", "skip_faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
+UNUSED = ("name", "faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
 LOAD_FIELDS = ("workload", "skip_operations", "concurrency", "rate", "timeout_s")
 MIN_EVERY_S = 0.1
+UNSTATED_AIMS = (NO_AIM, "")
+"""What a finding without `aim` may mean: release 0.8 had no scripts, and 0.9 did not state its default."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +50,21 @@ class RealScenario:
     config: RunConfig
     schedule: Schedule
     every_s: float | None = None
+    states_aim: bool = True
+    """False if it comes from a file that does not say whether the load had scripts."""
+
+    def possible_aims(self) -> tuple[str, ...]:
+        """Return the values of --aim under which its rate may have been measured. Raises as `plan_run`."""
+        if self.states_aim:
+            return (self.config.aim,)
+        workload = plan_run(replace(self.config, faults=(), then={})).workload
+        has_stale_nodes = self.config.nodes > 1 and bool(self.schedule.steps)
+        has_scripts = isinstance(workload, SpecWorkload) or (type(workload) is Registers and has_stale_nodes)
+        return UNSTATED_AIMS if has_scripts else (NO_AIM,)
+
+    def with_aim(self, aim: str) -> RealScenario:
+        """Return the scenario with this value of --aim."""
+        return replace(self, config=replace(self.config, aim=aim), states_aim=True)
 
     @property
     def trial(self) -> Trial:
@@ -128,7 +152,7 @@ class RealScenario:
         """Return the scenario's keys of a finding's file."""
         config, usual = self.config.to_json(), RunConfig(seed=0).to_json()
         chosen = [name for name in config if name not in UNUSED and config[name] != usual[name]]
-        data = {name: config[name] for name in (*STATED, *chosen)}
+        data = {name: config[name] for name in (*STATED, *chosen) if name != "aim" or self.states_aim}
         if self.schedule.seed != self.config.seed:
             data["schedule_seed"] = self.schedule.seed
         return data | {"every_s": self.every_s, "faults": [step.to_json() for step in self.schedule.steps]}
@@ -144,7 +168,7 @@ class RealScenario:
         steps = {"seed": data.get("schedule_seed", config.seed), "steps": data["faults"]}
         if (every_s := data.get("every_s")) is not None:
             check_between("every_s", every_s, MIN_EVERY_S, DAY_S, "seconds")
-        return cls(config, parse(json.dumps(steps), where="faults"), every_s)
+        return cls(config, parse(json.dumps(steps), where="faults"), every_s, "aim" in data)
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,6 +20,7 @@ from capsize.campaign.finding.recorded_schedule import only_struck
 from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.trial import TRIAL, Trial, read_trial
+from capsize.checker.cases.aim import NO_AIM
 from capsize.cluster.fetch.versions import is_release
 from capsize.config import RunConfig, replay_limit_s
 from capsize.diagnosis.catalog import anomaly_name
@@ -166,7 +167,8 @@ def schedule_of(folder: Path) -> Schedule:
 
 def config_of(run: Mapping[str, Any]) -> RunConfig:
     """Return the settings of a stored run. If it tested a default release, name that: the default may have changed."""
-    config = replace(RunConfig.from_json(run.get("config", {})), time_limit_s=replay_limit_s(run))
+    stored = {"aim": NO_AIM, **run.get("config", {})}  # releases without that key had no scripts
+    config = replace(RunConfig.from_json(stored), time_limit_s=replay_limit_s(run))
     product, _, release = str(run.get("tested", "")).partition(" ")
     if product != config.system or not is_release(release) or "version" in config.options:
         return config

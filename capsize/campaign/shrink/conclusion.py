@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from statistics import median, median_low, mode
 
@@ -24,6 +24,8 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
     names = Counter(name for outcome in failures for name in outcome.related)
     times_s = [outcome.seen_s for outcome in failures if outcome.seen_s is not None]
     without = {name: tally_of(search.log.of(control)) for name, control in controls_of(best).items()}
+    point = _majority(outcome.points[0].point if outcome.points else None for outcome in failures)
+    crashes = [sum(strike.point == point for strike in outcome.strikes) for outcome in failures]
     return Finding(
         anomaly if 2 * names[anomaly] >= len(failures) else names.most_common(1)[0][0],
         fixed.shrunk_to(best),
@@ -39,7 +41,26 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
         _clean_run_s(search),
         search.first.outcome.run or None,
         must_survive=mode(outcome.failed_step for outcome in failures),
+        landed=_usual_faults(failures) if search.log.of(best) else {},
+        script=_majority(outcome.script and outcome.script.partition(":")[0] for outcome in failures),
+        point=point,
+        after_crashes=0 if point is None else median_low(crashes),
+        file_operations=tuple(sorted({name for each in search.log.tries for name in each.outcome.file_operations})),
     )
+
+
+def _majority(values: Iterable[str | None]) -> str | None:
+    """Return the value that more than half of the failures have."""
+    counts = Counter(values)
+    value, times = counts.most_common(1)[0]
+    return value if 2 * times > counts.total() else None
+
+
+def _usual_faults(failures: Sequence[Outcome]) -> dict[str, int]:
+    """Return the faults that landed before most of the failures, and how often."""
+    landed = [Counter(strike.name for strike in outcome.strikes) for outcome in failures]
+    usual = {name: median_low(each[name] for each in landed) for of_one in landed for name in of_one}
+    return {name: times for name, times in usual.items() if times}
 
 
 def _common_operations(failures: Sequence[Outcome]) -> tuple[str, ...]:

@@ -9,6 +9,7 @@ import sys
 from collections.abc import Generator, Sequence
 from contextlib import closing
 from dataclasses import replace
+from itertools import cycle
 from pathlib import Path
 from typing import Any
 
@@ -78,12 +79,14 @@ def bisect(
             raise UsageError(f"--option: {config.system} has no option {option!r}; its options: {known_ones}")
         system = make(config.system, config.options)
         known = config.options.get(option) or option_value(system, option) or str(getattr(system, option, ""))
+        aims = scenario.possible_aims()
 
         def attempts(version: str) -> Generator[bool, None, None]:
             """Yield the version's tries. Earlier ones count once a run has shown that its program is the same."""
-            changed, yielded = replace(finding, scenario=scenario.changed(None, {option: version})), 0
+            of_version, yielded = scenario.changed(None, {option: version}), 0
+            changed, scenarios = replace(finding, scenario=of_version), cycle(map(of_version.with_aim, aims))
             uncounted, is_suspect = 0, False
-            with closing(repeat_finding(changed, root, RUNS, pool, interruption)) as outcomes:
+            with closing(repeat_finding(changed, scenarios, root, RUNS, pool, interruption)) as outcomes:
                 for outcome in outcomes:
                     progress.log(f"{version:<9} {outcome}")
                     is_suspect |= outcome.is_suspect and version != known  # then only a failure settles it
@@ -99,7 +102,7 @@ def bisect(
                     yield from sorted(tries[yielded:] or tries[-1:], reverse=True)
                     yielded = len(tries)
 
-        search = Bisection(versions, known, finding.tally, attempts)
+        search = Bisection(versions, known, finding.tally, attempts, loads=len(aims))
         result = search.search()
     repeat = shlex.join(["capsize", *sys.argv[1:]])
     if as_json:

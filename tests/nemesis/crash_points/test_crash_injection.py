@@ -25,6 +25,7 @@ class NodeWithPoints(FakeNode):
         self.start(None)
 
     def arm(self, fault, *points):
+        self.trap = points
         self.armed.add(fault)
 
     def disarm(self, fault):
@@ -37,7 +38,7 @@ class NodeWithPoints(FakeNode):
         return ReachedPoint(fault, POINT, ["rename state.tmp"]) if self.halted_for == fault else None
 
     def take_counts(self):
-        return {"write log": 1}
+        return {"write *.log": 1}
 
     def listeners(self):
         return []
@@ -112,3 +113,18 @@ def test_the_node_goes_on_if(obstacle):
     with Bench(quorum="keep") as bench:
         assert not bench.node.is_killed_at_point(lambda: obstacle(bench))
     assert [line["phase"] for line in bench.lines if "phase" in line] == ["skip"]
+
+
+@pytest.mark.parametrize(
+    ("when", "patterns", "points"),
+    [
+        ({"failpoint": "after rename *.tmp"}, ["after rename *.tmp"], []),
+        ({"point": "after rename *.tmp"}, [], ["after rename *.tmp"]),
+        ({"failpoint": "after write <log>"}, [], ["after write *.log"]),
+        ({"failpoint": "after rename <log>"}, [], ["after rename *.log", "after rename *.log to **"]),
+    ],
+)
+def test_a_recorded_name_is_never_armed_as_a_pattern(when, patterns, points):
+    with Bench(when={**when, "node": "one"}) as bench:
+        assert wait_until(lambda: bench.node.armed, WAIT_S)
+        assert bench.node.trap == (patterns, dict.fromkeys(points, True), 1)

@@ -1,0 +1,263 @@
+"""What the runs of a changed program prove about the crash point of a finding.
+
+A change may remove that point, or only rename it, and a pattern may now match other files. So every point at which the
+bug may be now needs as many crashes as the old one would. A replay has up to three kinds of runs:
+
+    its own    the schedule of the finding, while the program still has its points
+    a sweep    after a point is gone: one crash at each point of the program
+    a series   many crashes in a row at each point that lacks evidence
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from itertools import cycle
+from typing import Any
+
+from capsize.campaign.finding.file import Finding
+from capsize.campaign.finding.outcome import Outcome
+from capsize.campaign.finding.scenario import RealScenario
+from capsize.cluster.disk.crash_points import point_regex
+from capsize.history.cluster.crash_points import SWITCHES, KnownPoints, operation_of
+from capsize.history.cluster.fault_table import fault_facts
+from capsize.history.json_object import JsonObject
+from capsize.nemesis.crash_points.steps import at_any_point, named_point
+from capsize.nemesis.schedule import Schedule, Step
+from capsize.nemesis.trigger import Failpoint, RecordedPoint, Trigger
+from capsize.text.formatting import count
+
+MIN_FAULTS = 0.5
+"""A clean run needs this share of the faults that a failure usually took."""
+MAX_IDLE_RUNS = 2
+"""After this many runs that wait for them in vain, points count as out of reach."""
+MIN_SERIES = 5
+"""Half of the runs with the bug fail within the usual crashes. So five times as many leave luck less than 5 %."""
+MIN_LOOP_S = 12.0
+"""The least load under a loop at other points. Shorter runs would spend most of their time on starting and ending."""
+
+
+@dataclass
+class PointEvidence:
+    """The crash points of a changed program, over the runs of one replay. A fix needs `needed` clean runs."""
+
+    finding: Finding
+    needed: int
+    known: KnownPoints = field(default_factory=KnownPoints)
+    runs: dict[str, float] = field(default_factory=dict[str, float])
+    """By point, how many clean runs its crashes are worth."""
+    missed: Counter[str] = field(default_factory=Counter[str])
+    """By point, the series that began with it, and had too few crashes there."""
+    _seldom: set[str] = field(default_factory=set[str])
+    """Those of them that had any."""
+    _matched: set[str] = field(default_factory=set[str])
+    """The patterns that have led to a crash. One may name a file's path, which `known` does not have."""
+    _idle_runs: int = 0
+
+    # -- what the finding says ---------------------------------------------------------------------------------------
+    @cached_property
+    def _steps(self) -> list[Step]:
+        scenario = self.finding.scenario
+        return list(scenario.schedule.steps) if isinstance(scenario, RealScenario) else []
+
+    @cached_property
+    def _originals(self) -> dict[str, Step]:
+        """The points on which the rate rests, each with a step that waits there. Some are known only as patterns."""
+        return {point: step for step in self._steps if (point := self._original_of(step))}
+
+    def _original_of(self, step: Step) -> str | None:
+        named, recorded = named_point(step), self.finding.point
+        if not step.is_at_crash_point or recorded is None or isinstance(step.when, RecordedPoint):
+            return named
+        is_elsewhere = any(
+            isinstance(each.when, RecordedPoint) and each.when.place == recorded for each in self._steps
+        ) or (named is not None and not point_regex(f"{_action(named)} **").fullmatch(recorded))
+        return named if is_elsewhere else recorded
+
+    def _is_pattern(self, original: str) -> bool:
+        return original != self.finding.point and not isinstance(self._originals[original].when, RecordedPoint)
+
+    @cached_property
+    def _usual_crashes(self) -> int:
+        at_points = sum(step.is_at_crash_point for step in self._steps) / len(self._steps)
+        return self.finding.after_crashes or max(1, math.ceil(at_points * self.finding.after_faults))
+
+    @property
+    def _series(self) -> int:
+        """The crashes that are worth all clean runs. A run of a rare bug has about twice the usual ones."""
+        return max(MIN_SERIES, 2 * self.needed) * self._usual_crashes
+
+    def _is_new(self, point: str) -> bool:
+        return operation_of(point) not in self.finding.file_operations
+
+    # -- where the bug may be now ------------------------------------------------------------------------------------
+    @property
+    def removed(self) -> list[str]:
+        """The points of the finding that no run has seen."""
+        if not self.known.seen:
+            return []
+        return [each for each in self._originals if not self._matches(each) and each not in self._matched]
+
+    def _matches(self, original: str) -> list[str]:
+        if self._is_pattern(original):
+            return list(filter(point_regex(original).fullmatch, self.known.points))
+        return [original] if operation_of(original) in self.known.seen else []
+
+    def _heirs(self, original: str) -> list[str]:
+        """Return the points that need evidence in place of one of the finding."""
+        points, matches = self.known.points, self._matches(original)
+        alike = [point for point in points if _action(point) == _action(original)]
+        if original in self.removed:
+            loses_unsynced = fault_facts(self._originals[original].fault.word).loses_unsynced
+            # A crash before an operation, or a kill after a sync, leaves the files of an earlier point.
+            changes = [point for point in points if point.startswith("after")]
+            others = [point for point in changes if loses_unsynced or _action(point) != "after sync"]
+            return list(dict.fromkeys([*alike, *filter(self._is_new, others)]))
+        if original in matches and not self.finding.file_operations:  # nothing shows which points are new
+            return matches
+        return list(dict.fromkeys([*matches, *filter(self._is_new, alike)]))
+
+    def _is_essential(self, point: str, original: str) -> bool:
+        """Return whether a fix stays open if runs do not reach this heir. Others may come only during a recovery."""
+        if point == original:
+            return True
+        may_be_renamed = _action(point) == _action(original) and original not in self.known.points
+        return self._is_new(point) and (may_be_renamed or point in self._seldom)
+
+    def _has_successor(self, original: str) -> bool:
+        """Return whether the program still does such work. If not, it may merely come later than a run lasts."""
+        return any(
+            _action(point) == _action(original)
+            or _file(point) == _file(original)
+            or (_is_switch(point) and _is_switch(original))
+            or (bool(self.finding.file_operations) and self._is_new(point))
+            for point in self.known.points
+        )
+
+    def _lacking(self, original: str) -> list[str]:
+        return [point for point in self._heirs(original) if round(self.runs.get(point, 0.0), 6) < self.needed]
+
+    def _within_reach(self, original: str) -> list[str]:
+        """Return the heirs that further runs should crash at: the likeliest first, and the frequent ones."""
+        points = [point for point in self._lacking(original) if self.missed[point] < MAX_IDLE_RUNS]
+
+        def order(point: str) -> tuple[int, bool, int]:
+            return self.missed[point], _action(point) != _action(original), -self.known.seen[operation_of(point)]
+
+        return sorted(points, key=order)
+
+    @property
+    def _is_sweeping(self) -> bool:
+        return bool(self.removed and self.known.untried) and self._idle_runs < MAX_IDLE_RUNS
+
+    # -- the answer --------------------------------------------------------------------------------------------------
+    @property
+    def needs_more_runs(self) -> bool:
+        """Whether a further run can add evidence that is missing."""
+        return self._is_sweeping or any(map(self._within_reach, self._originals))
+
+    @property
+    def lack(self) -> str | None:
+        """What is missing for a confirmed fix; None if the crashes so far are enough."""
+        for original in self._originals:
+            if original in self.removed and not self._has_successor(original):
+                return f"no run reached `{original}` or anything like it, so that work may only have become rarer"
+            points = self._within_reach(original)
+            if points := points or [each for each in self._lacking(original) if self._is_essential(each, original)]:
+                others = f" and {count(len(points) - 1, 'other point')}" if len(points) > 1 else ""
+                return f"the bug may be at `{points[0]}`{others}, where too few crashes have landed"
+        return f"no crash has landed at `{self.known.untried[0]}` yet" if self._is_sweeping else None
+
+    def __str__(self) -> str:
+        return f"the program no longer reaches `{self.removed[0]}`; instead, capsize {self.known}"
+
+    # -- the runs ----------------------------------------------------------------------------------------------------
+    def next_scenario(self, own: RealScenario, *, has_clean_runs: bool) -> RealScenario:
+        """Return the scenario of the next run. A series begins once the finding's `own` has had its clean runs."""
+        removed = self.removed
+        lacking = next(filter(self._within_reach, self._originals), None)
+        is_series = lacking is not None and not self._is_sweeping and (has_clean_runs or bool(removed))
+        if not is_series and not removed:
+            return own
+        if own.every_s is not None:
+            own = replace(own, config=replace(own.config, time_limit_s=max(own.config.time_limit_s, MIN_LOOP_S)))
+        series = cycle(self._next_series(lacking) if is_series and lacking is not None else ())
+
+        def adapt(step: Step) -> Step:
+            original = self._original_of(step)
+            if is_series and original == lacking:
+                assert isinstance(step.when, Failpoint)
+                return replace(step, when=RecordedPoint(place=next(series), node=step.when.node, nth=step.when.nth))
+            # An odd number makes the step work through the points quickly.
+            return replace(at_any_point(step), nth=step.nth | 1) if original in removed else step
+
+        schedule = own.trial.schedule
+        steps = tuple(map(adapt, schedule.steps))
+        return replace(own, schedule=replace(schedule, steps=steps, crash_points=self.known), every_s=None)
+
+    def _next_series(self, original: str) -> list[str]:
+        """Return a point for each crash that is missing."""
+        series: list[str] = []
+        for point in self._within_reach(original):
+            missing = math.ceil(self._series * (1 - self.runs.get(point, 0.0) / self.needed))
+            series += [point] * max(missing, 2 * self._usual_crashes)
+        return series
+
+    def add(self, of_run: KnownPoints, schedule: Schedule, outcome: Outcome) -> None:
+        """Take what a run saw, with the schedule that it followed."""
+        if not self._originals:
+            return
+        tried = {*self.known.points} - {*self.known.untried}
+        is_idle = bool(self.removed) and {*of_run.points} - {*of_run.untried} <= tried
+        self._idle_runs = self._idle_runs + 1 if is_idle else 0
+        self.known += of_run
+        strikes = [strike for strike in outcome.strikes if strike.point is not None]
+        struck = (schedule.steps[strike.step] for strike in strikes)
+        self._matched.update(filter(None, (named_point(step) for step in struck if type(step.when) is Failpoint)))
+        crashes = Counter(str(strike.point) for strike in strikes)
+        enough = {point: times for point, times in crashes.items() if times >= MIN_FAULTS * self._usual_crashes}
+        lacking = {point for original in self._originals for point in self._within_reach(original)}
+        pinned = (step.when.place for step in schedule.steps if isinstance(step.when, RecordedPoint))
+        if (first := next((point for point in pinned if point in lacking), None)) and first not in enough:
+            self.missed[first] += 1
+            self._seldom.update([first] if crashes[first] else [])
+        if outcome.doubt is not None:
+            return
+        # A run of the finding's own schedule has had the crashes on which the rate rests, however many landed.
+        own = self.finding.scenario.trial.schedule
+        is_own = {*_point_triggers(schedule)} == {*_point_triggers(own)}
+        whole_run = crashes.total() if is_own else len(_point_triggers(own))
+        for point, times in enough.items():
+            share = min(1.0, len(self._originals) * times / whole_run)
+            self.runs[point] = self.runs.get(point, 0.0) + max(share, self.needed * times / self._series)
+            del self.missed[point]
+
+    # -- between replays ---------------------------------------------------------------------------------------------
+    def to_json(self) -> dict[str, Any]:
+        """Return the evidence. A later replay gives the points that were out of reach new chances."""
+        return {"known": self.known.to_json(), "runs": self.runs, "matched": sorted(self._matched)}
+
+    def restore(self, data: JsonObject) -> None:
+        """Take what `to_json` wrote, before the first run."""
+        runs = data.child("runs")
+        self.known, self._matched = KnownPoints.from_json(data.child("known")), set(data.texts("matched"))
+        self.runs = {point: runs.number(point) or 0.0 for point in runs}
+
+
+def _point_triggers(schedule: Schedule) -> list[Trigger | None]:
+    return [step.when for step in schedule.steps if step.is_at_crash_point]
+
+
+def _action(point: str) -> str:
+    """Return a point without its file, as in "after rename"."""
+    return " ".join(point.split(" ", 2)[:2])
+
+
+def _file(point: str) -> str:
+    return point.split(" ", 2)[2].partition(" to ")[0]
+
+
+def _is_switch(point: str) -> bool:
+    return f"after {operation_of(point)}".startswith(SWITCHES)
