@@ -45,7 +45,17 @@ def test_a_trigger_goes_through_json_unchanged(text: str) -> None:
 
 
 def test_every_trigger_has_a_word() -> None:
-    assert set(Trigger.known) == {"leader", "term", "log", "injected", "healing", "healed", "serving", "failpoint"}
+    assert set(Trigger.known) == {
+        "leader",
+        "term",
+        "log",
+        "injected",
+        "healing",
+        "healed",
+        "serving",
+        "failpoint",
+        "point",
+    }
 
 
 @pytest.mark.parametrize(

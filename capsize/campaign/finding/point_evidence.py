@@ -24,7 +24,7 @@ from capsize.cluster.disk.crash_points import point_regex
 from capsize.history.cluster.crash_points import SWITCHES, KnownPoints, operation_of
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.json_object import JsonObject
-from capsize.nemesis.crash_points.steps import at_any_point, named_point
+from capsize.nemesis.crash_points.steps import at_any_point, chooses_point, named_point
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.trigger import Failpoint, RecordedPoint, Trigger
 from capsize.text.formatting import count
@@ -178,16 +178,17 @@ class PointEvidence:
         """Return the scenario of the next run. A series begins once the finding's `own` has had its clean runs."""
         removed = self.removed
         lacking = next(filter(self._within_reach, self._originals), None)
-        is_series = lacking is not None and not self._is_sweeping and (has_clean_runs or bool(removed))
-        if not is_series and not removed:
+        if not removed and not (lacking and has_clean_runs):
             return own
+        if lacking and self._is_sweeping and _action(self._within_reach(lacking)[0]) != _action(lacking):
+            lacking = None  # only the likeliest heirs come before the sweep
         if own.every_s is not None:
             own = replace(own, config=replace(own.config, time_limit_s=max(own.config.time_limit_s, MIN_LOOP_S)))
-        series = cycle(self._next_series(lacking) if is_series and lacking is not None else ())
+        series = cycle(self._next_series(lacking) if lacking else ())
 
         def adapt(step: Step) -> Step:
             original = self._original_of(step)
-            if is_series and original == lacking:
+            if lacking and original == lacking:
                 assert isinstance(step.when, Failpoint)
                 return replace(step, when=RecordedPoint(place=next(series), node=step.when.node, nth=step.when.nth))
             # An odd number makes the step work through the points quickly.
@@ -209,9 +210,9 @@ class PointEvidence:
         """Take what a run saw, with the schedule that it followed."""
         if not self._originals:
             return
-        tried = {*self.known.points} - {*self.known.untried}
-        is_idle = bool(self.removed) and {*of_run.points} - {*of_run.untried} <= tried
-        self._idle_runs = self._idle_runs + 1 if is_idle else 0
+        if self.removed and any(map(chooses_point, schedule.steps)):
+            tried = {*self.known.points} - {*self.known.untried}
+            self._idle_runs = self._idle_runs + 1 if {*of_run.points} - {*of_run.untried} <= tried else 0
         self.known += of_run
         strikes = [strike for strike in outcome.strikes if strike.point is not None]
         struck = (schedule.steps[strike.step] for strike in strikes)

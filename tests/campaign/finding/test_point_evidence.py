@@ -116,6 +116,10 @@ def test_a_point_that_the_old_program_had_needs_one_crash_unless_the_file_may_ha
     assert program.crashes["after write log"] < 4 * 6 <= program.crashes["after rename *.tmp"]
 
 
+def test_the_same_operation_on_a_new_file_is_tried_first():
+    assert replayed(finding(usual=4), Program(NEW, "after rename new", nth=4)).runs == 2
+
+
 def test_without_a_loop_each_new_point_needs_the_clean_runs():
     program = Program(NEW)
     assert replayed(finding(every_s=None), program).valid is True
