@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import capsize
 from capsize.cluster.agent.host import RequestError
 from capsize.cluster.agent.protocol import Remote, from_line, to_line
-from capsize.cluster.agent.unexpected_ends import ENDS
+from capsize.cluster.agent.unexpected_ends import ENDS, SERVICE
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -36,7 +36,7 @@ class Helper:
     Unless `may_end` was set, its end is reported as that of a `part` of capsize.
     """
 
-    def __init__(self, name: str, argv: list[str], part: str, pass_fds: tuple[int, ...] = ()) -> None:
+    def __init__(self, name: str, argv: list[str], pass_fds: tuple[int, ...] = (), *, part: str = SERVICE) -> None:
         self.name = name
         self.process = subprocess.Popen(
             argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/", pass_fds=pass_fds

@@ -12,7 +12,6 @@ from typing import Any
 from capsize.cluster.agent.host import RequestError, run
 from capsize.cluster.agent.launch import Helper, command
 from capsize.cluster.agent.protocol import request
-from capsize.cluster.agent.unexpected_ends import SERVICE
 
 SHAPER_QUEUE = 7199
 
@@ -108,7 +107,7 @@ class Firewall:
         """Delay, lose or damage packets from these senders; if the shaper fails, no rule is changed."""
         if shapes or self.shaper is not None:
             if self.shaper is None or self.shaper.process.poll() is not None:
-                self.shaper = Helper("the shaper", command("network.shaper"), SERVICE)
+                self.shaper = Helper("the shaper", command("network.shaper"))
             try:
                 self.shaper.remote.set(shapes, seed)
             except RequestError as error:

@@ -3,16 +3,22 @@
 import sys
 import threading
 
+import pytest
+
 from capsize.cluster.agent.launch import Helper
 from capsize.cluster.agent.unexpected_ends import ENDS, SERVICE, STORAGE, watch_threads
 from capsize.supervisor import Part
 
 
-def test_only_a_helper_that_may_not_end_is_reported():
+@pytest.fixture(autouse=True)
+def without_ends_of_other_tests():
     while not ENDS.empty():
         ENDS.get()
+
+
+def test_only_a_helper_that_may_not_end_is_reported():
     for name, may_end in (("the first", True), ("the second", False)):
-        helper = Helper(name, [sys.executable, "-c", "input()"], STORAGE)
+        helper = Helper(name, [sys.executable, "-c", "input()"], part=STORAGE)
         helper.may_end = may_end
         with helper.process:
             helper.process.kill()
