@@ -57,6 +57,8 @@ STALE_CLIENTS = 5
 """Of a history in which only a client in a new process was served. Earlier readers report a stall."""
 UNKNOWN_REPLIES = 6
 """Of a history with a reply that its client did not know. Earlier readers may take an answer for a stall."""
+REFUSED_CALLS = 7
+"""Of a history with a crash after a call that capsize's disk refused. Earlier readers blame the server."""
 TRIAL_OPTIONS = {
     "waits_for_checks": 2,
     "exact_faults": 2,
@@ -96,6 +98,8 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
         return STALE_CLIENTS
     if event.get("f") == "liveness" and value.keys() & {"rejoin_s", "without_clients"}:
         return OWN_LIMITS
+    if event.get("f") == "crash" and value.get("refused_calls"):
+        return REFUSED_CALLS
     if value.get("moves_votes") is True:
         return MOVING_VOTES
     names = str(event.get("f")), value.child("fault").text("fault")  # a schedule may rename a fault

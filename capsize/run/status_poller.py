@@ -24,7 +24,7 @@ from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import GroupStatus, NodeStatus
-from capsize.errors import CapsizeError, StoreError
+from capsize.errors import BackendError, CapsizeError, StoreError
 from capsize.history.cluster.groups import GROUPS
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
@@ -179,6 +179,9 @@ class StatusPoller:
         system = self._cluster.system_of(node)
         if isinstance(system, DescribedSystem) and (key := system.repeated_entry_key(node)):
             value["repeats"] = key
+        with contextlib.suppress(BackendError):  # the supervisor reports a disk or an agent that is gone
+            if refused := node.disk.refused_calls():
+                value["refused_calls"] = refused
         self._recorder.nemesis("crash", {**value, "watched": self._cluster.is_on_this_machine(node)})
         log.info("the process of %s ended by itself (code %s): %s", name, code, words)
 

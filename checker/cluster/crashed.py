@@ -4,10 +4,10 @@
 
 Nodes with the same innermost error are one anomaly. These ends prove no bug: a fault that may end the process was
 active on it (its disk was full, it was removed as a member); a signal came from outside (SIGKILL: from the kernel
-because memory ran out, or from a person); the machine was in trouble (`trouble.py`); or it exited with code 0, as if
-asked to. A process that was started after the last heal, and ends with the same words as the one before, has failed to
-start, whatever its code. One that ran out of files or memory has crashed if it does so again, or if capsize `watched`
-its machine and saw no shortage.
+because memory ran out, or from a person); the machine was in trouble (`trouble.py`); capsize's disk had refused one of
+its calls; or it exited with code 0, as if asked to. A process that was started after the last heal, and ends with the
+same words as the one before, has failed to start, whatever its code. One that ran out of files or memory has crashed if
+it does so again, or if capsize `watched` its machine and saw no shortage.
 """
 
 from __future__ import annotations
@@ -114,6 +114,9 @@ def _doubt(line: Line, faults: Sequence[ActiveFault], timeline: Timeline) -> tup
         return Axis.SAFETY, f"under {met[0].name}; it is not recorded whether that fault may end a process"
     if trouble := trouble_before_crash(timeline, when):
         return Axis.HARNESS, f"by itself, but {trouble.reason}"
+    if refused := JsonObject.of(crash).texts("refused_calls"):
+        advice = "try --disk ext4 or --disk plain"
+        return Axis.HARNESS, f"by itself, but capsize's disk had refused {joined(refused)}; {advice}"
     if not isinstance(code, int) or (code == 0 and not ends_again):
         why = "with code 0, like one that was asked to" if code == 0 else "by itself, with an unknown code"
         return Axis.SAFETY, f"{why} (see its node.log)"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import json
 import os
@@ -11,7 +12,9 @@ import time
 from typing import TYPE_CHECKING
 
 from capsize.cluster.disk import fuse
+from capsize.cluster.disk.attributes import AttributeRequests
 from capsize.cluster.disk.inode import Inode
+from capsize.cluster.disk.refusals import Unsupported
 from capsize.cluster.disk.volume import NAME_MAX, OURS, Synced, Volume
 
 if TYPE_CHECKING:
@@ -35,6 +38,9 @@ class FileRequests:
         self.folders: dict[int, list[tuple[str, Inode]]] = {}
         """The number of an open folder -> its entries when the listing began."""
         self.opened = 0
+        self.refused: list[str] = []
+        """The calls that only this disk lacks, in the order of their first use."""
+        attributes = AttributeRequests(volume)
         self.answers: dict[int, Callable[[Inode, memoryview, int, int], bytes]] = {
             fuse.LOOKUP: self.lookup,
             fuse.GETATTR: self.getattr,
@@ -59,38 +65,50 @@ class FileRequests:
             fuse.READDIR: self.readdir,
             fuse.RELEASEDIR: self.releasedir,
             fuse.CREATE: self.create,
+            fuse.TMPFILE: self.tmpfile,
+            fuse.SETXATTR: attributes.set,
+            fuse.GETXATTR: attributes.get,
+            fuse.LISTXATTR: attributes.list,
+            fuse.REMOVEXATTR: attributes.remove,
             fuse.FALLOCATE: self.fallocate,
             fuse.LSEEK: self.lseek,
             fuse.DESTROY: self.nothing,
         }
 
+    def error_number(self, error: OSError) -> int:
+        """Return the answer to a request that has failed. Record its call if only this disk lacks it."""
+        if isinstance(error, Unsupported) and error.strerror not in self.refused:
+            self.refused.append(str(error.strerror))
+            with contextlib.suppress(OSError):  # the host's disk may be full
+                self.log.write(json.dumps({"at_ns": time.monotonic_ns(), "refused": error.strerror}) + "\n")
+        return error.errno or errno.EIO
+
     def init(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         self.quoted_paths.clear()  # a crash before this mount may have undone changes of names
         _, minor, ahead, flags = struct.unpack_from("=4I", body)
-        wanted = flags & (fuse.ASYNC_READ | fuse.BIG_WRITES | fuse.PARALLEL_DIROPS | fuse.MAX_PAGES)
+        wanted = flags & (
+            fuse.ASYNC_READ | fuse.BIG_WRITES | fuse.PARALLEL_DIROPS | fuse.MAX_PAGES | fuse.HANDLE_KILLPRIV_V2
+        )
         most = fuse.MAX_WRITE if flags & fuse.MAX_PAGES else 1 << 17
         return fuse.INIT_OUT.pack(
             7, min(minor, fuse.MINOR), ahead, wanted, 64, 48, most, 1, fuse.MAX_WRITE >> 12, 0, *[0] * 8
         )
 
     def attr(self, inode: Inode) -> bytes:
-        seconds, nanoseconds = divmod(inode.mtime_ns, 10**9)
+        times = (divmod(time_ns, 10**9) for time_ns in (inode.atime_ns, inode.mtime_ns, inode.ctime_ns))
+        seconds, nanoseconds = zip(*times)  # noqa: B905 (Python 3.8)
         reserved = inode.reserved[-1][1] if inode.reserved else 0
         return fuse.ATTR.pack(
             inode.number,
             inode.size,
             (max(inode.size, reserved) + 511) >> 9,
-            seconds,
-            seconds,
-            seconds,
-            nanoseconds,
-            nanoseconds,
-            nanoseconds,
+            *seconds,
+            *nanoseconds,
             inode.mode,
-            max(inode.links, 0),
+            max(inode.links, 0) + inode.subfolders,
             inode.uid,
             inode.gid,
-            0,
+            inode.device,
             4096,
             0,
         )
@@ -111,14 +129,21 @@ class FileRequests:
         if valid & fuse.SET_SIZE:
             self.volume.resize(inode, size)
         self.volume.check()
+        now_ns = inode.ctime_ns = self.volume.now_ns()
+        if valid & fuse.SET_KILL_SUIDGID:
+            drop_privileges(inode)
         if valid & fuse.SET_MODE:
             inode.mode = stat.S_IFMT(inode.mode) | stat.S_IMODE(given[11])
         inode.uid = given[13] if valid & fuse.SET_UID else inode.uid
         inode.gid = given[14] if valid & fuse.SET_GID else inode.gid
         if valid & fuse.SET_MTIME_NOW:
-            inode.mtime_ns = self.volume.now_ns()
+            inode.mtime_ns = now_ns
         elif valid & fuse.SET_MTIME:
             inode.mtime_ns = mtime * 10**9 + mtime_ns
+        if valid & fuse.SET_ATIME_NOW:
+            inode.atime_ns = now_ns
+        elif valid & fuse.SET_ATIME:
+            inode.atime_ns = given[5] * 10**9 + given[8]
         return self.getattr(inode, body, uid, gid)
 
     def readlink(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
@@ -129,8 +154,10 @@ class FileRequests:
         return self.entry(self.volume.make(inode, name, stat.S_IFLNK | 0o777, uid, gid, os.fsencode(target)))
 
     def mknod(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
-        mode = struct.unpack_from("=I", body)[0]
-        return self.entry(self.volume.make(inode, names_in(body[16:])[0], mode, uid, gid))
+        mode, device = struct.unpack_from("=II", body)
+        made = self.volume.make(inode, names_in(body[16:])[0], mode, uid, gid)
+        made.device = device
+        return self.entry(made)
 
     def mkdir(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         mode = struct.unpack_from("=I", body)[0]
@@ -139,6 +166,11 @@ class FileRequests:
     def create(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         mode = struct.unpack_from("=II", body)[1]
         made = self.volume.make(inode, names_in(body[16:])[0], stat.S_IFREG | stat.S_IMODE(mode), uid, gid)
+        return self.entry(made) + struct.pack("=QII", 0, 0, 0)
+
+    def tmpfile(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
+        mode = struct.unpack_from("=II", body)[1]
+        made = self.volume.make_unnamed(inode, stat.S_IFREG | stat.S_IMODE(mode), uid, gid)
         return self.entry(made) + struct.pack("=QII", 0, 0, 0)
 
     def unlink(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
@@ -156,10 +188,13 @@ class FileRequests:
 
     def rename2(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         number, flags = struct.unpack_from("=QI", body)
-        if flags & ~fuse.NOREPLACE:
-            raise OSError(errno.EINVAL, "exchanging names is not supported")
+        if flags & ~(fuse.NOREPLACE | fuse.EXCHANGE):
+            raise Unsupported(errno.EINVAL, f"renameat2 with the flags {flags:#x}")
         old, new = names_in(body[16:])
-        self.volume.rename(inode, old, self.volume.inodes[number], new, replace=not flags)
+        if flags & fuse.EXCHANGE:
+            self.volume.exchange(inode, old, self.volume.inodes[number], new)
+        else:
+            self.volume.rename(inode, old, self.volume.inodes[number], new, replace=not flags)
         return b""
 
     def link(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
@@ -180,6 +215,8 @@ class FileRequests:
     def write_unsynced(self, inode: Inode, body: memoryview) -> int:
         _, offset, size, kind, _, _, _ = fuse.WRITE_IN.unpack_from(body)
         data = body[WRITE_DATA_AT : WRITE_DATA_AT + size]
+        if kind & fuse.WRITE_KILL_SUIDGID:
+            drop_privileges(inode)
         return self.volume.write(inode, data, offset, mapped=bool(kind & fuse.WRITE_CACHE))
 
     def lseek(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
@@ -188,9 +225,14 @@ class FileRequests:
 
     def fallocate(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         _, offset, length, mode, _ = struct.unpack_from("=3Q2I", body)
-        if mode & ~fuse.KEEP_SIZE:
-            raise OSError(errno.EOPNOTSUPP, "punching holes is not supported")
-        self.volume.reserve(inode, offset, offset + length, grow=not mode)
+        if mode & ~(fuse.KEEP_SIZE | fuse.PUNCH_HOLE | fuse.ZERO_RANGE):
+            raise Unsupported(errno.EOPNOTSUPP, f"fallocate with the mode {mode:#x}")
+        if mode & fuse.PUNCH_HOLE:
+            self.volume.punch(inode, offset, offset + length)
+        elif mode & fuse.ZERO_RANGE:
+            self.volume.zero(inode, offset, offset + length, grow=not mode & fuse.KEEP_SIZE)
+        else:
+            self.volume.reserve(inode, offset, offset + length, grow=not mode)
         return b""
 
     def fsync(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
@@ -243,6 +285,11 @@ class FileRequests:
 
     def nothing(self, inode: Inode, body: memoryview, uid: int, gid: int) -> bytes:
         return b""
+
+
+def drop_privileges(inode: Inode) -> None:
+    """Clear the setuid and setgid bits of a file that changes."""
+    inode.mode &= ~(stat.S_ISUID | (stat.S_ISGID if inode.mode & stat.S_IXGRP else 0))
 
 
 def is_synchronous(write: memoryview) -> bool:

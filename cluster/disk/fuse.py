@@ -22,7 +22,8 @@ READ, WRITE, STATFS, RELEASE, FSYNC, INIT, OPENDIR, READDIR, RELEASEDIR, FSYNCDI
     15, 16, 17, 18, 20, 26, 27, 28, 29, 30
 )  # fmt: skip
 CREATE, INTERRUPT, DESTROY, BATCH_FORGET, FALLOCATE, RENAME2 = 35, 36, 38, 42, 43, 45
-LSEEK = 46
+OPEN, SETXATTR, GETXATTR, LISTXATTR, REMOVEXATTR, FLUSH, ACCESS, IOCTL, POLL = 14, 21, 22, 23, 24, 25, 34, 39, 40
+LSEEK, COPY_FILE_RANGE, SYNCFS, TMPFILE, STATX, COPY_FILE_RANGE_64 = 46, 47, 50, 51, 52, 53
 
 HEADER = struct.Struct("=IIQQIIIHH")
 REPLY = struct.Struct("=IiQ")
@@ -33,14 +34,18 @@ WRITE_IN = struct.Struct("=QQIIQII")
 WRITE_OUT = struct.Struct("=II")
 INIT_OUT = struct.Struct("=4I2H2I2H8I")
 ASYNC_READ, BIG_WRITES, PARALLEL_DIROPS, MAX_PAGES = 1, 1 << 5, 1 << 18, 1 << 22
+HANDLE_KILLPRIV_V2 = 1 << 28
+"""The disk clears the setuid and setgid bits itself. Otherwise the kernel asks for an attribute before every write."""
 MAX_WRITE = 1 << 20
 MINOR = 31
 """The protocol version; Linux 5.4 and newer support it."""
 SET_MODE, SET_UID, SET_GID, SET_SIZE, SET_MTIME, SET_MTIME_NOW = 1, 2, 4, 8, 32, 256
-KEEP_SIZE = 1
+SET_ATIME, SET_ATIME_NOW, SET_KILL_SUIDGID = 16, 128, 2048
+KEEP_SIZE, PUNCH_HOLE, ZERO_RANGE = 1, 2, 16
+WRITE_KILL_SUIDGID = 4
 WRITE_CACHE = 1
 """A write of pages that were changed through mmap."""
-NOREPLACE = 1
+NOREPLACE, EXCHANGE = 1, 2
 VALID_S = 3600
 """How long the kernel may cache attributes: all changes go through the kernel."""
 MS_NOSUID, MS_NODEV, MS_NOATIME, MNT_DETACH = 2, 4, 1024, 2

@@ -51,12 +51,22 @@ class Truncation(Change):
         self.reserved = inode.reserved
 
 
+class Zeroing(Change):
+    """Data became a hole. Unlike a write of zeros it is never torn: file systems do that in their journal."""
+
+    __slots__ = ()
+
+
 class Inode:
     """A file, folder or link; `names` are the entries of a folder."""
 
     __slots__ = (
         "appended_at",
+        "atime_ns",
+        "attributes",
         "changes",
+        "ctime_ns",
+        "device",
         "edited_at",
         "fd",
         "gid",
@@ -69,6 +79,7 @@ class Inode:
         "number",
         "reserved",
         "size",
+        "subfolders",
         "target",
         "touched",
         "uid",
@@ -86,10 +97,13 @@ class Inode:
         """For a folder: the last name change in it."""
         self.touched = 0
         """The end of all that was ever read or written. After it are only zeros, also in the kernel's cache."""
-        self.mtime_ns = time.time_ns()
+        self.atime_ns = self.mtime_ns = self.ctime_ns = time.time_ns()
         self.journaled = 0
         """The last name change of the volume before its own last fsync."""
         self.links = 0
+        self.subfolders = 0
+        self.device = 0
+        self.attributes: Attributes | None = None
         self.lookups = 0
         """The kernel's reference count for this inode."""
         self.names: dict[str, Inode] = {}
@@ -97,11 +111,17 @@ class Inode:
         self.changes: list[Change] = []
         self.fd = -1
         self.where: tuple[Inode | None, str] = (None, "")
-        """Its last folder and its name there."""
+        """Its folder and its name there: the oldest of its names, or the last one that it had."""
 
     @property
     def folder(self) -> bool:
         return stat.S_ISDIR(self.mode)
+
+    @property
+    def is_where_it_was(self) -> bool:
+        """Whether it still has the name in `where`."""
+        folder, name = self.where
+        return folder is not None and folder.names.get(name) is self
 
     def unsynced(self) -> list[Change]:
         """Return the changes that the next fsync writes."""
@@ -119,6 +139,16 @@ class Inode:
     def path(self) -> str:
         """Return its path below the root, as far as known."""
         return "/".join(inode.where[1] for inode in reversed(self.ancestry()))
+
+
+class Attributes(Inode):
+    """The extended attributes of `owner`, as a folder without a name. The `target` of each entry is its value."""
+
+    __slots__ = ("owner",)
+
+    def __init__(self, owner: Inode) -> None:
+        super().__init__(-owner.number, stat.S_IFDIR, 0, 0)
+        self.owner = owner
 
 
 class Edit(NamedTuple):
@@ -146,12 +176,18 @@ class NameChange:
         self.touches = names | {(edit.folder.number, ANY_ENTRY) for edit in edits}
         self.needs = names
         last = edits[-1]
-        if last.after is not None:
-            self.touches.add((last.after.number, OWN_NAME))
-        if last.before is not None:  # only an empty folder can be removed or replaced
+        if last.before is not None and not self.exchanges:  # only an empty folder can be removed or replaced
             self.needs.add((last.before.number, ANY_ENTRY))
-        if edits[0].folder is not last.folder:  # nothing can move into a folder that is not there
-            self.needs.update((folder.number, OWN_NAME) for folder in last.folder.ancestry())
+        for edit in edits:
+            if edit.after is not None:
+                self.touches.add((edit.after.number, OWN_NAME))
+                if edits[0].folder is not last.folder:  # nothing can move into a folder that is not there
+                    self.needs.update((folder.number, OWN_NAME) for folder in edit.folder.ancestry())
+
+    @property
+    def exchanges(self) -> bool:
+        """Whether it swaps two names."""
+        return self.moves and self.edits[0].after is not None
 
     @property
     def moves(self) -> bool:

@@ -11,7 +11,7 @@ import random
 import stat
 from typing import TYPE_CHECKING, Any
 
-from capsize.cluster.disk.inode import Change, Inode, NameChange, Truncation
+from capsize.cluster.disk.inode import Attributes, Change, Inode, NameChange, Truncation, Zeroing
 from capsize.cluster.disk.volume import OURS, ROOT, Synced, Volume, merged
 
 if TYPE_CHECKING:
@@ -109,8 +109,7 @@ def was_synced_after(inode: Inode, change: NameChange) -> bool:
 def is_safe(volume: Volume, change: NameChange, mode: str) -> bool:
     """Return whether a name change has certainly reached the disk, whatever becomes of earlier ones."""
     if mode == "renames":
-        named = change.edits[-1].after
-        return named is not None and was_synced_after(named, change)
+        return any(edit.after is not None and was_synced_after(edit.after, change) for edit in change.edits)
     return mode != "directories" and change.number <= volume.journaled
 
 
@@ -119,16 +118,20 @@ def put(folder: Inode, name: str, inode: Any) -> None:
         folder.names.pop(name, None)
     else:
         folder.names[name] = inode
-        inode.where = (folder, name)
+        if inode.folder or not inode.is_where_it_was:
+            inode.where = (folder, name)
 
 
 def in_words(change: NameChange) -> str:
     """Return a name change as a shell command."""
     first = change.edits[0]
+    if isinstance(first.folder, Attributes):
+        return f"setfattr {'-x' if first.after is None else '-n'} {first.name} {first.folder.owner.path()}"
     path = "/".join(filter(None, [first.folder.path(), first.name]))
     if change.moves:
         last = change.edits[1]
-        return f"mv {path} {'/'.join(filter(None, [last.folder.path(), last.name]))}"
+        command = "mv --exchange" if change.exchanges else "mv"
+        return f"{command} {path} {'/'.join(filter(None, [last.folder.path(), last.name]))}"
     if first.after is None:
         return f"rm {path}"
     return f"{'mkdir' if first.after.folder else 'create'} {path}"
@@ -143,8 +146,11 @@ def count_links(volume: Volume) -> None:
     folders = [volume.root]
     while folders:
         folder = folders.pop()
-        for inode in folder.names.values():
+        folder.subfolders = sum(inode.folder for inode in folder.names.values())
+        for name, inode in folder.names.items():
             inode.links += 2 if inode.folder else 1
+            if not inode.is_where_it_was:
+                inode.where = (folder, name)
             if inode.folder:
                 folders.append(inode)
     volume.orphans = {number: inode for number, inode in volume.inodes.items() if not inode.links and number != ROOT}
@@ -173,7 +179,8 @@ def reached_before(changes: list[Change], count: int) -> tuple[Kept, int]:
 def reached_in_order(changes: list[Change], rng: random.Random) -> tuple[Kept, int]:
     """Let the power fail between two sectors of one write if there is such a point, and else between two changes."""
     unsynced = [index for index, change in enumerate(changes) if not change.durable and not change.lost]
-    inside = [(index, count) for index in unsynced for count in range(1, len(sectors(changes[index])))]
+    writes = [index for index in unsynced if not isinstance(changes[index], Zeroing)]
+    inside = [(index, count) for index in writes for count in range(1, len(sectors(changes[index])))]
     between = [(index, 0) for index in unsynced]
     last, count = rng.choice(inside or between or [(len(changes), 0)])
     kept, size = reached_before(changes, last)
@@ -198,7 +205,7 @@ def reached_in_any_order(changes: list[Change], synced: int, rng: random.Random)
 
 def reached(change: Change, chance: float, rng: random.Random) -> Parts:
     """Return the parts of a write that reached the disk: all, none, or some sectors."""
-    sample, torn = rng.random(), rng.random() < 0.25
+    sample, torn = rng.random(), rng.random() < 0.25 and not isinstance(change, Zeroing)
     if change.durable:
         return sectors(change)
     if change.lost or sample >= chance:

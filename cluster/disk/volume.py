@@ -6,10 +6,11 @@ with every change that a crash may still undo.
 
 Nothing is synced to the host's own disk: "durable" means that the system has asked for it.
 """
-# ruff: noqa: PTH103, PTH108, PTH110, PTH118
+# ruff: noqa: PTH103, PTH108, PTH110, PTH118, PTH119
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import os
 import stat
@@ -18,7 +19,9 @@ from collections.abc import Iterator
 from fnmatch import fnmatch
 from typing import NamedTuple
 
-from capsize.cluster.disk.inode import PAGE, Change, Edit, Inode, NameChange, Truncation
+from capsize.cluster.agent.host import libc
+from capsize.cluster.disk.fuse import KEEP_SIZE, PUNCH_HOLE
+from capsize.cluster.disk.inode import PAGE, Attributes, Change, Edit, Inode, NameChange, Truncation, Zeroing
 
 WRITEBACK_NS = 30 * 10**9
 """The kernel writes older changes to disk by itself (`vm.dirty_expire_centisecs`)."""
@@ -27,6 +30,8 @@ OPEN_FILES = 800
 ROOT = 1
 OURS = ("capsize-probe-", "capsize-filler")
 """Prefixes of the agent's own files, which say nothing about the system."""
+UNNAMED = "O_TMPFILE"
+"""Stands for the name of a file that was made without one."""
 
 
 class Synced(NamedTuple):
@@ -135,7 +140,7 @@ class Volume:
         if end > before:
             inode.size = end
         inode.changes.append(Change(offset, length, old, before, inode.size))
-        inode.mtime_ns = self.now_ns()
+        inode.mtime_ns = inode.ctime_ns = self.now_ns()
         return length
 
     def resize(self, inode: Inode, size: int) -> None:
@@ -154,7 +159,7 @@ class Volume:
             inode.appended_at = -1
         os.ftruncate(fd, size)
         inode.size = size
-        inode.mtime_ns = self.now_ns()
+        inode.mtime_ns = inode.ctime_ns = self.now_ns()
 
     def reserve(self, inode: Inode, start: int, end: int, *, grow: bool) -> None:
         """Reserve space, as fallocate does."""
@@ -163,10 +168,33 @@ class Volume:
         if grow and end > inode.size:
             self.resize(inode, end)
 
+    def punch(self, inode: Inode, start: int, end: int) -> None:
+        """Make a hole: the range reads as zeros, and its whole pages are no longer reserved."""
+        self.check()
+        fd = self.open(inode)
+        for left, right in extents(fd, start, min(end, inode.size)):
+            old = os.pread(fd, right - left, left)
+            punch_hole(fd, left, right)
+            inode.changes.append(Zeroing(left, right - left, old, inode.size, inode.size))
+        first, last = -(-start // PAGE) * PAGE, end // PAGE * PAGE
+        if first < last:
+            before = [(left, min(right, first)) for left, right in inode.reserved if left < first]
+            inode.reserved = before + [(max(left, last), right) for left, right in inode.reserved if right > last]
+        inode.mtime_ns = inode.ctime_ns = self.now_ns()
+
+    def zero(self, inode: Inode, start: int, end: int, *, grow: bool) -> None:
+        """Let a range read as zeros, and reserve it."""
+        self.check(more=self.needs_space(inode, start, end))
+        self.punch(inode, start, end)
+        inode.reserved = merged([*inode.reserved, (start, end)])
+        self.reserve(inode, start, end, grow=grow)
+
     def sync(self, inode: Inode) -> Synced | None:
         """Make a file's contents or a folder's names durable; return what was not durable before."""
         if self.dead:
             self.check()
+        if inode.attributes is not None:
+            self.sync_names(inode.attributes)
         if stat.S_ISDIR(inode.mode):
             self.journaled = inode.journaled = self.name_count
             return self.sync_names(inode)
@@ -244,19 +272,46 @@ class Volume:
     def edit(self, *edits: Edit) -> None:
         """Change names. An inode without a name is kept as long as a crash may restore its name."""
         self.name_count += 1
+        now_ns = self.now_ns()
         for folder, name, before, after in edits:
             if before is not None:
                 before.links -= 2 if before.folder else 1
+                before.ctime_ns = now_ns
+                folder.subfolders -= before.folder
                 self.orphans[before.number] = before
             if after is None:
                 folder.names.pop(name, None)
             else:
                 folder.names[name] = after
                 after.links += 2 if after.folder else 1
-                after.where = (folder, name)
-            folder.mtime_ns = self.now_ns()
+                after.ctime_ns = now_ns
+                folder.subfolders += after.folder
+            folder.mtime_ns = folder.ctime_ns = now_ns
             folder.edited_at = self.name_count
+        self.locate(edits)
         self.name_changes.append(NameChange(self.name_count, edits))
+
+    def locate(self, edits: tuple[Edit, ...]) -> None:
+        """After these edits, let `where` of each inode be a name that it has."""
+        for folder, name, _, after in edits:
+            if after is not None and not after.is_where_it_was:
+                after.where = (folder, name)
+        for _, _, before, _ in edits:
+            if before is not None and before.links > 0 and not before.is_where_it_was:  # it has another hard link
+                names = ((folder, os.path.basename(path)) for path, folder, inode in self.files() if inode is before)
+                before.where = next(names, before.where)
+
+    def set_attribute(self, inode: Inode, name: str, value: bytes | None) -> None:
+        """Set an extended attribute, or with None remove it."""
+        self.check()
+        attributes = inode.attributes = inode.attributes or Attributes(inode)
+        before, after = attributes.names.pop(name, None), None
+        if value is not None:
+            after = attributes.names[name] = Inode(0, 0, 0, 0)
+            after.target = value
+        inode.ctime_ns = self.now_ns()
+        self.name_count += 1
+        self.name_changes.append(NameChange(self.name_count, (Edit(attributes, name, before, after),)))
 
     def find(self, folder: Inode, name: str) -> Inode:
         inode = folder.names.get(name)
@@ -280,12 +335,23 @@ class Volume:
         self.check(more=True)
         if name in folder.names:
             raise OSError(errno.EEXIST, name)
-        self.newest += 1
-        inode = Inode(self.newest, mode, uid, gid)
-        inode.mtime_ns = self.now_ns()
+        inode = self.new_inode(mode, uid, gid)
         inode.target, inode.size = target, len(target)
-        self.inodes[inode.number] = inode
         self.edit(Edit(folder, name, None, inode))
+        return inode
+
+    def make_unnamed(self, folder: Inode, mode: int, uid: int, gid: int) -> Inode:
+        """Create a file as O_TMPFILE does. It ends with its last descriptor or in a crash, unless it gets a name."""
+        self.check(more=True)
+        inode = self.new_inode(mode, uid, gid)
+        inode.where = (folder, UNNAMED)
+        self.orphans[inode.number] = inode
+        return inode
+
+    def new_inode(self, mode: int, uid: int, gid: int) -> Inode:
+        self.newest += 1
+        inode = self.inodes[self.newest] = Inode(self.newest, mode, uid, gid)
+        inode.atime_ns = inode.mtime_ns = inode.ctime_ns = self.now_ns()
         return inode
 
     def link(self, inode: Inode, folder: Inode, name: str) -> None:
@@ -318,6 +384,13 @@ class Volume:
             if there.names:
                 raise OSError(errno.ENOTEMPTY, new)
         self.edit(Edit(folder, name, inode, None), Edit(into, new, there, inode))
+
+    def exchange(self, folder: Inode, name: str, other_folder: Inode, other_name: str) -> None:
+        """Swap two names in one step."""
+        inode, other = self.find(folder, name), self.find(other_folder, other_name)
+        self.check()
+        if inode is not other:
+            self.edit(Edit(folder, name, inode, other), Edit(other_folder, other_name, other, inode))
 
     # -- time ------------------------------------------------------------------------------------------------
     def write_back(self) -> None:
@@ -358,6 +431,14 @@ class Volume:
             self.opened.remove(inode)
         if stat.S_ISREG(inode.mode) and os.path.exists(self.path_of(inode)):
             os.unlink(self.path_of(inode))
+
+
+def punch_hole(fd: int, start: int, end: int) -> None:
+    """Let a range of a host file read as zeros."""
+    try:
+        libc("fallocate", fd, PUNCH_HOLE | KEEP_SIZE, ctypes.c_int64(start), ctypes.c_int64(end - start))
+    except OSError:  # the host's file system has no holes
+        os.pwrite(fd, bytes(end - start), start)
 
 
 def extents(fd: int, start: int, end: int) -> list[tuple[int, int]]:

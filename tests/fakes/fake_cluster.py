@@ -250,6 +250,9 @@ class FakeNode:
         self._order("power-on")
         self.world.disk[self.name] = ""
 
+    def refused_calls(self) -> list[str]:
+        return []
+
     def probe(self, *, wait_s: float = 0.2) -> DiskProbe:
         if self.world.frozen[self.name]:
             return DiskProbe("stalled", 200.0)

@@ -116,3 +116,15 @@ def test_a_silent_node_does_not_delay_the_polls_of_the_others(monkeypatch: pytes
     assert Waiter().until(lambda: (poller.current[1] or 0) >= 5, 60, "five polls")
     poller.stop()
     silence.cancel()
+
+
+def test_a_crash_is_recorded_with_the_calls_that_its_disk_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    world, recorder = World(1), Lines()
+    cluster = cluster_of(world, FakeSystem())
+    cluster.system.nodes = cluster.nodes
+    cluster.start()
+    monkeypatch.setattr(cluster.nodes[0].disk, "refused_calls", lambda: ["ioctl 0x1"])
+    world.alive["n1"] = False
+    active = ActiveFaults(cluster.nodes, cluster.restart)
+    StatusPoller(cluster, active, cast(Recorder, recorder), origin_ns=0).detect_crashes()
+    assert [value["refused_calls"] for _, value in recorder.lines] == [["ioctl 0x1"]]

@@ -119,6 +119,11 @@ class Disk:
         """Probe: return what the last hold has delayed. Until its release, wait for `count` operations."""
         return []
 
+    @request(repeatable=True)
+    def refused_calls(self) -> list[str]:
+        """Return the kinds of calls that this disk has refused so far, although ext4 serves them."""
+        return []
+
     def kill_system(self, wait_s: float) -> bool:
         """Kill the system, also if it waits at a crash point or is held; return whether it is gone."""
         return self.system.kill(wait_s)

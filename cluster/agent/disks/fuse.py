@@ -100,7 +100,7 @@ class FuseDisk(Disk):
             raise RequestError(f"sync() and syncfs() cannot be intercepted here: {why}")
         ringing, bell = os.pipe()
         argv = command("disk.mount", json.dumps({**self.config, "bell": bell}))
-        self.helper = Helper("the process behind the data disk", argv, STORAGE, (bell,))
+        self.helper = Helper("the process behind the data disk", argv, (bell,), part=STORAGE)
         os.close(bell)
         self.process = self.helper.process
         threading.Thread(target=self.watch, args=(self.process, ringing), daemon=True).start()
@@ -195,6 +195,9 @@ class FuseDisk(Disk):
         with self.halts:
             self.halts.wait_for(lambda: not self.holds or len(self.file_system.held()) >= count, wait_s)
         return self.file_system.held()
+
+    def refused_calls(self) -> list[str]:
+        return self.file_system.refused_calls()
 
     def kill_system(self, wait_s: float) -> bool:
         def is_gone() -> bool:

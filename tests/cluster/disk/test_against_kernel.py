@@ -10,6 +10,7 @@ import os
 import random
 import stat
 
+import linux_calls
 import pytest
 from lone_node import LoneNode
 
@@ -26,11 +27,12 @@ ON_CONTENTS = [
     "write_mapped",
     "truncate",
     "allocate",
+    "punch",
     "read",
     "sync",
 ]
-ON_NAMES = ["create", "rename", "link", "unlink", "write_unlinked", "relist"]
-ON_FOLDERS = ["mkdir", "mkdir", "rmdir", "rename", "sync"]
+ON_NAMES = ["create", "rename", "link", "unlink", "write_unlinked", "relist", "exchange", "create_unnamed"]
+ON_FOLDERS = ["mkdir", "mkdir", "rmdir", "rename", "exchange", "sync"]
 
 
 def generate(rng):
@@ -51,6 +53,11 @@ def execute(root, word, name, other, offset, data):
             return getattr(os, word)(path, root / other)
         if word in ("mkdir", "rmdir", "unlink"):
             return getattr(os, word)(path)
+        if word == "exchange":
+            return linux_calls.rename(path, root / other, linux_calls.EXCHANGE)
+        if word == "create_unnamed":
+            with os.fdopen(os.open(root, os.O_TMPFILE | os.O_RDWR), "wb", buffering=0) as file:
+                return file.write(data), os.fstat(file.fileno()).st_nlink, linux_calls.give_name(file.fileno(), path)
         flags = {"append": os.O_APPEND, "write_synchronously": os.O_DSYNC, "create": os.O_TRUNC}.get(word, 0)
         flags |= os.O_RDONLY if word in ("read", "sync", "relist") else os.O_RDWR | os.O_CREAT
         handle = os.open(path.parent if word == "relist" else path, flags)
@@ -81,6 +88,8 @@ def use(handle, path, word, offset, data):
             os.ftruncate(handle, offset)
         case "allocate":
             os.posix_fallocate(handle, offset, len(data))
+        case "punch":
+            linux_calls.fallocate(handle, linux_calls.PUNCH_HOLE, offset, len(data))
         case "read":
             return os.pread(handle, len(data), offset)
         case "sync":

@@ -143,6 +143,20 @@ pages.flush()
 
 
 @pytest.mark.fuse
+def test_a_file_keeps_its_name_beside_a_hard_link_and_takes_the_one_that_is_left(node):
+    node.serve("""
+log = os.open("log", os.O_WRONLY | os.O_CREAT)
+for change, *names in [("link", "log", "backup"), ("unlink", "backup"), ("link", "log", "old"), ("unlink", "log")]:
+    getattr(os, change)(*names)
+    os.write(log, b"entry")
+print("ready")""")
+    assert {name: count for name, count in node.disk.counts().items() if "write" in name} == {
+        "write log": 3,
+        "write old": 1,
+    }
+
+
+@pytest.mark.fuse
 def test_what_capsize_does_on_the_disk_is_no_point(node):
     node.disk.arm(1, ["before * **"], {})
     node.write("config", b"ours")

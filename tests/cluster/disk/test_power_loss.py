@@ -19,11 +19,13 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
 
+import linux_calls
 import pytest
 
 from capsize.cluster.agent.disks.fuse import FuseDisk
 from capsize.cluster.agent.process import Process
 from capsize.cluster.disk.mount import TICK_S, FileSystem
+from capsize.cluster.disk.power_loss import MODES
 
 pytestmark = [pytest.mark.slow, pytest.mark.fuse, pytest.mark.realtime]
 SEEDS = range(20)
@@ -187,6 +189,114 @@ def test_a_new_file_is_lost_with_its_synced_data_where_folders_count(disk: FuseD
     assert left(disk, "reordered", anew(lambda _: None)) == {NEW}
     assert left(disk, "directories", anew(lambda _: None)) == {NEW, None}
     assert left(disk, "directories", anew(sync)) == {NEW}
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_an_exchange_is_whole_or_undone_until_its_folder_is_synced(disk: FuseDisk, mode: str) -> None:
+    def exchange(then: Callable[[Path], object]) -> Callable[[Path], None]:
+        def program(folder: Path) -> None:
+            write(folder / "y", NEW)
+            sync(folder)
+            linux_calls.rename(folder / "y", folder / "x", linux_calls.EXCHANGE)
+            then(folder)
+
+        return program
+
+    folder, outcomes = Path(disk.mount_point), set[bytes | None]()
+    for seed in SEEDS:
+        outcomes |= left(disk, mode, exchange(lambda _: None), [seed])
+        assert {(folder / name).read_bytes() for name in "xy"} == {OLD, NEW}
+    assert outcomes == ({OLD} if mode == "strict" else {OLD, NEW})
+    assert left(disk, mode, exchange(sync), range(5)) == {NEW}
+
+
+@pytest.mark.parametrize("synced", ["x", "y"])
+def test_an_exchange_is_safe_with_the_fsync_of_either_file(disk: FuseDisk, synced: str) -> None:
+    def program(folder: Path) -> None:
+        write(folder / "y", NEW)
+        linux_calls.rename(folder / "y", folder / "x", linux_calls.EXCHANGE)
+        sync(folder / synced)
+
+    assert left(disk, "renames", program, range(8)) == {NEW}
+
+
+def test_a_file_without_a_name_survives_only_with_a_safe_name_and_synced_data(disk: FuseDisk) -> None:
+    def create(*, syncs_data: bool, syncs_name: bool) -> Callable[[Path], None]:
+        def program(folder: Path) -> None:
+            (folder / "x").unlink()
+            sync(folder)
+            with os.fdopen(os.open(folder, os.O_TMPFILE | os.O_WRONLY), "wb", buffering=0) as file:
+                file.write(NEW)
+                if syncs_data:
+                    os.fsync(file)
+                linux_calls.give_name(file.fileno(), folder / "x")
+            if syncs_name:
+                sync(folder)
+
+        return program
+
+    assert left(disk, "reordered", create(syncs_data=True, syncs_name=True), range(5)) == {NEW}
+    assert left(disk, "reordered", create(syncs_data=True, syncs_name=False)) == {NEW, None}
+    assert left(disk, "strict", create(syncs_data=False, syncs_name=True), range(1)) == {b""}
+    assert len(list(Path(disk.config["store"]).iterdir())) == 1
+
+
+@pytest.mark.parametrize("call", [linux_calls.PUNCH_HOLE, linux_calls.ZERO_RANGE])
+def test_an_unsynced_hole_may_be_undone_but_is_never_torn(disk: FuseDisk, call: int) -> None:
+    def zero(*, synced: bool) -> Callable[[Path], None]:
+        def program(folder: Path) -> None:
+            with (folder / "x").open("r+b") as file:
+                linux_calls.fallocate(file.fileno(), call, 100, 900)
+                if synced:
+                    os.fsync(file)
+
+        return program
+
+    zeroed = OLD[:100] + bytes(900) + OLD[1000:]
+    assert left(disk, "torn", zero(synced=False), range(5)) == {OLD}
+    assert left(disk, "reordered", zero(synced=False), range(40)) == {OLD, zeroed}
+    assert left(disk, "reordered", zero(synced=True), range(5)) == {zeroed}
+
+
+def test_a_full_disk_takes_writes_to_a_zeroed_range_but_not_to_a_hole(disk: FuseDisk) -> None:
+    with (Path(disk.mount_point) / "x").open("w+b", buffering=0) as file:
+        linux_calls.fallocate(file.fileno(), linux_calls.ZERO_RANGE, 0, 3 << 16)
+        linux_calls.fallocate(file.fileno(), linux_calls.ZERO_RANGE | linux_calls.KEEP_SIZE, 3 << 16, 100)
+        assert file.read() == bytes(3 << 16)
+        disk.fill()
+        linux_calls.fallocate(file.fileno(), linux_calls.PUNCH_HOLE, 1 << 16, 1 << 16)
+        assert [os.pwrite(file.fileno(), NEW, at) for at in (0, 2 << 16)] == [len(NEW)] * 2
+        with pytest.raises(OSError, match="No space left"):
+            os.pwrite(file.fileno(), NEW, 1 << 16)
+
+
+@pytest.mark.parametrize(
+    ("mode", "synced", "outcomes"),
+    [
+        ("strict", None, {(b"old", b"gone")}),
+        ("reordered", None, {(b"old", b"gone"), (b"new", b"gone"), (b"new",)}),
+        ("reordered", "data", {(b"new",)}),
+        ("directories", "data", {(b"old", b"gone"), (b"new", b"gone"), (b"old",), (b"new",)}),
+        ("directories", "x", {(b"new",)}),
+    ],
+)
+def test_extended_attributes_are_lost_like_names_until_their_file_is_synced(
+    disk: FuseDisk, mode: str, synced: str | None, outcomes: set[tuple[bytes, ...]]
+) -> None:
+    file, found = Path(disk.mount_point) / "x", set[tuple[bytes, ...]]()
+    write(file, OLD)
+    for seed in SEEDS:
+        os.setxattr(file, "user.a", b"old")
+        os.setxattr(file, "user.b", b"gone")
+        disk.settle()
+        os.setxattr(file, "user.a", b"new")
+        os.removexattr(file, "user.b")
+        if synced:
+            sync(file.parent / synced)
+        disk.lose_power(mode, seed)
+        disk.mount()
+        found.add(tuple(os.getxattr(file, name) for name in sorted(os.listxattr(file))))
+    assert found == outcomes
 
 
 def test_an_fsync_that_succeeds_after_one_that_failed_saves_only_what_was_written_since(disk: FuseDisk) -> None:
