@@ -202,6 +202,10 @@ class ActiveFaults(Holds):
         return errors
 
     # -- processes ---------------------------------------------------------------------------------------------
+    def is_down(self, name: str) -> bool:
+        """Return whether the process of `name` is gone because of a fault. A server may outlive a failing disk."""
+        return self.is_stopped_by_fault(name) or (self.excused(name) and not self.node(name).process().alive)
+
     def start(self, node: Node) -> None:
         """Start the process of `node` unless a fault keeps it down."""
         if not self.held("down", node.name):

@@ -58,9 +58,11 @@ def _end_failing(active: ActiveFaults, node: Node) -> None:
 
 STATES["frozen"] = State(do=lambda _, node: node.disk.freeze(), undo=lambda _, node: node.disk.thaw(), disk=True)
 STATES["slow"] = State(undo=lambda _, node: node.disk.thaw(), disk=True)
-STATES["full"] = State(do=lambda _, node: node.disk.fill(), undo=_drain, disk=True, gone=True)
-STATES["unsynced"] = State(do=lambda _, node: node.disk.fail_fsyncs(1), undo=_end_failing, disk=True, gone=True)
-STATES["dead"] = State(do=lambda _, node: node.disk.fail(), undo=_remount, disk=True, gone=True)
+STATES["full"] = State(do=lambda _, node: node.disk.fill(), undo=_drain, disk=True, gone=True, ends=True)
+STATES["unsynced"] = State(
+    do=lambda _, node: node.disk.fail_fsyncs(1), undo=_end_failing, disk=True, gone=True, ends=True
+)
+STATES["dead"] = State(do=lambda _, node: node.disk.fail(), undo=_remount, disk=True, gone=True, ends=True)
 STATES["off"] = State(do=_pull_the_plug, undo=ActiveFaults.power_on, disk=True, gone=True)
 
 

@@ -104,7 +104,7 @@ class Kill(StateFault):
             if stuck:  # SIGKILL takes effect only when the disk is thawed
                 reason = f"the disk of {', '.join(stuck)} is paused, so SIGKILL has no effect yet"
                 return Skip(reason, passing=True)
-            if all(active.excused(name) for name in plan.targets):
+            if all(active.is_down(name) for name in plan.targets):
                 are = "is" if len(plan.targets) == 1 else "are"
                 return Skip(f"{', '.join(plan.targets)} {are} down already", passing=True)
         return plan
@@ -181,7 +181,7 @@ class PauseProcess(StateFault):
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
         plan = super().plan(situation, rng, active)
         if isinstance(plan, Plan):
-            alive = tuple(name for name in plan.targets if not active.excused(name))
+            alive = tuple(name for name in plan.targets if not active.is_down(name))
             reason = f"{', '.join(plan.targets)} is down: nothing to pause"
             return Plan(alive) if alive else Skip(reason, passing=True)
         return plan

@@ -24,7 +24,7 @@ class StateRules:
     disk: bool = False
     """It is a state of the disk. Only one fault at a time may hold a disk."""
     gone: bool = False
-    """The process is expected to be gone."""
+    """The process is expected to be gone; with `ends`, it may also run on."""
     ends: bool = False
     """The process runs, but may exit because of the state."""
     alone: bool = False
@@ -67,6 +67,10 @@ class Holds:
     def excused(self, name: str) -> bool:
         """Return whether a fault explains that the process of `name` is gone."""
         return bool(self._state(name, lambda rules: rules.gone))
+
+    def is_stopped_by_fault(self, name: str) -> bool:
+        """Return whether a fault has ended the process of `name`, or is about to."""
+        return bool(self._state(name, lambda rules: rules.gone and not rules.ends))
 
     def impaired(self, name: str) -> bool:
         """Return whether a fault keeps `name` from counting towards a quorum."""

@@ -4,6 +4,7 @@ import ctypes
 import json
 import mmap
 import os
+import random
 import tarfile
 import time
 from types import SimpleNamespace
@@ -13,7 +14,9 @@ from lone_node import N1, WAIT_S, LoneNode, with_private_mounts
 
 from capsize.cluster.agent.polling import wait_until
 from capsize.errors import Declined
+from capsize.nemesis.fault import Situation
 from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.faults.process import Kill, PauseProcess
 from capsize.run.plan.planner import explain_unfair
 
 pytestmark = [pytest.mark.slow, pytest.mark.fuse, pytest.mark.realtime]
@@ -295,3 +298,14 @@ def test_a_write_that_reached_the_disk_without_an_fsync_counts_as_synced(node, h
         node.lose_power(how)
     lines = map(json.loads, node.log.with_name("disk.jsonl").read_text().splitlines())
     assert any(line.get("last_ns", 0) >= called_ns for line in lines) == counts
+
+
+@pytest.mark.parametrize("then", [Kill("all"), PauseProcess("all")], ids=["kill", "pause"])
+@pytest.mark.parametrize("first", ["full-disk", "fail-fsync", "dead-disk"])
+def test_a_server_that_outlives_a_disk_fault_is_not_down(node, first, then):
+    node.serve("print('ready')")
+    assert not FAULTS[first]().inject(1, N1, node.active)
+    arguments = Situation(("n1",), "n1", 1), random.Random(1), node.active
+    assert then.plan(*arguments) == N1
+    node.kill()
+    assert "down" in then.plan(*arguments).reason
