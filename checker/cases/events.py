@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import bisect
+import math
 from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
@@ -12,6 +13,8 @@ from capsize.checker.survival.stages import RESTARTS, STEP, Step
 from capsize.history.cluster.fault_table import FaultFacts
 from capsize.history.cluster.node_status import Status, integer
 from capsize.history.cluster.timeline import RecordedFault, Timeline, names
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import Operation
 
 POLL_LAG_NS = 300_000_000
 """A poll shows a change about this late."""
@@ -35,7 +38,12 @@ def spanned_events(timeline: Timeline, since_ns: int = 0) -> list[Occurrence]:
     """Return the changes of leader, restarts, installed snapshots and upgrades that began after `since_ns`."""
     faults = [each for each in list(timeline.faults.values()) if each.landed and each.start_ns >= since_ns]
     statuses = timeline.statuses[bisect.bisect_left(timeline.statuses, since_ns, key=lambda each: each.time_ns) :]
-    found = [*_leader_changes(timeline), *_restarts(faults), *_idle_steps(timeline), *_installations(faults, statuses)]
+    found = [
+        *_leader_changes(timeline),
+        *_restarts(faults),
+        *_idle_steps(timeline),
+        *_installations(timeline, faults, statuses),
+    ]
     snapshots = sorted(_snapshots(timeline, faults, statuses))
     for restart in [each for each in found if each.event is Event.RESTART]:
         latest = {node: start_ns for start_ns, end_ns, node in snapshots if end_ns <= restart.start_ns}
@@ -61,22 +69,69 @@ def reports_base_index(timeline: Timeline) -> bool:
 
 
 def stale_node(fault: RecordedFault) -> tuple[Event, str] | None:
-    """Return the node that a fault keeps from learning of changes, and its role; None if there is none."""
-    if not fault.landed or fault.facts.state is None or not fault.targets:
-        return None
-    leader = fault.detail("intend").get("leader")
-    if leader in fault.targets and fault.facts.state != "down":
-        return Event.DEPOSED_LEADER, str(leader)
-    return Event.LAGGING_FOLLOWER, fault.targets[0]
+    """Return a node that a fault is likely to leave behind, and its role. Only `stale_periods` shows what happened."""
+    leader = _first_leader(fault)
+    if leader is not None and fault.facts.state != "down" and leader in _left_behind(fault, None):
+        return Event.DEPOSED_LEADER, leader
+    nodes = _left_behind(fault, leader) or _left_behind(fault, None)
+    return (Event.LAGGING_FOLLOWER, nodes[0]) if nodes else None
 
 
 def stale_periods(timeline: Timeline) -> Iterator[tuple[Occurrence, int]]:
     """Yield the times in which a node was behind, each with the time from which it could answer."""
     for fault in timeline.faults.values():
-        if (stale := stale_node(fault)) is not None and fault.over_ns is not None:
-            period = Occurrence(stale[0], (stale[1],), fault.start_ns, fault.over_ns + STILL_STALE_NS)
+        if (over_ns := fault.over_ns) is not None:
             is_silent = fault.facts.state in ("down", "paused")
-            yield period, (fault.time_ns("heal") or fault.over_ns) if is_silent else fault.start_ns
+            awake_ns = (fault.time_ns("heal") or over_ns) if is_silent else fault.start_ns
+            for event, node in _stale_nodes(fault, timeline):
+                yield Occurrence(event, (node,), fault.start_ns, over_ns + STILL_STALE_NS), awake_ns
+
+
+def has_reached_node(op: Operation, timeline: Timeline) -> bool:
+    """Return whether a request arrived: its node answered it, or was known to listen."""
+    if op.outcome == "ok" or op.meta.get("not_leader"):
+        return True
+    node, end_ns = str(op.node), op.return_ns or op.call_ns
+    away_ns = [time_ns for time_ns in timeline.crashes_ns(node) if time_ns <= end_ns]
+    for fault in timeline.faults.values():
+        if node in fault.targets and fault.landed and fault.start_ns <= end_ns:
+            healed_ns = fault.time_ns("heal") or math.inf
+            if fault.facts.layer == "clients" and op.call_ns < healed_ns:
+                return False
+            if fault.facts.kills:
+                away_ns.append(fault.time_ns("probe") or fault.start_ns)
+    return not away_ns or any(
+        each.node == node and max(away_ns) < each.call_ns and each.time_ns <= op.call_ns for each in timeline.statuses
+    )
+
+
+def _stale_nodes(fault: RecordedFault, timeline: Timeline) -> Iterator[tuple[Event, str]]:
+    """Yield the nodes that a fault kept from the leader, with their roles. Only a newer leader deposes one."""
+    first, until_ns = _first_leader(fault), (fault.time_ns("heal") or math.inf) + POLL_LAG_NS
+    later = (each for each in timeline.leaders if fault.start_ns < each.time_ns <= until_ns)
+    newer = next((each for each in later if each.node not in (None, first)), None)
+    for node in _left_behind(fault, first if newer is None else newer.node):
+        if node != first or fault.facts.state == "down":
+            yield Event.LAGGING_FOLLOWER, node
+        elif newer is not None:
+            yield Event.DEPOSED_LEADER, node
+
+
+def _first_leader(fault: RecordedFault) -> str | None:
+    return JsonObject(fault.detail("intend")).text("leader") or None
+
+
+def _left_behind(fault: RecordedFault, leader: str | None) -> tuple[str, ...]:
+    """Return the nodes that a fault keeps from hearing this leader; for None, from hearing any node that can lead."""
+    if not fault.landed or fault.facts.state is None:
+        return ()
+    if fault.facts.state != "cut":
+        return fault.targets
+    intent = fault.detail("intend")
+    possible = {*names(intent.get("leaders_possible"))}
+    leaders = possible if leader is None else possible & {leader}
+    cuts = JsonObject(intent).child("cuts")
+    return tuple(node for node in cuts if leaders and leaders <= {*names(cuts.get(node))})
 
 
 def _leader_changes(timeline: Timeline) -> Iterator[Occurrence]:
@@ -126,19 +181,19 @@ def _snapshots(
             yield of_leaders[covered - 1].call_ns, status.time_ns, status.node
 
 
-def _installations(faults: list[RecordedFault], statuses: list[Status]) -> Iterator[Occurrence]:
+def _installations(timeline: Timeline, faults: list[RecordedFault], statuses: list[Status]) -> Iterator[Occurrence]:
     """Yield the returns of nodes that lacked entries which the leader's log no longer had."""
     of_leaders = [each for each in statuses if each.role == "leader" and _index(each)]
     for fault in faults:
         began_ns, healed_ns = fault.time_ns("probe"), fault.time_ns("heal")
-        if (stale := stale_node(fault)) is None or began_ns is None or healed_ns is None:
+        if began_ns is None or healed_ns is None:
             continue
-        node = stale[1]
-        during = [each for each in of_leaders if began_ns < each.call_ns < healed_ns and each.node != node]
-        if during and (base := integer(during[-1].line.get("base_index")) or 0) > _index(during[0]):
-            own = (each for each in statuses if each.node == node and began_ns < each.time_ns < healed_ns)
-            if all(_index(each) < base for each in own):  # some partitions leave it a way to the leader
-                yield Occurrence(Event.INSTALLED_SNAPSHOT, (node,), fault.start_ns, healed_ns)
+        for _, node in _stale_nodes(fault, timeline):
+            during = [each for each in of_leaders if began_ns < each.call_ns < healed_ns and each.node != node]
+            if during and (base := integer(during[-1].line.get("base_index")) or 0) > _index(during[0]):
+                own = (each for each in statuses if each.node == node and began_ns < each.time_ns < healed_ns)
+                if all(_index(each) < base for each in own):  # a later leader may have reached it
+                    yield Occurrence(Event.INSTALLED_SNAPSHOT, (node,), fault.start_ns, healed_ns)
 
 
 def _index(status: Status) -> int:

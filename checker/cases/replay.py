@@ -10,7 +10,7 @@ import itertools
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from capsize.checker.cases.events import Occurrence, spanned_events, stale_periods
+from capsize.checker.cases.events import Occurrence, has_reached_node, spanned_events, stale_periods
 from capsize.checker.cases.script import NEAR_DEADLINE_S, Event
 from capsize.checker.cases.tracing import Case, Tracer, Transition
 from capsize.checker.spec.answers import ANY
@@ -49,7 +49,7 @@ class Replay:
         self.spanned = spanned_events(timeline)
         self._stale = list(stale_periods(timeline))
         self._skips_ns = [fault.start_ns for fault in timeline.faults.values() if fault.facts.skips_time]
-        self._model = model
+        self._model, self._timeline = model, timeline
 
     def combinations(self, operations: Sequence[Operation]) -> frozenset[Combination]:
         """Return what the operations of one object, in the order of their calls, have tested."""
@@ -121,14 +121,15 @@ class Replay:
     def _at_stale_node(self, known: _Explanation, op: Operation) -> Iterator[Combination]:
         """Yield the cases of a request whose node has missed the last change: with that change, and without it.
 
-        A correct node refuses such a request, or gives no answer. So its outcome does not matter.
+        A correct node refuses such a request, or gives no answer. So it only has to arrive.
         """
         change = known.change
         if change is None or known.before is None or change.outcome != "ok" or change.node == op.node:
             return
         for period, awake_ns in self._stale:
             is_missed = period.start_ns <= change.call_ns and _end_ns(change) <= op.call_ns <= period.end_ns
-            if is_missed and op.node in period.nodes and (op.outcome == "info" or _end_ns(op) >= awake_ns):
+            is_asked = op.node in period.nodes and (op.outcome == "info" or _end_ns(op) >= awake_ns)
+            if is_missed and is_asked and has_reached_node(op, self._timeline):
                 for state in (known.state, known.before):
                     for transition in self._tracer.transitions(state, self._model.request(op), ANY):
                         yield transition.case, period.event

@@ -15,18 +15,21 @@ from capsize.workloads.framework.spec_workload import workload_of
 HOUR, HELD, FREE = {"ttl": 3600}, {"token": 7}, {"token": 0}
 
 
-def op(at_s, f, value, result, node="n1", outcome="ok", takes_s=0.01):
+def op(at_s, f, value, result, node="n1", outcome="ok", takes_s=0.01, **more):
     line = {"process": int(at_s * 1000), "f": f, "key": 5, "value": value, "node": node}
-    return [(at_s, {**line, "type": "invoke"}), (at_s + takes_s, {**line, "type": outcome, "result": result})]
+    return [(at_s, {**line, "type": "invoke"}), (at_s + takes_s, {**line, "type": outcome, "result": result, **more})]
 
 
 def note(at_s, f, **value):
     return [(at_s, {"process": "nemesis", "type": "info", "f": f, "value": value})]
 
 
-def fault(name, start_s, end_s, node="n1", landed=True):
+def fault(name, start_s, end_s, node="n1", landed=True, targets=None, leader="n1"):
     phases = {"intend": start_s, "probe": start_s + 0.001, "heal": end_s, "heal-probe": end_s + 0.001}
-    facts = {"id": name, "targets": [node], "landed": landed, "detail": {"leader": "n1"}}
+    others = sorted({"n1", "n2", "n3"} - {node})
+    cuts = {"cuts": {node: others} | {each: [node] for each in others}, "leaders_possible": others}
+    detail = {"leader": leader, **(cuts if name == "partition" else {})}
+    facts = {"id": name, "targets": targets or [node], "landed": landed, "detail": detail}
     return [line for phase, at_s in phases.items() for line in note(at_s, name, phase=phase, **facts)]
 
 
@@ -55,6 +58,9 @@ ACQUIRED, SHORT, RELEASED = (
 ELECTION = note(0.1, "leader", leader="n2") + note(3, "leader", leader=None)
 AWAY = ACQUIRED + fault("partition", 2, 6, "n3") + status(3, commit_index=10) + op(9, "get", {}, HELD, "n3")
 ELSEWHERE = ACQUIRED + op(3, "release", HELD, True, "n2")
+REPLACED, EVERY = ELSEWHERE + note(2.9, "leader", leader="n2"), ["n1", "n2", "n3"]
+AT_N1, AT_N3 = (op(4, "get", {}, None, node, "fail") for node in ("n1", "n3"))
+KILLED = ELSEWHERE + fault("kill", 2, 3.9, "n3")
 HISTORIES = {
     "no event": (ACQUIRED + RELEASED, ""),
     "a restart": (ACQUIRED + fault("kill", 2, 3) + RELEASED, "restart:release#2"),
@@ -76,16 +82,47 @@ HISTORIES = {
     "a timer across a restart": (SHORT + fault("kill", 1.5, 3) + op(9, "get", {}, FREE), "restart:expire#1"),
     "a timer before a restart": (SHORT + fault("kill", 6, 7) + op(9, "get", {}, FREE), "restart:get#1"),
     "a deposed leader": (
-        ELSEWHERE + fault("partition", 2, 6) + op(4, "release", HELD, None, outcome="fail"),
+        REPLACED + fault("partition", 2, 6) + op(4, "release", HELD, None, outcome="fail"),
         "deposed-leader:release#1 deposed-leader:release#2",
     ),
-    "a leader that has caught up": (ELSEWHERE + fault("partition", 2, 6) + op(8, "get", {}, None, outcome="fail"), ""),
+    "a leader that has caught up": (REPLACED + fault("partition", 2, 6) + op(8, "get", {}, None, outcome="fail"), ""),
     "a leader that is still paused": (
-        ELSEWHERE + fault("pause-process", 2, 6) + op(4, "get", {}, None, outcome="fail"),
+        REPLACED + fault("pause-process", 2, 6) + op(4, "get", {}, None, outcome="fail"),
         "",
     ),
     "a follower": (
         ELSEWHERE + fault("partition", 2, 6, "n3") + op(4, "get", {}, None, "n3", "fail"),
+        "lagging-follower:get#1",
+    ),
+    "a leader without a successor": (ELSEWHERE + fault("partition", 2, 6) + AT_N1, ""),
+    "a paused leader without a successor": (ELSEWHERE + fault("pause-process", 2, 3.9) + AT_N1, ""),
+    "a paused leader": (REPLACED + fault("pause-process", 2, 3.9) + AT_N1, "deposed-leader:get#1"),
+    "a new leader after the heal": (
+        ELSEWHERE + fault("partition", 2, 6) + AT_N1 + note(7, "leader", leader="n2"),
+        "",
+    ),
+    "the side of a leader that is cut off": (ELSEWHERE + fault("partition", 2, 6) + AT_N3, ""),
+    "the leader, while a follower is cut off": (ELSEWHERE + fault("partition", 2, 6, "n3", targets=EVERY) + AT_N1, ""),
+    "that follower": (ELSEWHERE + fault("partition", 2, 6, "n3", targets=EVERY) + AT_N3, "lagging-follower:get#1"),
+    "that follower, without statuses": (
+        ELSEWHERE + fault("partition", 2, 6, "n3", targets=EVERY, leader=None) + AT_N3,
+        "lagging-follower:get#1",
+    ),
+    "a follower without clients": (
+        ELSEWHERE + fault("partition", 2, 6, "n3") + fault("cut-clients", 2, 6, "n3") + AT_N3,
+        "",
+    ),
+    "a follower that has crashed": (
+        ELSEWHERE + fault("partition", 2, 6, "n3") + note(3, "crash", node="n3") + AT_N3,
+        "",
+    ),
+    "a follower that does not listen yet": (KILLED + AT_N3, ""),
+    "a follower that listens again": (
+        KILLED + note(3.95, "status", node="n3", role="follower", call_ns=3_940_000_000) + AT_N3,
+        "lagging-follower:get#1",
+    ),
+    "a follower that names the leader": (
+        KILLED + op(4, "get", {}, None, "n3", "fail", meta={"not_leader": True}),
         "lagging-follower:get#1",
     ),
     "a collision": (ACQUIRED + op(0.995, "acquire", HOUR, FREE), "collision:acquire#1 collision:acquire#2"),
