@@ -47,14 +47,24 @@ def decide_confirmed(history: History, model: SpecModel, budget: Budget) -> Outc
     if not model.needs_confirmation:
         return searched(history, model, budget)[1]
     model.note_id_types(op for op in history if op.f not in model.watches)
-    with model.shared.watched():
-        try:
-            outcome = _on_copies(history, model, budget)
-        except SpecError as error:
-            outcome = _without_copies(history, model, budget, error)
+    with model.without_unseen_elections():
+        outcome = _decide(history, model, budget)
+    if isinstance(outcome, Illegal) and model.is_timed and model.clock(history).may_miss_elections:
+        late, outcome = outcome.anomaly, _decide(history, model, budget)
+        if isinstance(outcome, Legal) and outcome.time is not None:
+            lateness = late.because[0].rstrip(".") if late and late.name == "late-timer" else "a timer was late"
+            return replace(outcome, time=outcome.time._replace(lateness=lateness))
     if isinstance(outcome, Illegal):
         _refuse_shared_state(model)
     return outcome
+
+
+def _decide(history: History, model: SpecModel, budget: Budget) -> Outcome:
+    with model.shared.watched():
+        try:
+            return _on_copies(history, model, budget)
+        except SpecError as error:
+            return _without_copies(history, model, budget, error)
 
 
 def confirmed_verdict(

@@ -43,6 +43,8 @@ class TimeFigures(NamedTuple):
     has_undelivered: bool
     """Whether the class has emitted an event that no watcher has received yet."""
     is_watched: bool
+    lateness: str | None = None
+    """A timer that was late, unless an election that the history cannot show has started it again; in words."""
 
     @property
     def started(self) -> int:

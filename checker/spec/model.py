@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Iterable
+from collections.abc import Generator, Iterable
+from contextlib import contextmanager
 from typing import Any, ClassVar
 
 from capsize.checker.models.model import Inconsistent, Model, TooManyStates, Whole
@@ -46,6 +47,7 @@ class SpecModel(Model[frozenset[State]]):
         """The name of the requests for events; empty if the class has an operation of that name."""
         self.is_timed = False
         """Whether a search has met a timer or an event."""
+        self.assumes_no_election = False
         self._methods = {**self.definition.methods, **time_steps(self.definition)}
         self._run: History | None = None
         self._clock: RunClock | None = None
@@ -60,6 +62,15 @@ class SpecModel(Model[frozenset[State]]):
         model = copy.copy(self)
         model.needs_confirmation = False
         return model
+
+    @contextmanager
+    def without_unseen_elections(self) -> Generator[None]:
+        """Let timers have deadlines even if the history may miss an election. No accusation may rest on that."""
+        before, self.assumes_no_election = self.assumes_no_election, True
+        try:
+            yield
+        finally:
+            self.assumes_no_election = before
 
     def note_run(self, history: History) -> None:
         """Take the whole history whose objects are checked next. What happened to the others also delays timers."""

@@ -37,6 +37,9 @@ class RunClock:
     def __init__(self, history: History, waiting: Collection[str] = (), commands: Collection[str] = ()) -> None:
         timeline = self.timeline = Timeline.of(history)
         self.silence_s = Limits.of(timeline).silence_s
+        nodes = {*history.nodes, *Limits.of(timeline).without_clients}
+        self.may_miss_elections = not timeline.leaders and len(nodes) > 1
+        """Whether a leader may have changed between two requests. Only statuses would show that."""
         self.skips, self.wall_shifts = skips(history), wall_shifts(history)
         if is_earlier_run(timeline):
             self.wall_shifts = [shift._replace(max_ns=NEVER_NS) for shift in self.wall_shifts]

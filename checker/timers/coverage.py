@@ -23,11 +23,13 @@ def time_figures(objects: Mapping[Value, TimeFigures], history: History) -> dict
         for timer in each.timers:
             kinds.setdefault((timer.method, timer.seconds), []).append(timer)
     received = sum(each.received for each in objects.values())
+    lateness = next((each.lateness for each in objects.values() if each.lateness), None)
     return {
         "timers": {
             "started": sum(each.started for each in objects.values()),
             "seen": sum(each.seen for each in objects.values()),
             "kinds": [_kind_figures(kinds[kind]) for kind in sorted(kinds)],
+            **({"late_unless_elected": lateness} if lateness else {}),
         },
         "events": {
             "received": received,
@@ -64,14 +66,16 @@ def _kind_figures(timers: Sequence[TimerFigures]) -> dict[str, Any]:
 
 
 def lack_of_timers(verdict: Verdict, timeline: Timeline) -> Verdict | None:
-    """Return "unknown" if a valid check of linearizability has tested none of its deadlines, or none of its events."""
+    """Return "unknown" if a valid check of linearizability has tested no deadline or no event, or has left one open."""
     reasons = tuple(_lacks(JsonObject.of(verdict.figures), timeline)) if verdict.valid is True else ()
     return Verdict("timers", {Axis.COVERAGE: Finding("unknown", reasons)}) if reasons else None
 
 
 def _lacks(figures: JsonObject, timeline: Timeline) -> Iterator[str]:
     timers, events = figures.child("timers"), figures.child("events")
-    if (started := timers.whole("started")) and not timers.whole("seen"):
+    if lateness := timers.text("late_unless_elected"):
+        yield f"{lateness}. An election may have started the timer again; give the adapter `status`, which shows that"
+    elif (started := timers.whole("started")) and not timers.whole("seen"):
         yield (
             f"none of {count(started, 'timer')} was seen to run; "
             "add a timer of a few seconds, and a query that shows its effect"

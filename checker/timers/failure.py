@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
 from capsize.checker.budget import Budget
 from capsize.checker.explain.anomalies.phrases import client
 from capsize.checker.linearizability.best_first import STRATEGIES
+from capsize.checker.linearizability.outcome import Illegal
 from capsize.checker.models.model import SpecError, TooManyStates
 from capsize.checker.spec.answers import as_answer, leaves
 from capsize.checker.spec.ids import can_be_id
@@ -48,12 +50,27 @@ def broken_promise(stuck: TimedSearch, history: History, model: SpecModel) -> An
         except (SpecError, TooManyStates):  # the class need not cope with a broken promise
             continue
         if search.furthest.first >= goal and (anomaly := describe(search, stuck.operations[stuck.furthest.first])):
+            if promise is Promise.NOT_EARLY and _is_contradicted_later(search, history, model):
+                continue
             rows = {op.identity: row for op, row in zip(search.operations, search.rows, strict=True)}
             wrong = anomaly.operations[-1]
             facts = {"row": rows.get(wrong.identity), "process": wrong.process, "f": wrong.f, "node": wrong.node}
             facts |= {"call_ns": wrong.call_ns, "return_ns": wrong.return_ns}
             return replace(anomaly, details={**anomaly.details, "wrong": facts, "model": model.name})
     return None
+
+
+def _is_contradicted_later(early: TimedSearch, history: History, model: SpecModel) -> bool:
+    """Return whether no early timer explains the answers up to the time at which it was due.
+
+    A node that has lost an item answers as if its timer had run. But then another node may still show the item.
+    """
+    due_ns = max(turn.before.windows[~turn.step].earliest_ns for turn in early.turns() if turn.step < 0)
+    search = TimedSearch(history, model, model.new_machine(), Budget(steps=STEPS), Promise.NOT_EARLY)
+    search.goal = sum((op.return_ns or 0) < due_ns for op in search.operations[: search.answered])
+    with suppress(SpecError, TooManyStates):
+        return search.goal > early.goal and isinstance(search.run(STRATEGIES[0]._replace(share=1.0)), Illegal)
+    return False
 
 
 def _early_timer(search: TimedSearch, wrong: Operation) -> Anomaly | None:

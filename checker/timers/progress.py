@@ -62,7 +62,7 @@ def _progress(part: History, model: SpecModel) -> Progress:
     if EventLog(op for op in part if op.f in model.watches).anomalies:
         return Progress(False)
     model.note_id_types(op for op in part if op.f not in model.watches)
-    with model.shared.watched():
+    with model.shared.watched(), model.without_unseen_elections():
         search, outcome = searched(part, model, BUDGET)
         if not isinstance(outcome, Legal):
             return Progress(False if isinstance(outcome, Illegal) else None)

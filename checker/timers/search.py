@@ -115,6 +115,7 @@ class TimedSearch(Search):
         self.most_emitted = 0
         """The most received events that any configuration has explained."""
         self._waived, self._right_events = waived, right_events
+        self._has_deadlines = model.assumes_no_election or not self.clock.may_miss_elections
         self._needed = [self.transitions.needed.get(op.identity) for op in self.operations]
         self._states: list[TimedState] = []
         self._numbers: dict[TimedState, int] = {}
@@ -215,7 +216,8 @@ class TimedSearch(Search):
     def _window_of(self, before: Chain, started_by_ns: int, delay: Delay) -> Window:
         chain = before.extended(delay)
         earliest_ns = self.clock.earliest_ns(chain.start_ns, Delay(chain.seconds, None, chain.is_monotonic))
-        return Window(earliest_ns, self.deadlines.latest_ns(started_by_ns, delay), chain)
+        latest_ns = self.deadlines.latest_ns(started_by_ns, delay) if self._has_deadlines else NEVER_NS
+        return Window(earliest_ns, latest_ns, chain)
 
     def _moves(self, timed: TimedState, kind: int) -> list[Move]:
         moves = self.transitions.moves(timed.state, kind, timed.emitted)

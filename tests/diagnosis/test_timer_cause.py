@@ -24,6 +24,7 @@ def anomaly_of(story, name="late-timer"):
         (granted().fault(1, 2).leader(30, "n2"), "late-timer", "no restart or election"),
         (granted().leader(12, "n2"), "late-timer", "a new leader does not start"),
         (granted().fault(11, 12), "early-timer", "a restarted node"),
+        (granted().leader(11, "n2"), "early-timer", "a new leader lacks"),
         (granted().line(11, "phase", phase="deadlines", restarted=["n1"]), "late-timer", "a restarted node"),
         (granted().skip(11, 60), "early-timer", "a periodic task"),
         (granted().fault(9, 12, "clock-jump"), "early-timer", "a wall clock"),

@@ -17,7 +17,9 @@ def describe_timer_cause(anomaly: Anomaly, history: History) -> str | None:
     period = range(anomaly.operations[0].call_ns, (anomaly.operations[-1].return_ns or 0) + 1)
     restarts_ns = [time_ns for time_ns, _ in last_restarts(timeline)]
     restarts_ns += [fault.start_ns for fault in timeline.landed() if fault.facts.kills]
-    effect = "loses part of the timer's time" if anomaly.name == "early-timer" else "does not start the timer again"
+    effect = "does not start the timer again"
+    if anomaly.name == "early-timer":  # the answers would be the same
+        effect = "lacks what the timer would have removed, or loses part of the timer's time"
     if any(shift.start_ns < period.stop and period.start <= shift.end_ns for shift in wall_shifts(history)):
         return "the timer follows a wall clock, which a fault had shifted"
     if any(time_ns in period for time_ns in restarts_ns):

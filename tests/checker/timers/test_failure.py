@@ -103,7 +103,7 @@ def test_a_waived_promise_must_explain_the_following_answers_too():
     story = look(baked(), 5, "hot")
     for number in range(9):
         look(story, 6 + number / 10, "hot")
-    assert anomaly_of(look(story, 8, "raw")).name == "not-linearizable"
+    assert anomaly_of(look(story, 30, "raw")).name == "not-linearizable"
     assert anomaly_of(look(story, 7.5, "hot")).name == "early-timer"
 
 

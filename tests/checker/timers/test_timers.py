@@ -339,7 +339,8 @@ class TestWhatExtendsADeadline:
             begun = held(Story().call(0, "acquire", {"ttl": 2}, 7), 1)
             return refuse(begun, node, 2, meta={"not_leader": True}).call(5, "read", result=7, node="n3")
 
-        assert (names(story("n1")), names(story("n2"))) == ([], ["late-timer"])
+        is_doubted = ["late_unless_elected" in check(story(node)).figures["timers"] for node in ("n1", "n2")]
+        assert is_doubted == [False, True]
 
     def test_not_a_setting_that_the_copy_of_a_container_lacks(self):
         assert names(held(acquired().line(-9, "copy-lacks", differences=["no sysctls"]), 5)) == ["late-timer"]
@@ -370,6 +371,42 @@ class TestWhatExtendsADeadline:
     def test_a_skip_that_no_trial_has_proved(self):
         story = held(acquired(3600).skip(1, 3603).line(-2, "time-check", follows_skips=False), 2, 9)
         assert (names(story), names(story.line(-1, "time-check", follows_skips=True))) == ([], ["late-timer"])
+
+
+class TestWithoutStatuses:
+    def story(self, nodes=("n1", "n2")):
+        story = Story().call(-5, "read", node=nodes[-1]).call(0, "acquire", {"ttl": 2}, 7)
+        return gone(held(story, 5), 6)
+
+    def doubts(self, story):
+        history = story.history()
+        lack = lack_of_timers(check(story), Timeline.of(history))
+        return [] if lack is None else lack.axes[Axis.COVERAGE].because
+
+    def test_an_unseen_election_may_have_started_a_late_timer_again(self):
+        assert names(self.story()) == []
+        (doubt,) = self.doubts(self.story())
+        assert "token 7 had not expired after 5.0 s" in doubt
+        assert "`status`" in doubt
+
+    def test_a_timer_in_time_leaves_no_doubt(self):
+        story = gone(held(Story().call(-5, "read", node="n2").call(0, "acquire", {"ttl": 2}, 7), 1), 3)
+        assert (names(story), self.doubts(story)) == ([], [])
+
+    def test_statuses_or_a_single_node_rule_an_election_out(self):
+        assert names(self.story().leader(-9, "n1")) == names(self.story(["n1"])) == ["late-timer"]
+
+    def test_another_anomaly_still_counts(self):
+        assert names(self.story().call(7, "read", result=8)) == ["not-linearizable"]
+        assert names(gone(self.story().call(7, "acquire", {"ttl": 2}, 8), 7.5)) == ["early-timer"]
+
+
+def test_a_node_that_has_lost_a_lease_which_another_one_still_has_shows_no_early_timer():
+    story = acquired(3600)
+    for at_s in range(1, 20):
+        gone(story, at_s, node="n2")
+    assert names(story) == ["early-timer"]
+    assert names(held(story, 30)) == ["not-linearizable"]
 
 
 class TestLostCommand:
