@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import gc
 import itertools
-import shutil
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
 from capsize.config import LOAD_KEY, RunConfig
+from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
@@ -18,6 +18,7 @@ from capsize.run.early_stop import EarlyStop
 from capsize.run.ending import Ending
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.run.load_time import LATE_S, late_allowance_s
+from capsize.run.named_faults import keeps_skips, require_named_faults
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
@@ -37,6 +38,8 @@ ENDING_S = 3.0
 RUNS_PER_COLLECTION = 10
 """A run leaves garbage cycles, perhaps with an adapter's open files. Python's own full collection never becomes due,
 because each check resets its counters (`gc_pause.py`)."""
+TRIAL_FOLDER = "skip-trial"
+"""In the folder of a run that started again: the files of its first start."""
 
 _run_numbers = itertools.count(1)
 
@@ -73,22 +76,23 @@ def run(
     campaign: str = "",
     on_finished: OnFinished | None = None,
     library_module: str | None = None,
+    is_generated: bool = False,
 ) -> Finished:
     """Run one test and return it with its verdict; `campaign` is the name of its campaign, if it has one.
 
     `on_finished` gets it earlier: before the cluster is gone, which may take long. `library_module` is the program
-    that simulates the system's Raft library beside a run with default faults (`library_process.py`).
+    that simulates the system's Raft library beside a run with default faults (`library_process.py`). `is_generated`
+    says that capsize chose the faults of `config.schedule`, so that the run may do without them.
 
     Raises CapsizeError if there is nothing to check, for example for an unknown fault or an unavailable backend. After
     Ctrl-C or SIGTERM, the run heals, checks what it recorded, and cleans up.
     """
     attempt = partial(_attempt, config, root, argv, listener, open_backend, campaign, on_finished, library_module)
     try:
-        return attempt(no_skips=None)
-    except _CannotSkip as trial:  # no clock can be turned back, so the run needs a new cluster
-        shutil.rmtree(trial.folder, ignore_errors=True)
-        no_skips = trial.reason
-    return attempt(no_skips=no_skips)
+        return attempt(is_generated=is_generated, trial=None)
+    except _CannotSkip as error:  # no clock can be turned back, so the run needs a new cluster
+        trial = error.with_traceback(None)
+    return attempt(is_generated=is_generated, trial=trial)
 
 
 class _CannotSkip(Exception):
@@ -109,13 +113,14 @@ def _attempt(
     on_finished: OnFinished | None,
     library_module: str | None,
     *,
-    no_skips: str | None,
+    is_generated: bool,
+    trial: _CannotSkip | None,
 ) -> Finished:
     with interruptible() as interruption:
         try:
             if next(_run_numbers) % RUNS_PER_COLLECTION == 0:
                 gc.collect()
-            plan = replace(plan_run(config), no_skips=no_skips)
+            plan = replace(plan_run(config), no_skips=None if trial is None else trial.reason)
             record = RunRecord(plan, root, argv=argv, campaign=campaign)
             session = ClusterSession(plan, record, listener=listener, interruption=interruption)
             session.open(open_backend or create_cluster)
@@ -124,7 +129,10 @@ def _attempt(
                 f"interrupted by {interrupted.by} before the load began; nothing was recorded, nothing is left running"
             ) from None
         try:
-            _try_skip(session)
+            is_named = plan.default_faults is None and not is_generated
+            if is_named:
+                require_named_faults(plan, session.record)
+            _try_skip(session, trial, must_keep=is_named and keeps_skips(plan))
             if plan.default_faults is not None and library_module is not None:
                 session.simulate_library(library_module)
             with session.advise_on_errors(), session.surviving_bugs():
@@ -153,15 +161,20 @@ def _attempt(
         return replace(finished, interrupted=interruption.by)
 
 
-def _try_skip(session: ClusterSession) -> None:
-    """Raise _CannotSkip if the run has skips of time, and the server cannot take them."""
-    if session.plan.no_skips is not None:
-        session.record.add_note(f"the run had no skips: {session.plan.no_skips}; time_may_jump = true keeps them")
+def _try_skip(session: ClusterSession, earlier: _CannotSkip | None, *, must_keep: bool) -> None:
+    """Raise _CannotSkip if the server cannot take the run's skips of time, and the run may start again without them."""
+    if earlier is not None:
+        with store.store_errors(earlier.folder, "keep the trial of a skip"):
+            earlier.folder.rename(session.record.folder / TRIAL_FOLDER)
+        remedy = f"the folder {TRIAL_FOLDER} has that history, and time_may_jump = true keeps the skips"
+        session.record.add_note(f"the run had no skips: {earlier.reason}; {remedy}")
     objection = None
     with session.advise_on_errors(), session.surviving_bugs(), session.waiter.measure("the trial of a skip"):
         if (steps := TimeSteps.of(session)) is not None:
             objection = steps.try_skip()
-    if objection is not None:
+    if objection is not None and must_keep:
+        session.record.add_note(f"the schedule names skips, so the run kept them, although {objection}")
+    elif objection is not None:
         session.log(warning("the server cannot take a skip of time; starting again without skips"))
         session.close()
         if session.interruption.by:

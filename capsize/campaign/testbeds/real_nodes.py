@@ -169,7 +169,13 @@ class RealNodes(Testbed):
         began = time.monotonic()
         try:
             config = replace(config, stop_at_anomaly=plan_run(config).workload.model is not None)
-            finished = run(config, self.root, argv=(config.command(),), campaign=self.base.folder_name)
+            finished = run(
+                config,
+                self.root,
+                argv=(config.command(),),
+                campaign=self.base.folder_name,
+                is_generated=bool(self.left_out),
+            )
         except (NotReady, Refused, UsageError) as error:
             if not self.tries_variants:
                 raise

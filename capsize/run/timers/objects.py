@@ -12,6 +12,7 @@ from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.timers import WATCH, Delay
 from capsize.checker.timers.progress import Progress, Waiting, progress_of
 from capsize.history.clock import Clock
+from capsize.history.columns import History
 from capsize.history.operation import Invocation, Value
 from capsize.run.scripts.player import Play, Player
 from capsize.workloads.framework.spec_objects import ServerObject
@@ -46,7 +47,8 @@ class TimedObjects:
         """The objects whose queries failed although the cluster served. They may have expired, or been deleted."""
 
     @cached_property
-    def _model(self) -> SpecModel:
+    def model(self) -> SpecModel:
+        """The model of the class."""
         model = None if self.workload.model is None else self.workload.model()
         assert isinstance(model, SpecModel)
         return model
@@ -117,9 +119,14 @@ class TimedObjects:
 
     def progress(self, keys: Collection[Value]) -> dict[Value, Progress]:
         """Return where these objects stand."""
-        progress = progress_of(self.recorder.live.history(), self._model, keys)
+        progress = progress_of(self.recorder.live.history(), self.model, keys)
         self.has_anomaly |= any(each.is_legal is False for each in progress.values())
         return progress
+
+    def history_of(self, key: Value) -> History:
+        """Return the operations on one object so far."""
+        history = self.recorder.live.history()
+        return history.take(dict(history.split())[key])
 
     def await_timers(self, targets: Iterable[ServerObject]) -> dict[Value, Progress]:
         """Query objects until the timers that are due soon have run, or have missed their deadlines for certain."""

@@ -145,6 +145,47 @@ class PurgesIdleObjects(Sound):
         return "new" if self.now_s() > self.due_s[key] + 3600 else super().read(key)
 
 
+class PurgesInALaterSweep(PurgesIdleObjects):
+    def skip(self, seconds):
+        self.sweep_s = self.time.now_s() + 0.5
+        return super().skip(seconds)
+
+    def read(self, key):
+        is_swept = self.skipped_s and self.time.now_s() > self.sweep_s
+        return super().read(key) if is_swept else Sound.read(self, key)
+
+
+class LongTimersGoWrong(Sound):
+    def read(self, key):
+        return "expired twice" if self.now_s() > self.due_s[key] + 3600 else super().read(key)
+
+
+class NewObjectsGoWrong(Sound):
+    def read(self, key):
+        return "garbage" if self.skipped_s and super().read(key) == "held" else super().read(key)
+
+
+class OnlyShortLeasesEndAtOnce(Sound):
+    def grant(self, key, ttl):
+        super().grant(key, -1 if self.skipped_s and ttl == 1 else ttl)
+
+
+class HasAStaleTimeForAMoment(Sound):
+    def skip(self, seconds):
+        self.stale = 2
+        return super().skip(seconds)
+
+    def grant(self, key, ttl):
+        is_stale = self.skipped_s and self.stale > 0
+        if is_stale:
+            self.stale -= 1
+        super().grant(key, ttl - self.skipped_s if is_stale else ttl)
+
+
+class ChecksSignedTimesAndGoesWrong(ChecksSignedTimes, LongTimersGoWrong):
+    pass
+
+
 class LosesItsLeaderInSkips(Sound):
     def skip(self, seconds):
         super().skip(seconds)
@@ -257,14 +298,30 @@ def cluster(design, tmp_path):
     ("design", "words"),
     [
         (CountsTicks, "the timer expire did not run"),
-        (TakesTheClientsTime, "a new timer went wrong"),
+        (TakesTheClientsTime, "new timers ran at once"),
         (ChecksSignedTimes, "requests failed"),
         (PurgesIdleObjects, "an older object"),
+        (PurgesInALaterSweep, "an older object"),
         (RefusesExpiredObjects, "an absent object"),
     ],
 )
 def test_the_trial_says_why_a_sound_server_cannot_take_skips(cluster, words):
     assert words in try_skip(cluster.objects, cluster.skip).objection
+
+
+@pytest.mark.parametrize(
+    "design",
+    [
+        LongTimersGoWrong,
+        NewObjectsGoWrong,
+        OnlyShortLeasesEndAtOnce,
+        HasAStaleTimeForAMoment,
+        ChecksSignedTimesAndGoesWrong,
+    ],
+)
+def test_the_trial_excuses_no_answer_that_its_designs_do_not_explain(cluster):
+    assert try_skip(cluster.objects, cluster.skip).objection is None
+    assert cluster.verdict().valid is False
 
 
 @pytest.mark.parametrize(
