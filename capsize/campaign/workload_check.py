@@ -15,14 +15,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from capsize.campaign.hunt.tried import WORKLOAD_REMEDY
-from capsize.cluster.client import BoundedClient
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.find import make
 from capsize.cluster.node import Node
 from capsize.cluster.probe_requests import ProbeRequests
 from capsize.config import RunConfig
-from capsize.errors import CapsizeError, DefiniteError, NotLeader, in_words
+from capsize.errors import CapsizeError
 from capsize.history.operation import Invocation
+from capsize.run.clients.worker import Worker, clients_of
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
@@ -97,6 +97,7 @@ def _try_all(cluster: Cluster, config: RunConfig, names: Sequence[str]) -> Itera
     cluster.prepare(frozenset())
     cluster.start()
     cluster.wait_ready(max(READY_S, config.recovery_timeout_s))
+    processes = itertools.count(1)
     for number, name in enumerate(names, start=1):
         leader, _ = cluster.leader()
         workload = fit(name)
@@ -105,7 +106,7 @@ def _try_all(cluster: Cluster, config: RunConfig, names: Sequence[str]) -> Itera
         if len(moved) < len(requests):  # its keys are inside its transactions
             continue
         nodes = [node for node in cluster.client_nodes if node is leader] or cluster.client_nodes
-        failure = _find_failure(cluster, nodes, moved, number)
+        failure = _find_failure(cluster, nodes, moved, processes)
         if failure is None:
             continue
         # A workload that crashes or stalls the cluster has found a bug, and must stay.
@@ -117,36 +118,29 @@ def _try_all(cluster: Cluster, config: RunConfig, names: Sequence[str]) -> Itera
         yield name, NEEDS_CREATE if is_on_map else f"{failure}; {WORKLOAD_REMEDY}"
 
 
-def _find_failure(cluster: Cluster, nodes: Sequence[Node], requests: Sequence[Invocation], process: int) -> str | None:
+def _find_failure(
+    cluster: Cluster, nodes: Sequence[Node], requests: Sequence[Invocation], processes: Iterator[int]
+) -> str | None:
     """Return a sentence on an operation that failed through all `nodes`; None if there is none, or time ran out."""
     open_kinds = {op.f for op in requests}
-    errors: dict[str, str] = {}
+    errors: dict[str, str | None] = {}
     deadline_s = time.monotonic() + WORKLOAD_S * len(nodes)
     for node in nodes:
         failures = Counter[str]()
-        client: BoundedClient | None = None
-        try:
+        with Worker.bounded(node.name, clients_of(cluster), TIMEOUT_S, processes) as worker:
             for op in requests:
                 if not open_kinds or time.monotonic() > deadline_s:
                     return None
                 if all(failures[f] >= MIN_FAILURES for f in open_kinds):
                     break
-                try:
-                    if client is None:
-                        client = BoundedClient(cluster.system.client(node, process), TIMEOUT_S)
-                        client.open()
-                    client.invoke(op)
+                sent = worker.send(op)
+                if sent.outcome == "ok":
                     open_kinds.discard(op.f)
-                except NotLeader:
+                    continue
+                if sent.is_not_leader:
                     break
-                except Exception as error:  # a client may raise anything at an operation that it does not know
-                    failures[op.f] += 1
-                    if failures[op.f] == MIN_FAILURES:
-                        errors[op.f] = str(error) if isinstance(error, DefiniteError) else in_words(error)
-                    if client is not None:
-                        client.close()
-                    client = None
-        finally:
-            if client is not None:
-                client.close()
+                failures[op.f] += 1
+                if failures[op.f] == MIN_FAILURES:
+                    errors[op.f] = sent.error
+                worker.close()  # a server may drop the connection at an operation that it does not know
     return next((f"no {f} operation succeeded ({errors[f]})" for f in sorted(open_kinds) if f in errors), None)

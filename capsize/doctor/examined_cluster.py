@@ -11,14 +11,16 @@ from typing import TypeVar
 
 from capsize.cluster.agent.polling import attempts
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.client import BoundedClient, Client
+from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.failed_start import FailedTries, examine_start
 from capsize.cluster.node import Node
 from capsize.cluster.system import System
-from capsize.errors import AdapterError, Declined, DefiniteError, in_words
+from capsize.errors import AdapterError, Declined, in_words
 from capsize.history.operation import Invocation, Reply, Value
 from capsize.history.unknown_replies import unknown_reply
+from capsize.run.clients.sent import Sent
+from capsize.run.clients.worker import Worker
 
 T = TypeVar("T")
 FIXED_KEY = "capsize-doctor"
@@ -166,14 +168,12 @@ class ExaminedCluster(Cluster):
         """Return whether the client knows no node's reply to a write, or to the read of an absent key."""
 
         def is_unknown(op: Invocation) -> bool:
-            errors: list[Exception] = []
+            unanswered: list[Sent] = []
             for node in self.client_nodes:
-                try:
-                    self.ask(node, op)
+                if (sent := self.send(node, op)).reply is not None:
                     return False
-                except Exception as error:  # a client may raise anything
-                    errors.append(error)
-            return any(map(unknown_reply, errors))
+                unanswered.append(sent)
+            return any(sent.unknown_reply for sent in unanswered)
 
         if not self.is_map or self.lacks("write") or self.lacks("read"):
             return False
@@ -195,26 +195,23 @@ class ExaminedCluster(Cluster):
         """Return a new key."""
         return f"doctor-{next(self._numbers)}"
 
-    @contextmanager
-    def client(self, node: Node, *, timeout_s: float | None = None) -> Generator[Client]:
-        """Return an opened client of `node`, which is closed at the end of the block."""
-        client = self.unopened(node, timeout_s=timeout_s)
-        client.open()
-        try:
-            yield client
-        finally:
-            client.close()
+    def worker(self, node: Node, *, timeout_s: float | None = None) -> Worker:
+        """Return a client of `node` that connects with its first request. Use it in a `with` block."""
 
-    def unopened(self, node: Node, *, timeout_s: float | None = None) -> Client:
-        """Return a client of `node` that is not opened yet."""
-        process = next(self._process_ids)
-        own = self.system.own_client(self.workload, node, process) if self.workload else None
-        return BoundedClient(own or self.system.client(node, process), timeout_s or self.timeout_s)
+        def make(_: str, process: int) -> Client:
+            own = self.system.own_client(self.workload, node, process) if self.workload else None
+            return own or self.system.client(node, process)
+
+        return Worker.bounded(node.name, make, timeout_s or self.timeout_s, self._process_ids)
+
+    def send(self, node: Node, op: Invocation) -> Sent:
+        """Run one operation with a new client."""
+        with self.worker(node) as worker:
+            return worker.send(op)
 
     def ask(self, node: Node, op: Invocation) -> Reply:
-        """Run one operation with a new client."""
-        with self.client(node) as client:
-            return client.invoke(op)
+        """Like `send`, but return the client's own reply, or raise its exception."""
+        return self.send(node, op).reply_or_raise()
 
     def write(self, key: str, value: Value, *, within_s: float = 20.0, among: tuple[Node, ...] | None = None) -> Node:
         """Write on the first node that accepts it, and return that node. Raises AdapterError if none does in time."""
@@ -230,17 +227,15 @@ class ExaminedCluster(Cluster):
         deadline = time.monotonic() + within_s
         others = itertools.cycle([each for each in self.client_nodes if each is not node] or [node])
         asked, own_error = node, ""
-        while True:
-            try:
-                return self.ask(asked, op).result
-            except Exception as error:  # a client may raise anything; it means "not yet"
-                own_error = in_words(error) if asked is node else own_error
-                if time.monotonic() > deadline:
-                    problem = f"{op.f} on {node.name} was not answered within {within_s:g} s: {own_error}"
-                    raise AdapterError(f"{problem}; {self._state_and_advice(node)}") from error
-                is_refused = isinstance(error, DefiniteError) or unknown_reply(error) is not None
-                asked = next(others) if asked is node and is_refused else node
-                time.sleep(0.1)
+        while (sent := self.send(asked, op)).reply is None:
+            assert sent.raised is not None
+            own_error = in_words(sent.raised) if asked is node else own_error
+            if time.monotonic() > deadline:
+                problem = f"{op.f} on {node.name} was not answered within {within_s:g} s: {own_error}"
+                raise AdapterError(f"{problem}; {self._state_and_advice(node)}") from sent.raised
+            asked = next(others) if asked is node and (sent.is_definite or sent.unknown_reply) else node
+            time.sleep(0.1)
+        return sent.reply.result
 
     def _state_and_advice(self, node: Node) -> str:
         """Quote the log of a node that does not answer. A longer wait is advised only if it can help."""
@@ -248,24 +243,19 @@ class ExaminedCluster(Cluster):
         advice = state.advice or (LONGER_READ if node.process().alive else None)
         return f"{state.text}; {advice}" if advice else state.text
 
-    def read_with(self, client: Client, op: Invocation, *, within_s: float = 20.0) -> Value:
+    def read_with(self, worker: Worker, op: Invocation, *, within_s: float = 20.0) -> Value:
         """Read with this client until it gets an answer: right after another check, a cluster may not be ready.
 
         Raises AdapterError if there is no answer in time.
         """
         within_s += self.system.rejoin_s
         deadline = time.monotonic() + within_s
-        while True:
-            try:
-                return client.invoke(op).result
-            except Exception as error:  # a client may raise anything; it means "not yet"
-                if time.monotonic() > deadline:
-                    problem = f"a read was not answered within {within_s:g} s: {in_words(error)}"
-                    raise AdapterError(f"{problem}; {LONGER_READ}") from error
-                if not isinstance(error, DefiniteError):
-                    client.close()
-                    client.open()
-                time.sleep(0.1)
+        while (sent := worker.send(op)).reply is None:
+            if time.monotonic() > deadline:
+                problem = f"a read was not answered within {within_s:g} s: {sent.error}"
+                raise AdapterError(f"{problem}; {LONGER_READ}") from sent.raised
+            time.sleep(0.1)
+        return sent.reply.result
 
     def kill_all(self) -> list[str]:
         """Kill all nodes with SIGKILL; return the names of those whose process is still there."""
@@ -288,13 +278,10 @@ class ExaminedCluster(Cluster):
         within_s = max(within_s + self.system.rejoin_s, self.system.start_timeout_s)
         tries = FailedTries()
         for _, node in zip(attempts(within_s, 0.02), itertools.cycle(serving)):
-            op, connected = next_request(), False
-            try:
-                with self.client(node) as client:
-                    connected = True
-                    client.invoke(op)
+            sent = self.send(node, next_request())
+            if sent.reply is not None:
                 return node
-            except Exception as error:  # a client may raise anything; it means "not here, not yet"
-                tries.add(node.name, error, connected=connected)
+            assert isinstance(sent.raised, Exception)
+            tries.add(node.name, sent.raised, connected=sent.asked_ns is not None)
         problem = f"no node accepted a write within {within_s:g} s ({tries.describe()})"
         raise AdapterError(f"{problem}; {self._processes(tries.advice)}")

@@ -43,10 +43,10 @@ def _write_similar_keys(cluster: ExaminedCluster, node: Node) -> dict[Value, Val
     """Return what the node has accepted. Runs use numbers as keys; these differ in their first or last digits."""
     number = cluster.number()
     written: dict[Value, Value] = {}
-    with contextlib.suppress(Exception), cluster.client(node) as client:  # a follower may refuse
+    with contextlib.suppress(Exception), cluster.worker(node) as worker:  # a follower may refuse
         for key in (number * 10, number, number + 1_000_000, cluster.key()):
             value = cluster.number()
-            client.invoke(Invocation("write", key, value))
+            worker.send(Invocation("write", key, value)).reply_or_raise()
             written[key] = value
     return written
 
@@ -54,9 +54,9 @@ def _write_similar_keys(cluster: ExaminedCluster, node: Node) -> dict[Value, Val
 def _read(cluster: ExaminedCluster, node: Node, keys: list[Value]) -> dict[Value, Value]:
     """Return the node's answers, up to its first error."""
     answers: dict[Value, Value] = {}
-    with contextlib.suppress(Exception), cluster.client(node) as client:  # a follower may refuse
+    with contextlib.suppress(Exception), cluster.worker(node) as worker:  # a follower may refuse
         for key in keys:
-            answers[key] = client.invoke(Invocation("read", key)).result
+            answers[key] = worker.send(Invocation("read", key)).reply_or_raise().result
     return answers
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
-from capsize.doctor.outcomes import CLIENT_TIMEOUT_S, outcome_of
+from capsize.doctor.outcomes import send_to_dead
 from capsize.doctor.survivors import survivors
 from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import AdapterError
@@ -49,19 +49,9 @@ def _left_over_effects(cluster: WorkloadCluster) -> Iterator[CheckResult]:
 
 def kill(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that SIGKILL to the process which `command` started ends the whole server."""
-    serving: list[str] = []
     request = cluster.writing(cluster.key(), 1) if cluster.lacks("read") else cluster.reading(FIXED_KEY)
     still = cluster.kill_all()
-    for node in cluster.client_nodes:
-        client = cluster.unopened(node, timeout_s=CLIENT_TIMEOUT_S)
-        try:
-            client.open()
-            if outcome_of(client, request).outcome == "ok":
-                serving.append(node.name)
-        except Exception:  # expected: the connection is refused
-            continue
-        finally:
-            client.close()
+    serving = [node.name for node in cluster.client_nodes if send_to_dead(cluster, node, request).outcome == "ok"]
     if still:
         yield bad("kill", f"the process of {', '.join(still)} is still there 5 s after SIGKILL")
     elif serving:

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from dataclasses import dataclass
 from functools import partial
-from typing import Literal
 
-from capsize.cluster.client import GRACE_S, Client
+from capsize.cluster.client import GRACE_S
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
@@ -16,32 +14,12 @@ from capsize.doctor.examined_cluster import OBJECTS, TRIES, ExaminedCluster, tri
 from capsize.errors import AdapterError, DefiniteError, in_words
 from capsize.history.operation import Invocation, Value
 from capsize.run.clients.interception import InterceptedNode, Mode
+from capsize.run.clients.sent import Sent
 
 CLIENT_TIMEOUT_S = 1.0
 """The timeout of clients whose answers are withheld."""
 TEXT_S = 5.0
 """How long to try a text. A client may hold only numbers, and numbers have worked by then."""
-
-
-@dataclass(frozen=True, slots=True)
-class TimedOutcome:
-    """The outcome of one operation, its duration, and the client's exception."""
-
-    outcome: Literal["ok", "fail", "info"]
-    took_s: float
-    error: str
-
-
-def outcome_of(client: Client, op: Invocation) -> TimedOutcome:
-    """Run an operation; return its outcome as a run would record it."""
-    began = time.monotonic()
-    try:
-        client.invoke(op)
-    except DefiniteError as error:
-        return TimedOutcome("fail", time.monotonic() - began, f"DefiniteError: {error}")
-    except Exception as error:  # any other exception: the outcome is unknown
-        return TimedOutcome("info", time.monotonic() - began, in_words(error))
-    return TimedOutcome("ok", time.monotonic() - began, "")
 
 
 def answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -177,20 +155,19 @@ def _withheld(cluster: ExaminedCluster, mode: Mode, check: str, what: str, tries
     key = cluster.key()
     node = cluster.write(key, cluster.number())  # the first write to a key may take longer than CLIENT_TIMEOUT_S
     between = InterceptedNode(node)
-    client = cluster.unopened(between.node, timeout_s=CLIENT_TIMEOUT_S)
+    worker = cluster.worker(between.node, timeout_s=CLIENT_TIMEOUT_S)
     try:
-        client.open()
-        client.invoke(cluster.writing(key, cluster.number()))
+        worker.send(cluster.writing(key, cluster.number())).reply_or_raise()
         between.arm("pass")
-        client.invoke(cluster.writing(key, cluster.number()))
+        worker.send(cluster.writing(key, cluster.number())).reply_or_raise()
         if not between.sent:
             return skipped(check, "the client does not connect to node.reach(port), so its answers cannot be withheld")
         between.arm(mode)
         value = cluster.number()
-        write = outcome_of(client, cluster.writing(key, value))
+        write = worker.send(cluster.writing(key, value), is_last=True)
         retried = between.has_retried(succeeded=write.outcome == "ok")
     finally:
-        client.close()
+        worker.close()
         between.close()
     if retried:
         return bad(
@@ -221,14 +198,13 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     node = next((node for node in reversed(cluster.client_nodes) if node is not leader), cluster.client_nodes[0])
     request = cluster.writing(cluster.key(), cluster.number())
     node.kill()
-    write = None
-    for _ in range(3):  # the sockets of a killed process may live a moment longer
-        write = write_on_dead(cluster, node, request)
-        if write is None or write.outcome != "info":
-            break
-        time.sleep(0.2)
+    write = send_to_dead(cluster, node, request)
+    for _ in range(2):  # the sockets of a killed process may live a moment longer
+        if write.outcome == "info":
+            time.sleep(0.2)
+            write = send_to_dead(cluster, node, request)
     cluster.restart_all()
-    if write is None or write.outcome == "fail":
+    if write.outcome == "fail":
         yield good("refused", "a refused connection is fail")
     elif write.outcome == "ok":
         cluster.is_pinned = False
@@ -245,16 +221,10 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         )
 
 
-def write_on_dead(cluster: ExaminedCluster, node: Node, request: Invocation) -> TimedOutcome | None:
-    """Return the outcome of a write on a dead node; None if the client could not even be opened."""
-    client = cluster.unopened(node, timeout_s=CLIENT_TIMEOUT_S)
-    try:
-        client.open()
-        return outcome_of(client, request)
-    except Exception:  # nothing was sent: a run records fail
-        return None
-    finally:
-        client.close()
+def send_to_dead(cluster: ExaminedCluster, node: Node, request: Invocation) -> Sent:
+    """Send a request that should get no answer, with a short timeout."""
+    with cluster.worker(node, timeout_s=CLIENT_TIMEOUT_S) as worker:
+        return worker.send(request)
 
 
 def cache(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -265,12 +235,12 @@ def cache(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     key, old, new = cluster.key(), cluster.number(), cluster.number()
     node = cluster.write(key, old)
     query = cluster.reading(key)
-    with cluster.client(node) as reader:
+    with cluster.worker(node) as reader:
         cluster.read_with(reader, query)
         cluster.write(key, new, among=(*(other for other in cluster.nodes if other is not node), node))
         seen, fresh = cluster.read_with(reader, query), cluster.query(node, query)
         cluster.kill_all()
-        dead = outcome_of(reader, query)
+        dead = reader.send(query)
     cluster.restart_all()
     if dead.outcome == "ok":
         yield bad("cache", "a read is answered while every node is dead: it comes from a cache")

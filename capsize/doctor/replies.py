@@ -10,21 +10,21 @@ import signal
 import time
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum
 from itertools import islice
 
 from capsize.checker.spec.text import json_text
-from capsize.cluster.client import Client
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.doctor.leadership import ELECTION_S
 from capsize.doctor.workload_cluster import WorkloadCluster
-from capsize.errors import AdapterError, DefiniteError, NotLeader
-from capsize.history.operation import Invocation, Outcome, Value, thaw
-from capsize.history.unknown_replies import UnknownReply, may_be_answer, patterns_of, unknown_reply
+from capsize.errors import AdapterError
+from capsize.history.operation import Invocation, thaw
+from capsize.history.unknown_replies import UnknownReply, may_be_answer, patterns_of
+from capsize.run.clients.sent import Sent
 
 CHECK = "replies"
 MAX_REQUESTS, SAMPLE_S = 200, 5.0
@@ -43,21 +43,6 @@ class Situation(Enum):
     IN_FLIGHT = "the leader lost its quorum with the command in its log"
     NO_QUORUM = "there was no quorum"
     TOOK_EFFECT = "the write took effect"
-
-
-@dataclass(frozen=True, slots=True)
-class Exchange:
-    """A request, and what the client made of its reply."""
-
-    op: Invocation
-    outcome: Outcome
-    result: Value = None
-    error: Exception | None = None
-
-    @property
-    def unknown(self) -> UnknownReply | None:
-        """The reply, if the client did not know it."""
-        return unknown_reply(self.error)
 
 
 def meaning_of(situations: Collection[Situation]) -> str:
@@ -106,7 +91,7 @@ class Experiment:
         self._leader = cluster.client_nodes[0]
         self._workload = cluster.new_workload() if isinstance(cluster, WorkloadCluster) else None
         self._reads = ("read",) if self._workload is None else self._workload.reads
-        self._served: list[Exchange] = []
+        self._served: list[Sent] = []
         self._seen: list[tuple[UnknownReply, Situation]] = []
 
     def find_leader(self) -> bool:
@@ -126,8 +111,8 @@ class Experiment:
         for node in (each for each in self._cluster.client_nodes if each is not self._leader):
             if self._serves(node):
                 continue
-            with self._cluster.client(node) as client:
-                sent = [_send(client, op) for op in self._each_kind()]
+            with self._cluster.worker(node) as worker:
+                sent = [worker.send(op) for op in self._each_kind()]
             if self._serves(node) or not self._serves(self._leader):  # there was an election
                 continue
             self._note(sent, Situation.FOLLOWER)
@@ -135,9 +120,9 @@ class Experiment:
 
     def lose_quorum(self) -> Iterator[CheckResult]:
         """Pause all other nodes, and send commands to the leader until it has noticed that."""
-        cluster, sent = self._cluster, list[Exchange]()
+        cluster, sent = self._cluster, list[Sent]()
         others = [node for node in cluster.nodes if node is not self._leader]
-        with cluster.client(self._leader) as client:
+        with cluster.worker(self._leader) as worker:
             try:
                 for node in others:
                     node.signal(signal.SIGSTOP)
@@ -145,7 +130,7 @@ class Experiment:
                 while len(sent) < NO_QUORUM_REQUESTS and time.monotonic() < deadline:
                     for op in self._each_kind():
                         if time.monotonic() < deadline:
-                            sent.append(_send(client, op))
+                            sent.append(worker.send(op))
                             time.sleep(RETRY_S)
             finally:
                 for node in others:
@@ -156,11 +141,13 @@ class Experiment:
             example = f"{answered[0].op.f} was ok without a quorum, with the result {json_text(answered[0].result)}"
             yield note(CHECK, f"{example}; unless the server needs no quorum for that, the client must answer info")
             usual = {reply for reply, situation in self._seen if situation is not Situation.FOLLOWER}
-            sent = [each for each in sent if each.unknown not in usual]
+            sent = [each for each in sent if each.unknown_reply not in usual]
         self._note([each for each in commands[:1] if each in sent], Situation.IN_FLIGHT)
         # A node may answer queries from its own state.
-        of_queries = {each.unknown for each in self._served if each.op.f in self._reads}
-        self._note([e for e in sent if e.op.f not in self._reads or e.unknown not in of_queries], Situation.NO_QUORUM)
+        of_queries = {each.unknown_reply for each in self._served if each.op.f in self._reads}
+        self._note(
+            [e for e in sent if e.op.f not in self._reads or e.unknown_reply not in of_queries], Situation.NO_QUORUM
+        )
         yield from self._check_effects([each for each in sent if each.outcome != "ok"], "without a quorum")
 
     def conclusions(self) -> Iterator[CheckResult]:
@@ -190,9 +177,9 @@ class Experiment:
         cluster = self._cluster
         with suppress(Exception):  # a client may raise anything
             if cluster.is_map and not cluster.lacks("read"):
-                with cluster.client(node) as client:
-                    write = _send(client, cluster.writing(cluster.key(), cluster.number()))
-                return bool(write.outcome == "ok" or write.unknown) and self._is_stored(write.op)
+                with cluster.worker(node) as worker:
+                    write = worker.send(cluster.writing(cluster.key(), cluster.number()))
+                return bool(write.outcome == "ok" or write.unknown_reply) and self._is_stored(write.op)
             sent = islice(self._sample(node), MAX_REFUSALS)
             return any(each.outcome == "ok" and each.op.f not in self._reads for each in sent)
         return False
@@ -205,17 +192,17 @@ class Experiment:
                 raise AdapterError(f"no node served within {within_s:g} s after the paused nodes were resumed")
             time.sleep(RETRY_S)
 
-    def _sample(self, node: Node) -> Iterator[Exchange]:
+    def _sample(self, node: Node) -> Iterator[Sent]:
         """Send the workload's requests. A node that says that it follows gets no further ones."""
         workload, deadline = self._workload, time.monotonic() + SAMPLE_S
         requests = self._each_kind() if workload is None else workload.requests(0)
-        with self._cluster.client(node) as client:
+        with self._cluster.worker(node) as worker:
             for op in islice(requests, MAX_REQUESTS):
-                sent = _send(client, op)
+                sent = worker.send(op)
                 if workload is not None:
                     workload.on_answer(0, op, sent.outcome, thaw(sent.result))
                 yield sent
-                if time.monotonic() > deadline or isinstance(sent.error, NotLeader):
+                if time.monotonic() > deadline or sent.is_not_leader or sent.asked_ns is None:
                     return
 
     def _each_kind(self) -> list[Invocation]:
@@ -236,15 +223,15 @@ class Experiment:
                     return True
         return False
 
-    def _note_served(self, sent: Sequence[Exchange]) -> None:
+    def _note_served(self, sent: Sequence[Sent]) -> None:
         for each in sent:
             situation = Situation.NO_KEY if self._cluster.is_map and each.op.f == "read" else Situation.SERVED
-            self._note([each], situation if may_be_answer(each.error) else Situation.NO_QUORUM)
+            self._note([each], situation if may_be_answer(each.unknown_reply) else Situation.NO_QUORUM)
 
-    def _note(self, sent: Iterable[Exchange], situation: Situation) -> None:
-        self._seen += [(each.unknown, situation) for each in sent if each.unknown is not None]
+    def _note(self, sent: Iterable[Sent], situation: Situation) -> None:
+        self._seen += [(each.unknown_reply, situation) for each in sent if each.unknown_reply is not None]
 
-    def _check_effects(self, sent: Sequence[Exchange], where: str) -> Iterator[CheckResult]:
+    def _check_effects(self, sent: Sequence[Sent], where: str) -> Iterator[CheckResult]:
         """Compare the outcomes of writes with what reads show."""
         if not self._cluster.is_map or self._cluster.lacks("read"):
             return
@@ -258,14 +245,3 @@ class Experiment:
             elif write.outcome == "ok":
                 problem = f"a write {where} was reported as ok, but no node has its value"
                 yield note(CHECK, f"{problem}: the client may take a refusal for a success")
-
-
-def _send(client: Client, op: Invocation) -> Exchange:
-    try:
-        return Exchange(op, "ok", client.invoke(op).result)
-    except Exception as error:  # a client may raise anything
-        if unknown_reply(error) is None:  # a late answer would be taken for that to the next request
-            client.close()
-            with suppress(Exception):
-                client.open()
-        return Exchange(op, "fail" if isinstance(error, DefiniteError) else "info", error=error)

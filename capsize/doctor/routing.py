@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.examined_cluster import ExaminedCluster, tried
 from capsize.doctor.leadership import ELECTION_S, MISSED_WITHIN_S, address_advice, why_no_cuts
-from capsize.doctor.outcomes import info_advice, outcome_of, write_on_dead
+from capsize.doctor.outcomes import info_advice, send_to_dead
 
 
 def lost_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -24,12 +24,12 @@ def lost_answers(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 
 def _write_to_paused_nodes(cluster: ExaminedCluster) -> CheckResult:
     key = cluster.key()
-    with cluster.client(cluster.write(key, cluster.number())) as client:
-        client.invoke(cluster.writing(key, cluster.number()))  # now it knows the route
+    with cluster.worker(cluster.write(key, cluster.number())) as worker:
+        worker.send(cluster.writing(key, cluster.number())).reply_or_raise()  # now it knows the route
         request = cluster.writing(key, cluster.number())
         try:
             cluster.at_once(lambda node: node.signal(signal.SIGSTOP))
-            write = outcome_of(client, request)
+            write = worker.send(request)
         finally:
             cluster.at_once(lambda node: node.signal(signal.SIGCONT))
     cluster.write(cluster.key(), cluster.number(), within_s=ELECTION_S)
@@ -47,12 +47,12 @@ def refused(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that no write is acknowledged while all nodes are dead."""
     request = cluster.writing(cluster.key(), cluster.number())
     cluster.kill_all()
-    write = write_on_dead(cluster, cluster.client_nodes[0], request)
+    write = send_to_dead(cluster, cluster.client_nodes[0], request)
     cluster.restart_all()
-    if write is not None and write.outcome == "ok":
+    if write.outcome == "ok":
         yield bad("refused", "a write was acknowledged while every node was dead")
     else:
-        yield good("refused", f"a write is {'fail' if write is None else write.outcome} while every node is dead")
+        yield good("refused", f"a write is {write.outcome} while every node is dead")
 
 
 def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -61,12 +61,13 @@ def links(cluster: ExaminedCluster) -> Iterator[CheckResult]:
         yield skipped("links", why)
         return
     key = cluster.key()
-    with cluster.client(cluster.write(key, cluster.number())) as client:
+    with cluster.worker(cluster.write(key, cluster.number())) as worker:
+        worker.send(cluster.writing(key, cluster.number()))  # now it knows the route
         try:
             for node in cluster.nodes:
                 node.drop_from([other for other in cluster.nodes if other is not node])
             until = time.monotonic() + MISSED_WITHIN_S
-            while commits := outcome_of(client, cluster.writing(key, cluster.number())).outcome == "ok":
+            while commits := worker.send(cluster.writing(key, cluster.number())).outcome == "ok":
                 if time.monotonic() > until:
                     break
                 time.sleep(0.1)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import bisect
 import itertools
 import time
+from collections import deque
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -17,17 +18,16 @@ from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import ExaminedCluster
 from capsize.doctor.timers import requests_after_timers, time_results
 from capsize.doctor.workload_cluster import LAG_S, WorkloadCluster
-from capsize.errors import DefiniteError, UsageError
+from capsize.errors import UsageError
 from capsize.history.clock import MonotonicClock
 from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation, Operation, freeze, thaw
 from capsize.history.unknown_replies import unknown_reply
 from capsize.history.verdict import Anomaly, Verdict
-from capsize.run.clients.worker import error_text
-from capsize.run.survival.asking import Asker
+from capsize.run.clients.sent import Sent
+from capsize.run.clients.worker import Worker, close_clients
 from capsize.text.formatting import count
-from capsize.waiter import Waiter
 from capsize.workloads import Workload
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
@@ -73,27 +73,32 @@ def model(cluster: ExaminedCluster) -> Iterator[CheckResult]:
 @contextmanager
 def _client(cluster: WorkloadCluster, operations: list[Operation]) -> Generator[Callable[[Invocation], Operation]]:
     """Return a function that sends a request to a node that takes it, and appends it to `operations`."""
-    asker = Asker(cluster, {}, cluster.timeout_s, Waiter())
-
-    clock = MonotonicClock()
+    workers, clock = deque(map(cluster.worker, cluster.client_nodes)), MonotonicClock()
 
     def perform(request: Invocation) -> Operation:
-        op = Operation(len(operations), request.f, request.key, request.value, clock.now_ns(), None, "ok")
-        try:
-            op = replace(op, result=freeze(asker.send_anywhere(request)), return_ns=clock.now_ns())
-        except DefiniteError as error:
-            op = replace(op, outcome="fail", error=str(error), return_ns=clock.now_ns())
-        except Exception as error:  # any other exception: the outcome is unknown
-            op = replace(op, outcome="info", error=error_text(error))
-            if unknown_reply(error) is not None:  # it may be a follower's refusal
-                asker.nodes.append(asker.nodes.pop(0))
-        operations.append(op)
-        return op
+        call_ns, sent = clock.now_ns(), _send_anywhere(workers, request)
+        return_ns = None if sent.outcome == "info" else clock.now_ns()
+        op = Operation(len(operations), request.f, request.key, request.value, call_ns, return_ns, sent.outcome)
+        operations.append(replace(op, result=sent.result, error=sent.error))
+        return operations[-1]
 
     try:
         yield perform
     finally:
-        asker.close()
+        close_clients(workers)
+
+
+def _send_anywhere(workers: deque[Worker], request: Invocation) -> Sent:
+    """Ask in turn until a node does not refuse; that one is asked first from now on."""
+    refusals: list[Sent] = []
+    for _ in range(len(workers)):
+        sent = workers[0].send(request)
+        if sent.outcome == "fail" or sent.unknown_reply:  # which may be a follower's refusal
+            workers.rotate(-1)
+        if sent.outcome != "fail":
+            return sent
+        refusals.append(sent)
+    return min(refusals, key=lambda refusal: (refusal.asked_ns is None, refusal.is_not_leader))
 
 
 def _explore(cluster: WorkloadCluster, workload: Workload) -> list[Operation]:

@@ -215,11 +215,7 @@ class WorkloadCluster(ExaminedCluster):
         return scores.most_common(1)[0][0]
 
     def _is_accepted(self, node: Node, command: Invocation) -> bool:
-        try:
-            self.ask(node, command)
-        except Exception:  # a client may raise anything, for instance for a claim on an empty queue
-            return False
-        return True
+        return self.send(node, command).reply is not None
 
     def _next_command(self, key: str, kind: str | None) -> Invocation:
         for op in itertools.chain(itertools.islice(self._requests, SAMPLE), self._sample):

@@ -44,9 +44,9 @@ def unknown_reply(error: BaseException | str | None) -> UnknownReply | None:
     return None if match is None else UnknownReply(match[1], match[2])
 
 
-def may_be_answer(error: BaseException | str | None) -> bool:
+def may_be_answer(error: BaseException | UnknownReply | str | None) -> bool:
     """Return whether an error is an unknown reply that may be a success, or the application's refusal."""
-    reply = unknown_reply(error)
+    reply = error if isinstance(error, UnknownReply) else unknown_reply(error)
     return reply is not None and not reply.text.startswith(NO_SERVICE)
 
 

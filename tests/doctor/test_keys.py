@@ -1,13 +1,14 @@
 """The doctor notices a client that mixes up keys, also if only a follower's does."""
 
-from contextlib import nullcontext
+import itertools
 from types import SimpleNamespace
 
 import pytest
+from answering import Answering
 
 from capsize.doctor import keys
 from capsize.errors import NotLeader
-from capsize.history.operation import Reply
+from capsize.run.clients.worker import Worker
 
 
 class Node(str):
@@ -18,16 +19,16 @@ def mistake(on_follower):
     """`on_follower` returns the key that the client of n2 uses for an operation."""
     values, numbers = {}, iter(range(1_000_001, 2_000_000))
 
-    def client(node):
-        def invoke(op):
-            key = on_follower(op) if node == "n2" else op.key
-            if op.f == "write":
-                values[key] = op.value
-            return Reply(values.get(key))
+    def answer(node, op):
+        key = on_follower(op) if node == "n2" else op.key
+        if op.f == "write":
+            values[key] = op.value
+        return values.get(key)
 
-        return nullcontext(SimpleNamespace(invoke=invoke))
+    def worker(node):
+        return Worker.bounded(node, lambda *_: Answering(node, answer), 30, itertools.count())
 
-    cluster = SimpleNamespace(is_map=True, client_nodes=[Node("n1"), Node("n2")], client=client)
+    cluster = SimpleNamespace(is_map=True, client_nodes=[Node("n1"), Node("n2")], worker=worker)
     cluster.number, cluster.key = numbers.__next__, lambda: f"doctor-{next(numbers)}"
     return keys.mixed_up_keys(cluster)
 

@@ -201,7 +201,7 @@ def _at_once(name, call):
 @patch("capsize.run.survival.scripted.COLLISIONS", 0)
 @patch("capsize.run.survival.commands.FURTHER_COMMANDS", 12)
 @patch("capsize.run.survival.asking.in_background", _at_once)
-@patch("capsize.run.survival.asking.BoundedClient", lambda client, timeout_s: client)
+@patch("capsize.run.clients.worker.BoundedClient", lambda client, timeout_s: client)
 def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
     """Send a load to `server`, and check that its state survives. The event `loaded` comes in between."""
     workload = workload_of(spec)(seed, 1)

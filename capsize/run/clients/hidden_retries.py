@@ -6,11 +6,12 @@ The history has one write then, but the system may apply two. So a correct syste
 from __future__ import annotations
 
 import contextlib
+import itertools
 
-from capsize.cluster.client import BoundedClient
 from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.node import Node
 from capsize.run.clients.interception import InterceptedNode
+from capsize.run.clients.worker import Worker
 
 CLIENT_TIMEOUT_S = 1.0
 """How long the client waits for the answer that never comes."""
@@ -36,19 +37,21 @@ def retries_writes(cluster: Cluster, leader: str | None = None) -> bool:
 def _repeats(cluster: Cluster, node: Node) -> bool:
     """Return whether a client of `node` repeats a write. Raises anything if the node does not accept one."""
     between = InterceptedNode(node)
-    client = BoundedClient(cluster.system.client(between.node, READY_PROCESS), CLIENT_TIMEOUT_S)
+    worker = Worker.bounded(
+        node.name,
+        lambda _, process: cluster.system.client(between.node, process),
+        CLIENT_TIMEOUT_S,
+        itertools.count(READY_PROCESS),
+    )
     writes = filter(None, map(cluster.probe_requests.change, (1, 2, 3)))  # a server may ignore a duplicate
     try:
-        client.open()
-        client.invoke(next(writes))
+        worker.send(next(writes)).reply_or_raise()
         between.arm("pass")
-        client.invoke(next(writes))
-        connects, succeeded = between.sent > 0, False
+        worker.send(next(writes)).reply_or_raise()
+        connects = between.sent > 0
         between.arm("silent")
-        with contextlib.suppress(Exception):  # the answer cannot come
-            client.invoke(next(writes))
-            succeeded = True
+        succeeded = worker.send(next(writes), is_last=True).outcome == "ok"
         return connects and between.has_retried(succeeded=succeeded)
     finally:
-        client.close()
+        worker.close()
         between.close()

@@ -5,12 +5,13 @@ Adapters need not list what they lack, and many have only `read`, `write` and `c
 
 from __future__ import annotations
 
+import itertools
 import logging
 
-from capsize.cluster.client import BoundedClient
 from capsize.cluster.cluster import READY_KEY, READY_PROCESS, Cluster
 from capsize.errors import in_words
 from capsize.history.operation import Invocation
+from capsize.run.clients.worker import Worker, clients_of
 
 log = logging.getLogger(__name__)
 
@@ -23,15 +24,13 @@ def can_delete(cluster: Cluster) -> bool:
         return False
     leader, _ = cluster.leader()
     leads_key = leader in cluster.client_nodes and not cluster.groups.are_named
+    processes = itertools.count(READY_PROCESS + 1)
     for node in [leader] if leader is not None and leads_key else cluster.client_nodes:
-        client = BoundedClient(cluster.system.client(node, READY_PROCESS + 1), TIMEOUT_S)
-        try:
-            client.open()
-            client.invoke(Invocation("write", READY_KEY, 1))
-            client.invoke(Invocation("delete", READY_KEY))
-            return client.invoke(Invocation("read", READY_KEY)).result is None
-        except Exception as error:  # a client may raise anything at an operation that it does not know
-            log.info("no delete through %s: %s", node.name, in_words(error))
-        finally:
-            client.close()
+        with Worker.bounded(node.name, clients_of(cluster), TIMEOUT_S, processes) as worker:
+            try:
+                worker.send(Invocation("write", READY_KEY, 1)).reply_or_raise()
+                worker.send(Invocation("delete", READY_KEY)).reply_or_raise()
+                return worker.send(Invocation("read", READY_KEY)).reply_or_raise().result is None
+            except Exception as error:  # a client may raise anything at an operation that it does not know
+                log.info("no delete through %s: %s", node.name, in_words(error))
     return False

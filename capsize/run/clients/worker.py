@@ -1,5 +1,6 @@
 """One client of a run: it is pinned to a node, asks one operation at a time, and records each before and after.
 
+Every request of a run, of its probes and of the doctor goes through a worker, which alone decides the outcome.
 Outcomes are Jepsen's (docs/reference/history-format.md). After `info` the client continues under a new process id,
 because the old process may still be carrying out the operation.
 """
@@ -11,13 +12,15 @@ import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
-from capsize.cluster.client import GRACE_S, Client
+from capsize.cluster.client import GRACE_S, BoundedClient, Client
+from capsize.cluster.cluster import Cluster
 from capsize.cluster.protocols.json_lines import NotKnown, is_answer
 from capsize.errors import AdapterError, DefiniteError, NotLeader, in_words
-from capsize.history.clock import Clock
+from capsize.history.clock import Clock, MonotonicClock
 from capsize.history.operation import Invocation, Outcome, Reply, freeze
 from capsize.history.recorder import Recorder
 from capsize.history.unknown_replies import unknown_reply
+from capsize.run.clients.sent import Sent, never_arrived
 from capsize.run.machine_watch import note_error
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
@@ -33,6 +36,8 @@ class Worker:
 
     `processes` yields process ids that are unique in this history. No id ever has two open operations, whatever
     threads call `perform`: one that finds the worker busy abandons the earlier call, and gets a new id and connection.
+    Without a `recorder`, it records nothing. It reconnects after each failure, unless it `stays_connected` after one
+    that can have no late answer.
     """
 
     def __init__(
@@ -41,23 +46,16 @@ class Worker:
         *,
         processes: Iterator[int],
         make: MakeClient,
-        recorder: Recorder,
+        recorder: Recorder | None,
         reads: Collection[str],
         timeout_s: float,
         clock: Clock,
+        stays_connected: bool = False,
     ) -> None:
         self.node = node
         self.process = next(processes)
-        self.outcome: Outcome | None = None
-        """The outcome of the last operation; None while it runs."""
-        self.reply: Reply | None = None
-        """The reply to the last operation, if it is ok."""
-        self.error: str | None = None
-        """Why the last operation is not ok."""
-        self.raised: BaseException | None = None
-        """What the client raised in the last operation."""
-        self.was_sent = False
-        """Whether the client was connected, and got the last operation."""
+        self.last: Sent | None = None
+        """How the last operation ended; None while it runs."""
         self.refusals = 0
         """Final reads in a row that the node refused; a follower may refuse them."""
         self.reads = reads
@@ -70,15 +68,44 @@ class Worker:
         self._recorder = recorder
         self.timeout_s = timeout_s
         self._clock = clock
+        self._stays_connected = stays_connected
         self._client: Client | None = None
         self._lock = threading.RLock()
         self._epoch = 0
         self._current: Invocation | None = None
         """The operation that runs now."""
+        self._is_recorded = True
         self._busy_since_ns: int | None = None
         """When the client was called; None unless it asks or disconnects now."""
         self._newest_client: Client | None = None
         self._is_retired = False
+
+    @classmethod
+    def bounded(
+        cls,
+        node: str,
+        make: MakeClient,
+        timeout_s: float,
+        processes: Iterator[int],
+        *,
+        reads: Collection[str] = (),
+        recorder: Recorder | None = None,
+        clock: Clock | None = None,
+    ) -> Worker:
+        """Return a worker for `send`, which no other thread has to watch: its calls return in time.
+
+        It stays connected after a refusal, because a new client may have to start a program.
+        """
+        return cls(
+            node,
+            processes=processes,
+            make=lambda node, process: BoundedClient(make(node, process), timeout_s),
+            recorder=recorder,
+            reads=reads,
+            timeout_s=timeout_s,
+            clock=clock or MonotonicClock(),
+            stays_connected=True,
+        )
 
     def with_timeout(self, timeout_s: float) -> Worker:
         """Return a new worker of the same node."""
@@ -90,14 +117,62 @@ class Worker:
             reads=self.reads,
             timeout_s=timeout_s,
             clock=self._clock,
+            stays_connected=self._stays_connected,
         )
+
+    @property
+    def outcome(self) -> Outcome | None:
+        """The outcome of the last operation; None while it runs."""
+        return None if (last := self.last) is None else last.outcome
+
+    @property
+    def reply(self) -> Reply | None:
+        """The reply to the last operation, if it is ok."""
+        return last.reply if (last := self.last) is not None and last.outcome == "ok" else None
+
+    @property
+    def error(self) -> str | None:
+        """Why the last operation is not ok."""
+        return None if (last := self.last) is None else last.error
+
+    @property
+    def raised(self) -> BaseException | None:
+        """The exception behind `error`."""
+        return None if (last := self.last) is None else last.raised
+
+    @property
+    def was_sent(self) -> bool:
+        """Whether the client was connected, and got the last operation."""
+        return (last := self.last) is not None and last.asked_ns is not None
 
     @property
     def epoch(self) -> int:
         """Grows each time the worker's thread is abandoned; a thread of an older epoch must end."""
         return self._epoch
 
-    def perform(self, op: Invocation, *, final: bool = False, epoch: int | None = None) -> Outcome | None:
+    def send(self, op: Invocation, *, record: bool = True, is_last: bool = False) -> Sent:
+        """Like `perform`, but return all that is known. With `record=False`, `Sent.record` can do that later.
+
+        After a request that `is_last`, even a failed client stays until `close`: its goodbye is no part of the request.
+        """
+        earlier = self.last
+        self.perform(op, record=record, is_last=is_last)
+        if (sent := self.last) is None or sent is earlier:
+            closed = TimeoutError("the client was closed")
+            return Sent(op, self.node, "fail", error=str(closed), raised=closed)
+        if sent.raised is not None and not isinstance(sent.raised, Exception):  # a signal to the caller's thread
+            raise sent.raised
+        return sent
+
+    def perform(
+        self,
+        op: Invocation,
+        *,
+        final: bool = False,
+        epoch: int | None = None,
+        record: bool = True,
+        is_last: bool = False,
+    ) -> Outcome | None:
         """Run `op` and record its outcome; return it, or None if this thread was abandoned meanwhile.
 
         A thread that passes the `epoch` in which it got the worker sends nothing after `take_back`.
@@ -107,11 +182,36 @@ class Worker:
                 return None
             self.abandon()
             epoch, process, client = self._epoch, self.process, self._client
-            self._recorder.invoke(process, op, self.node, final=final)
-            self._current, self._busy_since_ns = op, self._clock.now_ns()
-            self.outcome = self.raised = None
+            if record and self._recorder is not None:
+                self._recorder.invoke(process, op, self.node, final=final)
+            self._current, self._is_recorded, self._busy_since_ns = op, record, self._clock.now_ns()
+            self.last = None
+        sent, client = self._ask(client, process, op, final=final)
+        is_over = sent.asked_ns is not None and (sent.is_definite or sent.unknown_reply is not None)
+        is_kept = sent.outcome == "ok" or is_last or (is_over and self._stays_connected)
+        with self._lock:
+            if self._epoch == epoch:
+                self._client = client if is_kept else None
+                self._complete(sent)
+                if sent.outcome == "info":
+                    self.process = next(self._processes)
+                is_refused = sent.outcome != "ok" and sent.meta is not None and sent.meta.get("refused")
+                self.refusals = self.refusals + 1 if is_refused else 0
+                if is_kept:
+                    self._busy_since_ns = None
+                    return sent.outcome
+                self._busy_since_ns = self._clock.now_ns()
+        _close(client)  # not under the lock: closing may block while a fault pauses the server
+        with self._lock:
+            if self._epoch != epoch:
+                return None
+            self._busy_since_ns = None
+        return sent.outcome
+
+    def _ask(self, client: Client | None, process: int, op: Invocation, *, final: bool) -> tuple[Sent, Client | None]:
+        """Connect if there is no client, send `op`, and decide the outcome. Return it with the client."""
+        reply, result, error, asked_ns = None, None, None, None
         outcome: Outcome
-        reply, result, error, asked = None, None, None, False
         meta: Mapping[str, Any] | None = None
         raised: BaseException | None = None
         try:
@@ -119,17 +219,18 @@ class Worker:
                 client = self._newest_client = self._make(self.node, process)
                 client.timeout_s, self.extra_s = self.timeout_s, client.start_s + client.keeps_s
                 self._open(client)
-            asked = True
+            asked_ns = self._clock.now_ns()
             reply = client.invoke(op)
             outcome, result, meta = "ok", freeze(reply.result), reply.meta
         except DefiniteError as definite:
             note_error(definite)
             outcome, error, raised = "fail", str(definite), definite
-            is_refused = final and asked and not _never_arrived(definite)
+            is_refused = final and asked_ns is not None and not never_arrived(definite)
             facts = {"refused": is_refused, "not_leader": isinstance(definite, NotLeader)}
             meta = {name: True for name, holds in facts.items() if holds}
         except BaseException as unknown:  # any other exception, cancellations too: the outcome is unknown
             note_error(unknown)
+            asked = asked_ns is not None
             certain = not asked or op.f in self.reads
             outcome = "fail" if certain else "info"
             error, raised = error_text(unknown), unknown
@@ -139,26 +240,13 @@ class Worker:
                 meta = {"broke": True}
             elif final and certain and asked and unknown_reply(error) is not None:  # the node has answered
                 meta = {"refused": True}
-        with self._lock:
-            if self._epoch == epoch:
-                self._current = None
-                self.outcome, self.reply, self.error = outcome, (reply if outcome == "ok" else None), error
-                self.raised, self.was_sent = raised, asked
-                self._client = client if outcome == "ok" else None
-                self._recorder.complete(process, op, self.node, outcome, result=result, error=error, meta=meta)
-                if outcome == "info":
-                    self.process = next(self._processes)
-                if outcome == "ok":
-                    self._busy_since_ns, self.refusals = None, 0
-                    return outcome
-                self._busy_since_ns = self._clock.now_ns()
-                self.refusals = self.refusals + 1 if meta and meta.get("refused") else 0
-        _close(client)  # not under the lock: closing may block while a fault pauses the server
-        with self._lock:
-            if self._epoch != epoch:
-                return None
-            self._busy_since_ns = None
-        return outcome
+        took_s = 0.0 if asked_ns is None else (self._clock.now_ns() - asked_ns) / 1e9
+        return Sent(op, self.node, outcome, result, reply, error, raised, asked_ns, meta, took_s), client
+
+    def _complete(self, sent: Sent) -> None:
+        self._current, self.last = None, sent
+        if self._is_recorded and self._recorder is not None:
+            sent.record(self._recorder, self.process)
 
     def _open(self, client: Client) -> None:
         began_ns = self._clock.now_ns()
@@ -182,14 +270,13 @@ class Worker:
             waited_s = (self._clock.now_ns() - self._busy_since_ns) / 1e9
             if waited_s < after_s:
                 return False
-            op, self._current, self._busy_since_ns = self._current, None, None
+            op, since_ns, self._busy_since_ns = self._current, self._busy_since_ns, None
             self._epoch += 1
             self._client = None
             if op is not None:
                 outcome: Outcome = "fail" if op.f in self.reads else "info"
                 error = f"the client did not come back within {waited_s:.1f} s"
-                self.outcome, self.reply, self.error = outcome, None, error
-                self._recorder.complete(self.process, op, self.node, outcome, error=error)
+                self._complete(Sent(op, self.node, outcome, error=error, raised=TimeoutError(error), asked_ns=since_ns))
             self.process = next(self._processes)
             return True
 
@@ -211,6 +298,17 @@ class Worker:
             client, self._client = self._client, None
         _close(client)
 
+    def __enter__(self) -> Worker:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def clients_of(cluster: Cluster) -> MakeClient:
+    """Return the function that makes the adapter's clients."""
+    return lambda node, process: cluster.system.client(cluster.node(node), process)
+
 
 def close_clients(workers: Sequence[Worker]) -> None:
     """Disconnect all clients at once. Those that do not return in time are left behind."""
@@ -218,12 +316,6 @@ def close_clients(workers: Sequence[Worker]) -> None:
     for thread in closing:
         thread.start()
     Waiter().join(closing, GRACE_S, IDLE)
-
-
-def _never_arrived(error: DefiniteError) -> bool:
-    """Return whether the request did not reach the node: a refused connection is not the node's answer."""
-    cause = error.__cause__ or error.__context__
-    return isinstance(cause, OSError)
 
 
 def is_client_bug(error: BaseException) -> bool:

@@ -20,7 +20,7 @@ from capsize.checker.liveness.duty import DUTIES, UNSERVED, Duty
 from capsize.checker.liveness.limits import ns
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import leading
-from capsize.errors import DefiniteError, NotLeader
+from capsize.errors import NotLeader
 from capsize.run.liveness.attempts import Attempts
 from capsize.run.liveness.deadlines import MARGIN_NS, Deadline
 from capsize.run.liveness.write_probes import Failure, Probes
@@ -216,16 +216,15 @@ class LastRequests:
                     sent = None if request is None else client.send(request)
                     if sent is None or sent.asked_ns is None:
                         break
-                    if sent.error is None:
+                    if sent.raised is None:
                         probes.duties.note_repeated(str(duty.f))
                         cleared.update((duty, replace(duty, node=None)))
                         continue
-                    is_definite = isinstance(sent.error, DefiniteError)
-                    is_quick = self._now_ns() - sent.asked_ns < ns(probes.timeout_s / 2)
-                    is_answer = is_definite or (is_quick and not isinstance(sent.error, OSError))
-                    if is_answer and self._is_excuse(duty, node, Failure(sent.error, None)):
+                    is_quick = sent.took_s < probes.timeout_s / 2
+                    is_answer = sent.is_definite or (is_quick and not isinstance(sent.raised, OSError))
+                    if is_answer and self._is_excuse(duty, node, Failure(sent.raised, None)):
                         cleared.add(duty)
-                    if not is_definite:  # a late answer would be taken for that to the next request
+                    if not sent.is_definite:  # the node may be stuck
                         return duty in cleared
             return False
 

@@ -1,87 +1,63 @@
-"""The client that sends the requests of a probe. Every change of a tested object gets into the history here."""
+"""How the request of a probe is sent, and how it gets into the history."""
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
 
-from capsize.cluster.client import BoundedClient, Client
-from capsize.cluster.cluster import READY_PROCESS
-from capsize.errors import DefiniteError
-from capsize.history.clock import Clock
 from capsize.history.operation import Invocation
 from capsize.run.clients.pool import ClientPool
+from capsize.run.clients.sent import Sent
 from capsize.run.clients.worker import MakeClient, Worker
 from capsize.run.liveness.probe_choice import ProbeRequest, Record
-from capsize.run.machine_watch import note_error
 
 REPEATED = "repeated"
 """The line of a change that no checker sees."""
 
 
-class Sent(NamedTuple):
-    """How the request of a probe ended."""
-
-    asked_ns: int | None
-    """None if its client did not open."""
-    error: BaseException | None
-
-
 class ProbeClient:
-    """A new client of one node; it connects for its first request. `record` writes a line into the history."""
+    """A new client of one node. `record` writes a line into the history.
+
+    The `unrecorded` worker sends all but the operations of the history. Those need a process of the `pool`.
+    """
 
     def __init__(
         self,
-        node: str,
-        timeout_s: float,
+        unrecorded: Worker,
         *,
         make: MakeClient,
-        number: int,
         pool: ClientPool | None,
-        clock: Clock,
         record: Callable[[str, dict[str, Any]], object],
     ) -> None:
-        self._node, self._timeout_s, self._make, self._number = node, timeout_s, make, number
-        self._pool, self._clock, self._record = pool, clock, record
-        self._client: Client | None = None
-        self._worker: Worker | None = None
+        self._unrecorded, self._make, self._pool, self._record = unrecorded, make, pool, record
+        self._recorded: Worker | None = None
 
     def send(self, request: ProbeRequest) -> Sent | None:
         """Send a request; return None if the history takes no more operations of probes."""
         if request.record is Record.OPERATION:
             return self._send_as_operation(request.op)
-        asked_ns = None
-        try:
-            if self._client is None:
-                self._client = BoundedClient(self._make(self._node, READY_PROCESS + self._number), self._timeout_s)
-                self._client.open()
-            client, asked_ns = self._client, self._clock.now_ns()
-            for preparation in request.preparations:
-                with contextlib.suppress(DefiniteError):
-                    self._invoke(client, preparation, request.record)
-            self._invoke(client, request.op, request.record)
-        except Exception as error:  # a client may raise anything
-            note_error(error)
-            return Sent(asked_ns, error)
-        return Sent(asked_ns, None)
+        for preparation in request.preparations:
+            sent = self._send_unrecorded(preparation, request.record)
+            if sent.asked_ns is None or not (sent.outcome == "ok" or sent.is_definite):
+                return sent
+        return self._send_unrecorded(request.op, request.record)
 
-    def _invoke(self, client: Client, op: Invocation, record: Record) -> None:
+    def _send_unrecorded(self, op: Invocation, record: Record) -> Sent:
         if record is Record.LINE:
-            self._record(REPEATED, {"node": self._node, "request": {"f": op.f, "key": op.key, "value": op.value}})
-        client.invoke(op)
+            request = {"f": op.f, "key": op.key, "value": op.value}
+            self._record(REPEATED, {"node": self._unrecorded.node, "request": request})
+        return self._unrecorded.send(op)
 
     def _send_as_operation(self, op: Invocation) -> Sent | None:
         if self._pool is None:
             return None
-        worker = self._worker = self._worker or self._pool.new_probe_client(self._node, self._timeout_s, self._make)
-        call_ns = self._clock.now_ns()
-        if not self._pool.perform_probe(worker, op):
-            return None
-        return Sent(call_ns + worker.open_ns if worker.was_sent else None, worker.raised)
+        if self._recorded is None:
+            self._recorded = self._pool.new_probe_client(self._unrecorded.node, self._unrecorded.timeout_s, self._make)
+        return self._recorded.last if self._pool.perform_probe(self._recorded, op) else None
 
     def close(self) -> None:
-        """Disconnect. Safe from any thread."""
-        for each in (self._client, self._worker):
-            if each is not None:
-                each.close()
+        """Disconnect, also while a request waits. Safe from any thread."""
+        self._unrecorded.retire()
+        self._unrecorded.close()
+        if self._recorded is not None:
+            self._recorded.close()

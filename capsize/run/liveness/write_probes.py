@@ -23,21 +23,22 @@ from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import CLAIMS, DEFAULT_START_S, ELECTIONS, Limits, ns
 from capsize.checker.liveness.requests import KEY_PROBE, MAY_BE_REFUSED, MIN_PROBES, READ_PROBE, UNSENT, WRITE_PROBE
 from capsize.checker.models import MODELS, Model
-from capsize.cluster.client import GRACE_S, Client, in_background
-from capsize.cluster.cluster import Cluster
+from capsize.cluster.client import GRACE_S, in_background
+from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.protocols.json_lines import NotKnown, is_answer
 from capsize.cluster.system import NodeStatus, System
-from capsize.errors import CapsizeError, DefiniteError, NotLeader, StoreError
+from capsize.errors import CapsizeError, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
 from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
-from capsize.run.clients.worker import MakeClient, error_text, is_client_bug
+from capsize.run.clients.sent import Sent
+from capsize.run.clients.worker import MakeClient, Worker, clients_of, is_client_bug
 from capsize.run.liveness.deadlines import Deadlines
 from capsize.run.liveness.duties import Duties
 from capsize.run.liveness.probe_choice import ProbeChoice, ProbeRequest, Record
-from capsize.run.liveness.probe_client import ProbeClient, Sent
+from capsize.run.liveness.probe_client import ProbeClient
 from capsize.waiter import IDLE, Waiter
 
 log = logging.getLogger(__name__)
@@ -87,7 +88,11 @@ def _log_failure(task: Future[Any]) -> None:
 
 def _is_about_node(sent: Sent) -> bool:
     """Return whether a failure has nothing to do with the request: the node was not reached, or does not lead."""
-    return sent.asked_ns is None or isinstance(sent.error, NotLeader)
+    return sent.asked_ns is None or sent.is_not_leader
+
+
+def _has_broken(sent: Sent) -> bool:
+    return sent.raised is not None and is_client_bug(sent.raised)
 
 
 class Failure(NamedTuple):
@@ -135,6 +140,7 @@ class Probes:
         self.writes, self.reads = self.duties.writes, self.duties.reads
         self.deadlines = Deadlines(recorder, clock, self.nodes, limits, self.writes, group)
         self._recorder = recorder
+        self._read_kinds = reads
         self._load_timeout_s = timeout_s
         self._slowest_s = 0.0
         """The longest time that a probe has needed to succeed after the last heal."""
@@ -214,24 +220,16 @@ class Probes:
     @contextlib.contextmanager
     def client(self, node: str, timeout_s: float, make: MakeClient | None = None) -> Generator[ProbeClient, None, None]:
         """Yield a new client of the node; by default one in this process."""
-        client = ProbeClient(
-            node,
-            timeout_s,
-            make=make or (self._connect if self.clients is None else self.clients.connect),
-            number=next(self.numbers),
-            pool=self.clients,
-            clock=self.clock,
-            record=self.record,
-        )
+        make = make or (clients_of(self.cluster) if self.clients is None else self.clients.connect)
+        processes = map(READY_PROCESS.__add__, self.numbers)
+        worker = Worker.bounded(node, make, timeout_s, processes, reads=self._read_kinds, clock=self.clock)
+        client = ProbeClient(worker, make=make, pool=self.clients, record=self.record)
         self._clients.add(client)
         try:
             yield client
         finally:
             self._clients.discard(client)
             client.close()
-
-    def _connect(self, node: str, process: int) -> Client:
-        return self.cluster.system.client(self.cluster.node(node), process)
 
     def choose(self, duty: Duty, node: str, attempt: int) -> ProbeRequest | None:
         """Return the request for one attempt at a duty; None if the workload has none."""
@@ -252,25 +250,27 @@ class Probes:
         request = self.choose(duty, node, attempt)
         if request is None or (sent := self._send(request, node, max(self.timeout_s, patient_s or 0.0))) is None:
             return Failure(CapsizeError("the workload has no change to send"), UNSENT)
-        self.choice.note_outcome(request, node, sent.error)
+        self.choice.note_outcome(request, node, sent.raised)
         value: dict[str, Any] = {"node": node, "call_ns": call_ns, "final": final}
         took_s = (self.clock.now_ns() - (sent.asked_ns or call_ns)) / 1e9
-        if sent.error is None:
+        if sent.raised is None:
             if took_s > self._usual_timeout_s:
                 value["slow_s"] = round(took_s, 1)
                 if final:
                     self._slowest_s = max(self._slowest_s, took_s)
-            self._record_probe(duty, node, value, None)
+            self._record_probe(duty, sent, value)
             return None
         doubt = self._doubt(request, node, sent)
-        is_refusal = doubt == MAY_BE_REFUSED and isinstance(sent.error, DefiniteError) and attempt >= MIN_PROBES
-        failure = Failure(sent.error, doubt, is_refusal)
-        if doubt is None and (request.is_for_new_key or request.may_be_refused) and not _is_about_node(sent):
+        is_refusal = doubt == MAY_BE_REFUSED and sent.is_definite and attempt >= MIN_PROBES
+        failure = Failure(sent.raised, doubt, is_refusal)
+        if doubt is not None:
+            value["doubt"] = doubt
+        elif (request.is_for_new_key or request.may_be_refused) and not _is_about_node(sent):
             value["assumes"] = Assumption.NEVER_REFUSED.value
-        if patient_s is None or took_s < self._usual_timeout_s or isinstance(sent.error, NotLeader):
-            self._record_probe(duty, node, value, failure)
-        if isinstance(sent.error, NotKnown) and took_s >= self._usual_timeout_s / 2:  # the program's own timeout
-            return failure._replace(error=TimeoutError(str(sent.error)))
+        if patient_s is None or took_s < self._usual_timeout_s or sent.is_not_leader:
+            self._record_probe(duty, sent, value, is_refusal=is_refusal)
+        if isinstance(sent.raised, NotKnown) and took_s >= self._usual_timeout_s / 2:  # the program's own timeout
+            return failure._replace(error=TimeoutError(str(sent.raised)))
         return failure
 
     def _send(self, request: ProbeRequest, node: str, timeout_s: float, make: MakeClient | None = None) -> Sent | None:
@@ -292,19 +292,19 @@ class Probes:
             return None if request is None else self._send(request, node, timeout_s, processes.client)
 
         tasks = {node: in_background(f"new-process-{node}", partial(ask, node)) for node in nodes}
-        errors = {node: sent.error for node, task in tasks.items() if (sent := task.result()) is not None}
-        value: dict[str, Any] = {"served": [node for node, error in errors.items() if error is None]}
-        value["errors"] = {node: error_text(error) for node, error in errors.items() if error is not None}
-        value["broke"] = all(error is not None and is_client_bug(error) for error in errors.values())
+        ended = [sent for task in tasks.values() if (sent := task.result()) is not None]
+        value: dict[str, Any] = {"served": [sent.node for sent in ended if sent.outcome == "ok"]}
+        value["errors"] = {sent.node: sent.error for sent in ended if sent.outcome != "ok"}
+        value["broke"] = all(map(_has_broken, ended))
         self.record(NEW_PROCESS, value)
 
     def _doubt(self, request: ProbeRequest, node: str, sent: Sent) -> str | None:
         """Return why a failed probe proves nothing; None if it counts."""
         if sent.asked_ns is None:
-            return UNSENT if self.starts_programs and not is_answer(sent.error) else None
-        if not request.may_be_refused or isinstance(sent.error, NotLeader):
+            return UNSENT if self.starts_programs and not is_answer(sent.raised) else None
+        if not request.may_be_refused or sent.is_not_leader:
             return None
-        is_silent = not isinstance(sent.error, DefiniteError) and self.duties.answers_no_change(node)
+        is_silent = not sent.is_definite and self.duties.answers_no_change(node)
         return None if is_silent else MAY_BE_REFUSED
 
     def write_beside(self, nodes: Collection[str]) -> None:
@@ -317,28 +317,23 @@ class Probes:
         for node in self.limits.with_clients(nodes) or self.limits.with_clients(self.nodes):
             self.begin(f"write-{node}", partial(write, node))
 
-    def _record_probe(self, duty: Duty, node: str, value: dict[str, Any], failure: Failure | None) -> None:
-        outcome: Outcome = "ok"
-        error, is_refusal = (None, False) if failure is None else (failure.error, failure.is_refusal)
-        if failure is not None and failure.doubt is not None:
-            value["doubt"] = failure.doubt
-        if isinstance(error, DefiniteError):
-            outcome = "fail"
-            value |= {"error": str(error), "not_leader": isinstance(error, NotLeader)}
-        elif error is not None:
-            outcome = "info"
-            value["error"] = error_text(error)
-            if is_client_bug(error):
-                value["broke"] = True
+    def _record_probe(self, duty: Duty, sent: Sent, value: dict[str, Any], *, is_refusal: bool = False) -> None:
+        node, outcome = sent.node, sent.outcome
+        if outcome != "ok":
+            value["error"] = sent.error
+        if sent.is_definite:
+            value["not_leader"] = sent.is_not_leader
+        elif _has_broken(sent):
+            value["broke"] = True
         value["outcome"] = outcome
         if duty.f is not None:
             self.record(KEY_PROBE, {**value, "duty": duty.to_json()})
             return
         tally = self.duties.tally(duty)
-        if error is not None:
+        if outcome != "ok":
             value["served_as_follower"] = self.nodes_owe and tally.has_served_as_follower(node) and not is_refusal
         self.record(READ_PROBE if duty.is_read else WRITE_PROBE, value)
-        tally.add(node, outcome, self.clock.now_ns(), None, not_leader=is_refusal or isinstance(error, NotLeader))
+        tally.add(node, outcome, self.clock.now_ns(), None, not_leader=is_refusal or sent.is_not_leader)
 
     # -- measurements ------------------------------------------------------------------------------------------------
     def measure(self, names: Collection[str]) -> None:

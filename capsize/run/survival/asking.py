@@ -1,4 +1,4 @@
-"""The clients that ask the idle cluster. `recorded.py` sends those requests that are operations of the history."""
+"""The clients that ask the idle cluster. `recorded.py` says which of their requests are operations of the history."""
 
 from __future__ import annotations
 
@@ -7,35 +7,44 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from capsize.checker.survival.by_model import FIRST_PROCESS
 from capsize.checker.survival.rules import QueryRule
 from capsize.checker.survival.stages import Refusal, Round, frozen
-from capsize.cluster.client import BoundedClient, Client, in_background
-from capsize.cluster.cluster import READY_PROCESS, Cluster
-from capsize.errors import DefiniteError, NotLeader
-from capsize.history.operation import Invocation, freeze, thaw
-from capsize.history.unknown_replies import may_be_answer, unknown_reply
-from capsize.run.clients.worker import error_text
+from capsize.cluster.client import in_background
+from capsize.cluster.cluster import Cluster
+from capsize.errors import in_words
+from capsize.history.operation import Invocation, thaw
+from capsize.history.recorder import Recorder
+from capsize.history.unknown_replies import may_be_answer
+from capsize.run.clients.sent import Sent
+from capsize.run.clients.worker import Worker, clients_of
 from capsize.waiter import Waiter
 
 MAX_FAILURES = 3
 """After this many requests in a row without any response, a node is asked again only in the next round."""
 STATUS_FIELDS = ("leader", "term", "commit_index", "applied_index", "last_index")
 
-Send = Callable[[str, Invocation], Any]
-
-
-class NotConnected(ConnectionError):
-    """The client could not connect, so it has sent nothing."""
+Send = Callable[[str, Invocation], Sent]
 
 
 class Asker:
-    """Keeps one client for each of `nodes`."""
+    """Keeps one worker for each of `nodes`. They take their process ids from `processes`."""
 
-    def __init__(self, cluster: Cluster, rules: Mapping[str, QueryRule], timeout_s: float, waiter: Waiter) -> None:
+    def __init__(
+        self, cluster: Cluster, rules: Mapping[str, QueryRule], timeout_s: float, waiter: Waiter, recorder: Recorder
+    ) -> None:
         self.nodes = [node.name for node in cluster.client_nodes]
-        self._cluster, self._rules, self._timeout_s, self._waiter = cluster, rules, timeout_s, waiter
-        self._clients: dict[str, Client] = {}
-        self._processes = itertools.count(2 * READY_PROCESS)
+        self.processes = itertools.count(FIRST_PROCESS)
+        self._cluster, self._rules, self._waiter = cluster, rules, waiter
+        self._new_worker = partial(
+            Worker.bounded,
+            make=clients_of(cluster),
+            timeout_s=timeout_s,
+            processes=self.processes,
+            reads=rules,
+            recorder=recorder,
+        )
+        self._workers: dict[str, Worker] = {}
 
     def ask_all(self, queries: Sequence[Invocation], send: Send | None = None) -> Round:
         """Ask all nodes at once, through `send` if it is given. The round gets its time when it is recorded."""
@@ -55,43 +64,16 @@ class Asker:
                 errors[node] = error
         return Round(0, answers, statuses, errors)
 
-    def send_anywhere(self, request: Invocation) -> Any:
-        """Return the JSON answer of the first node that does not refuse; that node is asked first from now on."""
-        refusals: list[DefiniteError] = []
-        for _ in range(len(self.nodes)):
-            try:
-                return self.send(self.nodes[0], request)
-            except DefiniteError as refusal:
-                refusals.append(refusal)
-                self.nodes.append(self.nodes.pop(0))
-        raise min(refusals, key=lambda refusal: isinstance(refusal, NotLeader))
-
-    def send(self, node: str, request: Invocation) -> Any:
-        """Return the JSON answer of a node; raises whatever its client raises."""
-        if node not in self._clients:
-            client = self._cluster.system.client(self._cluster.node(node), next(self._processes))
-            self._clients[node] = BoundedClient(client, self._timeout_s)
-            try:
-                self._clients[node].open()
-            except Exception as error:  # a client may raise anything
-                self._disconnect(node)
-                raise NotConnected(error_text(error)) from error
-        try:
-            return thaw(freeze(self._clients[node].invoke(request).result))
-        except DefiniteError:
-            raise
-        except Exception:  # a late answer would be taken for that to the next request
-            self._disconnect(node)
-            raise
+    def send(self, node: str, request: Invocation, *, record: bool = False) -> Sent:
+        """Send one request to a node."""
+        if node not in self._workers:
+            self._workers[node] = self._new_worker(node)
+        return self._workers[node].send(request, record=record)
 
     def close(self) -> None:
         """Disconnect all clients. The next request connects again."""
-        for node in list(self._clients):
-            self._disconnect(node)
-
-    def _disconnect(self, node: str) -> None:
-        if (client := self._clients.pop(node, None)) is not None:
-            client.close()
+        for worker in self._workers.values():
+            worker.close()
 
     def _ask(self, node: str, queries: Sequence[Invocation], send: Send) -> tuple[dict[Invocation, Any], str | None]:
         answers: dict[Invocation, Any] = {}
@@ -99,17 +81,22 @@ class Asker:
         for query in queries:
             if failures == MAX_FAILURES or self._waiter.is_cancelled:
                 break
-            rule = self._rules.get(query.f, QueryRule())
             try:
-                if not rule.local or self._has_replica(node, query):
-                    answers[query], failures = send(node, query), 0
-            except Exception as error:  # a client may raise anything
-                last_error = error_text(error)
-                failures = 0 if isinstance(error, DefiniteError) or may_be_answer(error) else failures + 1
-                if _is_refusal(error):
-                    answers[query] = Refusal(str(error))
-        if all(isinstance(answer, Refusal) for answer in answers.values()):
-            self._disconnect(node)
+                if self._rules.get(query.f, QueryRule()).local and not self._has_replica(node, query):
+                    continue
+            except Exception as error:  # the adapter's `group_of` may raise anything
+                last_error, failures = in_words(error), failures + 1
+                continue
+            sent = send(node, query)
+            if sent.outcome == "ok":
+                answers[query], failures = thaw(sent.result), 0
+                continue
+            has_responded = sent.asked_ns is not None and (sent.is_definite or may_be_answer(sent.unknown_reply))
+            last_error, failures = sent.error, 0 if has_responded else failures + 1
+            if sent.is_refused:
+                answers[query] = Refusal(str(sent.error))
+        if node in self._workers and all(isinstance(answer, Refusal) for answer in answers.values()):
+            self._workers[node].close()
         return answers, last_error
 
     def _has_replica(self, node: str, query: Invocation) -> bool:
@@ -130,11 +117,3 @@ class Asker:
             for node, status in cluster.statuses().items()
             if status is not None
         }
-
-
-def _is_refusal(error: Exception) -> bool:
-    """Return whether the node itself refused the query, and not because another node leads."""
-    if unknown_reply(error) is not None:
-        return False
-    never_arrived = isinstance(error.__cause__ or error.__context__, OSError)
-    return isinstance(error, DefiniteError) and not isinstance(error, NotLeader) and not never_arrived

@@ -60,7 +60,7 @@ class Observer:
     ) -> None:
         self._plan, self._recorder, self._clock = plan, recorder, clock
         self._waiter, self._show, self._has_crash = waiter, show, has_crash
-        self._asker = Asker(cluster, plan.workload.query_rules, plan.config.timeout_s, waiter)
+        self._asker = Asker(cluster, plan.workload.query_rules, plan.config.timeout_s, waiter, recorder)
         self.requests = RecordedRequests(self._asker, recorder, plan.workload)
         self._start_s = max(plan.system.start_timeout_s, ELECTIONS * plan.config.recovery_timeout_s)
         self._seen = Observations(Settings(0.0, 0.0))

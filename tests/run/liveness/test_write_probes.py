@@ -13,6 +13,7 @@ from capsize.cluster.agent.polling import wait_until
 from capsize.errors import DefiniteError
 from capsize.history.clock import MonotonicClock
 from capsize.history.recorder import Recorder
+from capsize.run.clients.worker import clients_of
 from capsize.run.liveness.attempts import Attempts
 from capsize.run.liveness.write_probes import Probes, choose_limits
 
@@ -103,7 +104,7 @@ def test_a_program_that_does_not_answer_open_has_sent_nothing(
     def fail(*_):
         raise error
 
-    probes.clients = SimpleNamespace(starts_programs=starts_programs, connect=probes._connect)
+    probes.clients = SimpleNamespace(starts_programs=starts_programs, connect=clients_of(probes.cluster))
     monkeypatch.setattr(FakeClient, step, fail)
     probes.probe(Duty(), "n1")
     assert recorder.nemesis_lines[-1]["value"].get("doubt") == doubt
@@ -116,7 +117,7 @@ def test_the_first_probes_have_the_timeout_of_the_running_programs(probes, monke
         timeouts.append(client.timeout_s)
         raise DefiniteError("no")
 
-    probes.clients = SimpleNamespace(starts_programs=True, connect=probes._connect)
+    probes.clients = SimpleNamespace(starts_programs=True, connect=clients_of(probes.cluster))
     monkeypatch.setattr(FakeClient, "invoke", refuse)
     attempts = Attempts(probes, Duty(), "n1", 90, final=False)
     assert wait_until(lambda: attempts.advance(0) or attempts.has_failed(0), 60.0)

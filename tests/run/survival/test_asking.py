@@ -2,6 +2,7 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
+from answering import Answering
 from fake_cluster import FakeSystem, World, cluster_of
 
 from capsize.checker.survival.rules import QueryRule
@@ -26,12 +27,13 @@ from capsize.waiter import Waiter
 )
 def test_a_node_gets_all_queries_while_it_responds_and_only_its_own_refusals_count(error, asked, refused):
     cluster, sent = cluster_of(World(1), FakeSystem()), []
+    cluster.system.client = lambda node, process: Answering(node, send)
 
     def send(node, query):
         sent.append(query)
         raise error
 
-    heard = Asker(cluster, {}, 1.0, Waiter()).ask_all([Invocation("get", key) for key in range(10)], send)
+    heard = Asker(cluster, {}, 30.0, Waiter(), None).ask_all([Invocation("get", key) for key in range(10)])
     cluster.destroy()
     assert (len(sent), len(heard.answers), list(heard.errors)) == (asked, refused, ["n1"])
 
@@ -49,7 +51,8 @@ def ask_two_nodes(
         ),
         system=SimpleNamespace(capabilities=lambda: hooks, client_routes=routes, group_of=lambda node, key: "g"),
     )
-    return Asker(cluster, {"get": QueryRule(local=local)}, 1.0, Waiter()).ask_all([Invocation("get", 0)], send)
+    cluster.system.client = lambda node, process: Answering(node, send)
+    return Asker(cluster, {"get": QueryRule(local=local)}, 30.0, Waiter(), None).ask_all([Invocation("get", 0)])
 
 
 @pytest.mark.parametrize(
@@ -86,11 +89,11 @@ def test_a_query_that_never_arrived_is_no_refusal_of_the_node(link):
 
 @pytest.mark.parametrize(("first", "connections"), [(Reply(1), 1), (TimeoutError(), 2), (DefiniteError("closed"), 2)])
 def test_a_client_is_replaced_unless_it_got_an_answer(monkeypatch, first, connections):
-    monkeypatch.setattr("capsize.run.survival.asking.BoundedClient", lambda client, timeout_s: client)
-    client, system = Mock(**{"invoke.side_effect": [first, Reply(2)]}), FakeSystem()
+    monkeypatch.setattr("capsize.run.clients.worker.BoundedClient", lambda client, timeout_s: client)
+    client, system = Mock(start_s=0, keeps_s=0, **{"invoke.side_effect": [first, Reply(2)]}), FakeSystem()
     system.client = lambda node, process: client
     cluster, waiter, get = cluster_of(World(1), system), Waiter(), Invocation("get", 0)
-    asker = Asker(cluster, {}, 1.0, waiter)
+    asker = Asker(cluster, {}, 1.0, waiter, None)
     asker.ask_all([get])
     assert asker.ask_all([get]).answers == {get: {"n1": 2}}
     waiter.cancel()

@@ -1,8 +1,7 @@
 """Which answers of the idle cluster the model blames, and which of them become operations of the history."""
 
-from types import SimpleNamespace
-
 import pytest
+from answering import asker_of
 from virtual_time import VirtualWaiter
 
 from capsize.checker.survival.stages import Refusal, Round, Settings, frozen
@@ -50,7 +49,7 @@ class IdleCluster:
     def __init__(self, path, **config):
         workload, self.clock = workload_of(Counter)(1, 1), VirtualWaiter()
         self.recorder = Recorder(path, self)
-        requests = RecordedRequests(SimpleNamespace(send=self.send), self.recorder, workload)
+        requests = RecordedRequests(asker_of(self.send, workload.query_rules, self.recorder), self.recorder, workload)
         settings = Settings(5.0, 15.0, workload.query_rules, unused=UNUSED)
         self.answers = ModelledAnswers(workload.model(), settings, requests, self, RunConfig(seed=1, **config))
         self.add_operation("add")

@@ -1,5 +1,6 @@
 """How long the nodes are asked after a step. Too short a time blames a node that is only catching up."""
 
+import itertools
 from types import SimpleNamespace
 
 import pytest
@@ -9,8 +10,10 @@ from capsize.checker.liveness.limits import ELECTIONS
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.stages import Refusal, Round, Settings, Step, frozen
 from capsize.config import RunConfig
-from capsize.history.operation import Invocation
+from capsize.errors import DefiniteError
+from capsize.history.operation import Invocation, freeze, thaw
 from capsize.history.recorder import Recorder
+from capsize.run.clients.sent import Sent
 from capsize.run.survival import observer as module
 from capsize.spec import Spec, command, query
 from capsize.workloads.framework.spec_workload import workload_of
@@ -59,26 +62,30 @@ class Nodes:
     def __init__(self, waiter):
         self.nodes, self.waiter, self.step_s = ["n1", "n2", "n3"], waiter, 0.0
         self.answer, self.applied, self.unanswered = always(0), always(5), set()
+        self.processes = itertools.count(1000)
 
     @property
     def since_step_s(self):
         return self.waiter.now_s() - self.step_s
 
-    def send(self, node, asked):
+    def send(self, node, asked, record=False):
         answer = self.answer(node, self.since_step_s)
         if answer is SILENT or asked.key in self.unanswered:
-            raise TimeoutError
-        return answer
+            return Sent(asked, node, "fail", error="timeout")
+        if isinstance(answer, Refusal):
+            return Sent(asked, node, "fail", error=answer.error, raised=DefiniteError(answer.error), asked_ns=0)
+        return Sent(asked, node, "ok", freeze(answer))
 
     def ask_all(self, queries, send):
         self.asked, answers, errors = list(queries), {}, {}
         for asked in queries:
             for node in self.nodes:
-                try:
-                    answer = (send or self.send)(node, asked)
+                sent = (send or self.send)(node, asked)
+                if sent.outcome == "ok" or sent.is_refused:
+                    answer = Refusal(sent.error) if sent.is_refused else thaw(sent.result)
                     answers.setdefault(frozen(asked), {})[node] = answer
-                except TimeoutError:
-                    errors[node] = "timeout"
+                else:
+                    errors[node] = sent.error
         indexes = {node: self.applied(node, self.since_step_s) for node in self.nodes}
         return Round(0, answers, {node: {"applied_index": index} for node, index in indexes.items() if index}, errors)
 

@@ -1,9 +1,9 @@
 """Which requests after the load are operations, with which outcome, and which node gets the commands."""
 
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
+from answering import Answering, asker_of
 from virtual_time import VirtualWaiter
 
 from capsize.checker.spec.arguments import Arguments
@@ -14,7 +14,6 @@ from capsize.errors import DefiniteError, NotLeader
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.history.unknown_replies import UnknownReply
-from capsize.run.survival.asking import NotConnected
 from capsize.run.survival.recorded import RecordedRequests
 
 RULES = {"get": QueryRule(has_body=True), "peek": QueryRule(has_body=True, local=True), "show": QueryRule()}
@@ -38,7 +37,7 @@ def requests(errors, tmp_path):
 
     clock = VirtualWaiter()
     recorder = Recorder(tmp_path / "history.jsonl", clock)
-    asker = SimpleNamespace(nodes=["n1", "n2", "n3"], send=send)
+    asker = asker_of(send, RULES, recorder)
     yield RecordedRequests(asker, recorder, Mock(reads=list(RULES), query_rules=RULES))
     recorder.close()
 
@@ -52,36 +51,47 @@ def test_commands_avoid_a_node_whose_reply_the_client_did_not_know(requests, err
 def test_queries_without_a_body_show_such_nodes_too(requests, errors):
     errors.update(n1=UNKNOWN_REPLY, n2=UNKNOWN_REPLY)
     for node in ("n1", "n2"):
-        with pytest.raises(NotKnown):
-            requests.query(node, SHOW)
+        assert requests.query(node, SHOW).outcome == "fail"
     assert requests.command(PUT)[0] == "ok"
 
 
-@pytest.mark.parametrize(
-    ("error", "meta"), [(NotLeader("ask n2"), {"not_leader": True}), (DefiniteError("full"), {}), (NotConnected(), {})]
-)
+@pytest.mark.parametrize(("error", "meta"), [(NotLeader("ask n2"), {"not_leader": True}), (DefiniteError("full"), {})])
 def test_a_command_that_certainly_failed_goes_to_the_next_node(requests, errors, error, meta):
     errors["n1"] = error
     assert [requests.command(PUT) for _ in range(2)] == [("ok", "n2")] * 2
     assert [(op.outcome, dict(op.meta or {})) for op in requests.history()] == [("fail", meta), ("ok", {}), ("ok", {})]
 
 
+def test_a_command_whose_client_did_not_connect_has_failed(requests, monkeypatch):
+    monkeypatch.setattr(Answering, "open", Mock(side_effect=[TimeoutError(), None]))
+    assert requests.command(PUT) == ("ok", "n2")
+    assert [op.outcome for op in requests.history()] == ["fail", "ok"]
+
+
+def test_a_shortage_of_the_machine_is_noted(requests, errors, monkeypatch):
+    noted = []
+    monkeypatch.setattr("capsize.run.clients.worker.note_error", noted.append)
+    errors["n1"] = MemoryError()
+    requests.query("n1", GET)
+    assert noted == [errors["n1"]]
+
+
 def test_a_command_with_a_lost_answer_is_not_repeated_and_ends_its_process(requests, errors):
     errors["n1"] = TimeoutError()
     assert requests.command(PUT) == ("info", None)
     errors.clear()
-    requests.query("n1", GET)
-    lost, later = requests.history()
+    errors.update(n2=DefiniteError(), n3=DefiniteError())
+    assert requests.command(PUT) == ("ok", "n1")
+    lost, *_, later = requests.history()
     assert lost.process != later.process
 
 
 def test_a_linearizable_query_is_an_operation_until_its_first_answer_in_each_stage(requests, errors):
     errors["n1"] = TimeoutError()
-    with pytest.raises(TimeoutError):
-        requests.query("n1", GET)
+    requests.query("n1", GET)
     errors.clear()
     for _ in range(2):
-        assert [requests.query("n1", each) for each in (GET, GET, PEEK, SHOW)] == ["n1"] * 4
+        assert [requests.query("n1", each).result for each in (GET, GET, PEEK, SHOW)] == ["n1"] * 4
         requests.begin_stage()
     assert [(op.f, op.outcome) for op in requests.history()] == [("get", "fail"), ("get", "ok"), ("get", "ok")]
 
