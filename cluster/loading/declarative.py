@@ -24,7 +24,16 @@ from capsize.cluster.client import Client
 from capsize.cluster.fetch.command_scope import command_folder
 from capsize.cluster.loading.built_files import build_files
 from capsize.cluster.loading.declarations import REQUESTS
-from capsize.cluster.loading.node_tables import arguments_of, has_image, node_table, node_tables, own_port, port_names
+from capsize.cluster.loading.node_tables import (
+    arguments_of,
+    has_image,
+    node_table,
+    node_tables,
+    own_port,
+    peer_formats,
+    peer_lists,
+    port_names,
+)
 from capsize.cluster.loading.placeholders import PLACEHOLDER, address_values, fill, has_address
 from capsize.cluster.loading.requested_hooks import HookRequests
 from capsize.cluster.node import Command, Node
@@ -119,7 +128,8 @@ class DescribedSystem(System):
         if not table.get("command"):
             argv = [*self._default_command(node), *argv]
         if node.role is None and not any("{peers}" in word or "{members}" in word for word in texts):
-            argv += chain(*(self._peer_arguments(peer, node, values) for peer in self.nodes if peer.name != node.name))
+            others = (peer for peer in self.nodes if peer.name != node.name)
+            argv += chain(*(self._peer_arguments(peer, node, values)[None] for peer in others))
         env = {str(name): fill(str(value), values) for name, value in table["env"].items()}
         cwd = fill(table["cwd"], values) if "cwd" in table else None
         command = self.started(node, Command(tuple(argv), env, cwd, str(table.get("log", "node.log"))))
@@ -156,20 +166,28 @@ class DescribedSystem(System):
     def _values_with_peers(self, node: Node) -> dict[str, str]:
         """Return the values of the placeholders in `node.command`, with those that name other nodes."""
         values, table = self._values(node), self._table(node)
-        separator = table.get("separator", ",")
-        arguments = {peer.name: self._peer_arguments(peer, node, values) for peer in self.nodes}
-        for role in (None, *self.description.get("roles", {})):
-            suffix = "" if role is None else f".{role}"
-            names = [peer.name for peer in self.nodes if role in (None, peer.role)]
-            values[f"count{suffix}"] = str(len(names))
-            values[f"members{suffix}"] = separator.join(chain(*(arguments[name] for name in names)))
-            values[f"peers{suffix}"] = separator.join(chain(*(arguments[name] for name in names if name != node.name)))
+        for role in self.description.get("roles", {}):
+            values[f"count.{role}"] = str(sum(peer.role == role for peer in self.nodes))
+        formats = {peer.name: self._peer_arguments(peer, node, values) for peer in self.nodes}
+        for suffix, (role, name) in peer_lists(self.description).items():
+            separator = self._separator(node, role, name)
+            words = {peer.name: formats[peer.name].get(name, []) for peer in self.nodes if role in (None, peer.role)}
+            values[f"members{suffix}"] = separator.join(chain(*words.values()))
+            words.pop(node.name, None)
+            values[f"peers{suffix}"] = separator.join(chain(*words.values()))
         founder = next((peer for peer in self.nodes if peer.name != node.name), node)
         texts = " ".join([*arguments_of(table), *map(str, table["env"].values())])
         for port in self._ports():
             if has_address(texts, "founder", port):
                 values |= address_values("founder", port, self._peer_address(founder, port))
         return values
+
+    def _separator(self, node: Node, role: str | None, name: str | None) -> str:
+        """Return the text between the items of a list in the command of `node`."""
+        table = self._table(node)
+        tables = [table, node_table(self.description, role), *node_tables(self.description).values()]
+        own: Mapping[str, Any] = next((each["lists"][name] for each in tables if name in each["lists"]), {})
+        return str(own.get("separator", table.get("separator", ",")))
 
     def force_alone_by_arguments(self, node: Node) -> None:
         """Add `node.alone` to the next command of `node`; before that, the client may change its data."""
@@ -199,10 +217,10 @@ class DescribedSystem(System):
         """Return the command for the next start of `node`, here the user's own one."""
         return command
 
-    def _peer_arguments(self, peer: Node, node: Node, values: Mapping[str, str]) -> list[str]:
-        """Return the arguments for `node` that `each_peer` makes from `peer`, which may be `node` itself."""
+    def _peer_arguments(self, peer: Node, node: Node, values: Mapping[str, str]) -> dict[str | None, list[str]]:
+        """Return how each list names `peer` in the command of `node`, which may be the same node."""
         command = " ".join(arguments_of(self._table(node)))
-        peer_values: dict[str, str] = {}
+        peer_values = {"peer.index": str(self.nodes.index(peer))}  # a port of that name comes first
         for port in self._ports():
             # Without {reach.…} the server uses one address to listen and to tell others: it must be the first.
             itself = peer is node and not has_address(command, "reach", port) and not self.same_ports
@@ -210,7 +228,8 @@ class DescribedSystem(System):
             peer_values |= address_values("peer", port, address)
         number = str(self.nodes.index(peer) + 1)
         peer_values |= {"peer.name": peer.name, "peer.number": number}
-        return [fill(argument, {**values, **peer_values}) for argument in self._table(peer).get("each_peer", [])]
+        formats = peer_formats(self._table(peer))
+        return {name: [fill(word, {**values, **peer_values}) for word in words] for name, words in formats.items()}
 
     def _peer_address(self, peer: Node, port: str) -> str:
         """Return the address at which other nodes reach `port` of `peer`."""
@@ -245,7 +264,7 @@ class DescribedSystem(System):
         """Return the ports for which the servers get an address of the proxy."""
         arguments: list[object] = []
         for table in node_tables(self.description).values():
-            arguments += [*arguments_of(table), *table.get("each_peer", []), *table["env"].values()]
+            arguments += [*arguments_of(table), *chain(*peer_formats(table).values()), *table["env"].values()]
         text = " ".join(map(str, arguments))
         ports = [port for port in self._ports() if port not in self.direct_ports]
         return [
@@ -330,7 +349,7 @@ class DescribedSystem(System):
         """Return the values of the placeholders that name no other node."""
         values = {"install": node.install_dir, "data": node.data_dir, "logs": node.log_dir, "python": node.python}
         values |= {"name": node.name, "number": str(self.nodes.index(node) + 1), "count": str(len(self.nodes))}
-        values["role"] = node.role or ""
+        values |= {"index": str(self.nodes.index(node)), "role": node.role or ""}
         for port in self._ports():
             host, number = node.listen(port)
             values |= {"host.listen": host, "host.reach": node.advertised_host if self.same_ports else host}

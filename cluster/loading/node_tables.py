@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-MERGED = ("env", "configs")
+MERGED = ("env", "configs", "lists")
 """The tables to which a role adds entries. Its other keys replace those of `[node]`."""
 IMAGE_KEYS = ("image", "dockerfile")
 START_KEYS = ("founding", "joining", "founding_once", "joining_once")
@@ -35,6 +35,25 @@ def node_tables(description: Mapping[str, Any]) -> dict[str | None, dict[str, An
 def arguments_of(table: Mapping[str, Any]) -> list[str]:
     """Return the arguments of every form of a node's command, and the texts of its configuration files."""
     return [*(str(argument) for key in ARGUMENT_KEYS for argument in table.get(key, [])), *table["configs"].values()]
+
+
+def peer_formats(table: Mapping[str, Any]) -> dict[str | None, list[Any]]:
+    """Return the `each_peer` of every list that a `node_table` has; None is the list without a name."""
+    return {None: table.get("each_peer", [])} | {name: each["each_peer"] for name, each in table["lists"].items()}
+
+
+def peer_lists(description: Mapping[str, Any]) -> dict[str, tuple[str | None, str | None]]:
+    """Return what may follow {peers and {members in a placeholder, each with the role and the list that it means.
+
+    >>> peer_lists({"node": {"lists": {"http": {"each_peer": ["{peer.http}"]}}}})
+    {'': (None, None), '.http': (None, 'http')}
+    """
+    lists: dict[str, tuple[str | None, str | None]] = {"": (None, None)}
+    for role, table in node_tables(description).items():
+        for name in (name for name, words in peer_formats(table).items() if words):
+            for owner in (role, None):
+                lists["".join(f".{part}" for part in (owner, name) if part is not None)] = owner, name
+    return lists
 
 
 def container_names(description: Mapping[str, Any]) -> list[str]:

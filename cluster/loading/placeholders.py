@@ -63,7 +63,8 @@ def placeholder_problems(where: str, texts: Iterable[object], known: Collection[
                 _warn_once(where, match[0])
     problems: list[str] = []
     for name in sorted(unknown):
-        hint = " (it needs a role of that name with each_peer)" if name.startswith(("members.", "peers.")) else ""
+        is_list = name.startswith(("members.", "peers."))
+        hint = " (it needs a table of that name under [node.lists], or a role, with each_peer)" if is_list else ""
         problems.append(f"{where}: unknown placeholder {{{name}}}{hint}; known: {', '.join(sorted(known))}")
     return problems
 

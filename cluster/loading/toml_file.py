@@ -24,8 +24,10 @@ from __future__ import annotations
 
 import difflib
 import functools
+import re
 import tomllib
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, cast
 
@@ -41,6 +43,8 @@ from capsize.cluster.loading.node_tables import (
     container_names,
     has_image,
     node_tables,
+    peer_formats,
+    peer_lists,
     port_names,
 )
 from capsize.cluster.loading.placeholders import PLACEHOLDER, address_names, placeholder_problems
@@ -50,6 +54,15 @@ from capsize.cluster.roles import Role
 from capsize.cluster.system import LIBFAKETIME, System
 from capsize.errors import AdapterError
 from capsize.history.store import read_given
+
+
+@dataclass(frozen=True, slots=True)
+class PeerList:
+    """A table under [node.lists]: a further list of nodes, for {peers.NAME} and {members.NAME}."""
+
+    each_peer: list[Any]
+    separator: str = ","
+
 
 TOP_KEYS: Mapping[str, Any] = {
     **ATTRIBUTES,
@@ -73,6 +86,7 @@ NODE_KEYS: Mapping[str, Any] = {
     "init": list[Any],
     "each_peer": list[Any],
     "separator": str,
+    "lists": dict[str, PeerList],
     "configs": dict[str, str],
     "founding": list[Any],
     "joining": list[Any],
@@ -319,7 +333,7 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
         anywhere.add("role")
     on_controller = anywhere | address_names("reach", ports)
     if any(node.get("command") or has_image(node) for node in nodes.values()):
-        on_controller |= {"members", *(f"members.{role}" for role in _listable_roles(table))}
+        on_controller |= {f"members{suffix}" for suffix in peer_lists(table)}
     for role in nodes:
         problems += _node_problems(table, role, anywhere)
     problems += placeholder_problems("client.command", client.get("command", []), on_controller)
@@ -327,20 +341,15 @@ def _reference_problems(table: Mapping[str, Any]) -> list[str]:
     return list(dict.fromkeys(problems))
 
 
-def _listable_roles(table: Mapping[str, Any]) -> list[str]:
-    """Return the roles that say how a list names their nodes."""
-    return [role for role, node in node_tables(table).items() if role is not None and node.get("each_peer")]
-
-
 def _node_problems(table: Mapping[str, Any], role: str | None, anywhere: set[str]) -> list[str]:
     """Return the unknown placeholders and wrong file names of one role, or of `[node]`."""
     node, ports = node_tables(table)[role], port_names(table, role)
     prefix = "node." if role is None else f"roles.{role}."
-    on_node = anywhere | {"install", "data", "logs", "number", "count"} | address_names("reach", ports)
+    on_node = anywhere | {"install", "data", "logs", "number", "index", "count"} | address_names("reach", ports)
     for port in ports:
         on_node |= {f"listen.{port}", f"port.{port}", "host.listen", "host.reach"}
-    in_command = on_node | {"peers", "members"} | address_names("founder", port_names(table))
-    in_command |= {f"{word}.{other}" for other in _listable_roles(table) for word in ("peers", "members")}
+    in_command = on_node | address_names("founder", port_names(table))
+    in_command |= {f"{word}{suffix}" for suffix in peer_lists(table) for word in ("peers", "members")}
     in_command |= {f"count.{other}" for other in table.get("roles", {})}
     problems = [
         f"{prefix}configs: {name!r} is not a plain file name"
@@ -352,5 +361,10 @@ def _node_problems(table: Mapping[str, Any], role: str | None, anywhere: set[str
     for key, words in texts.items():
         problems += placeholder_problems(f"{prefix}{key}", words, in_command)
     problems += placeholder_problems(f"{prefix}stacks", node.get("stacks", []), on_node | {"pid"})
-    of_peer = on_node | {"peer.name", "peer.number"} | address_names("peer", ports)
-    return problems + placeholder_problems(f"{prefix}each_peer", node.get("each_peer", []), of_peer)
+    of_peer = on_node | {"peer.name", "peer.number", "peer.index"} | address_names("peer", ports)
+    for name, words in peer_formats(node).items():
+        where = prefix if name is None else f"{prefix}lists.{name}."
+        problems += placeholder_problems(f"{where}each_peer", words, of_peer)
+        if name is not None and (name in table.get("roles", {}) or not re.fullmatch(r"[A-Za-z0-9_-]+", name)):
+            problems.append(f"{prefix}lists: {name!r} cannot name a list; expected one word that names no role")
+    return problems
