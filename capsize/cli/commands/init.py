@@ -9,7 +9,7 @@ import click
 
 from capsize.cli.scaffold.clients import CLIENTS, http_client
 from capsize.cli.scaffold.driver import CORES, init_core
-from capsize.cli.scaffold.grpc.files import grpc_client, unused_services_notes
+from capsize.cli.scaffold.grpc.files import grpc_client, passed_over_notes, unused_services_notes
 from capsize.cli.scaffold.system_files import init_system
 from capsize.errors import UsageError
 
@@ -99,4 +99,5 @@ def init(
     client = http_client(folder, language, spec=spec) if http else grpc_client(here, folder, lang, spec=spec)
     if client is None:
         client = replace(http_client(folder, language, spec=spec), notes=unused_services_notes(here))
+    client = replace(client, notes=(*client.notes, *passed_over_notes(here, "of --http" if http else None)))
     return init_system(folder, client, server, spec=spec, needs_client=bool(lang or spec or http))

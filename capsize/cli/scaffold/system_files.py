@@ -17,6 +17,7 @@ from capsize.cli.scaffold.discover_containers import MadeContainers
 from capsize.cli.scaffold.discover_processes import running
 from capsize.cli.scaffold.discover_programs import doubt_about
 from capsize.cli.scaffold.dockerfiles import Dockerfile
+from capsize.cli.scaffold.grpc.files import passed_over_notes
 from capsize.cli.scaffold.operations import SPEC_FILE, SPEC_LINE
 from capsize.cli.scaffold.programs.program import Program
 from capsize.cli.scaffold.project import Project, read_text
@@ -68,6 +69,7 @@ def init_system(folder: Path, client: ClientFiles, name: str | None, *, spec: bo
         notes.append(client.problem)
     if known:
         notes.append(f"capsize's own clients ask {known}; to test yours, too, add --lang python, go, rust …")
+        notes += passed_over_notes(here, f"capsize has its own clients for {known}")
     for note in dict.fromkeys(notes):
         print(f"note   {note}")
 

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 from capsize.cli.scaffold.clients import ClientFiles, http_client
 from capsize.cli.scaffold.grpc.methods import (
-    RAFT_SERVICE,
     is_for_peers,
     is_named_like_peer_method,
     is_named_like_query,
+    why_doubtful,
     why_switched_off,
 )
-from capsize.cli.scaffold.grpc.sources import Source, find_protos, own_services
+from capsize.cli.scaffold.grpc.sources import Source, find_protos, own_services, service_names, why_passed_over
 from capsize.cli.scaffold.operations import SPEC_FILE
 
 if TYPE_CHECKING:
@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 CLIENT_FILE, DESCRIPTORS_FILE = "client.py", "api.binpb"
 GUIDE = "docs/how-to/test-a-grpc-server.md"
 STREAMS = "left out, because they are streams"
-BESIDE_RAFT = "in the class, but their service seems to be Raft's own; remove those that are not for clients"
+MAX_NAMED = 8
+"""Of the services that are passed over for one reason."""
 MAY_REFUSE = "fields of replies that may report a refusal; the doctor finds out what they mean"
 EMPTY = ClientFiles({}, ("{python}", CLIENT_FILE), spec_class="Api", protocol="grpc")
 
@@ -39,13 +40,9 @@ def grpc_client(project: Path, folder: Path, lang: str | None, *, spec: bool) ->
     """
     names = find_protos(project)
     services = own_services(project, names)
-    protos = [
-        source.name
-        for source in services
-        if not all(is_named_like_peer_method(*method.split(".", 1)) for method in source.methods)
-    ]
-    if not protos:
+    if all(is_named_like_peer_method(*method.split(".", 1)) for source in services for method in source.methods):
         return None
+    protos = [source.name for source in services]
     found = f"{', '.join(protos)} {'has a gRPC service' if len(protos) == 1 else 'have gRPC services'}"
     if lang not in (None, "python"):
         note = f"{found}, but this client speaks HTTP; leave out --lang for a gRPC client, or see {GUIDE}"
@@ -66,6 +63,23 @@ def unused_services_notes(project: Path) -> tuple[str, ...]:
     services = own_services(project, find_protos(project))
     names = [f"{', '.join(source.methods)} in {source.name}" for source in services]
     return tuple(_naming("the client speaks HTTP, because these gRPC methods seem to be for nodes or operators", names))
+
+
+def passed_over_notes(project: Path, why_own: str | None = None) -> tuple[str, ...]:
+    """Return a note for each reason why services get no client. With `why_own`, the project's own get none either."""
+    names = find_protos(project)
+    own = {source.name for source in own_services(project, names)}
+    by_reason: dict[str, list[str]] = {}
+    for name in names:
+        if (services := service_names(project, name)) and (
+            why := why_own if name in own else why_passed_over(project, name)
+        ):
+            by_reason.setdefault(why, []).extend(f"{service} in {name}" for service in services)
+    notes: list[str] = []
+    for why, services in by_reason.items():
+        more = [f"and {len(services) - MAX_NAMED} more"] if len(services) > MAX_NAMED else []
+        notes += _naming(f"services that are passed over, because {why}", [*services[:MAX_NAMED], *more])
+    return tuple(notes)
 
 
 def _has_extra() -> bool:
@@ -110,6 +124,7 @@ def _files_for_keys(folder: Path, for_clients: Sequence[MethodDescriptor]) -> Cl
     else:
         read, write = methods[access.read], methods[access.write]
         notes.append(f"the client reads keys with {read.name}, and writes with {write.name}")
+        notes += _doubts("check these", (read, write))
         notes += _naming("not used", (each.name for each in methods.values() if each not in (read, write)))
         notes += _naming(MAY_REFUSE, access.unread)
         todo += _naming(f"{place}, if a write or a linearizable read needs one of these empty fields", access.unsent)
@@ -137,8 +152,8 @@ def _files_for_class(folder: Path, for_clients: Sequence[MethodDescriptor], http
     notes = [
         *_naming(STREAMS, streams),
         *_naming(f"switched off in {SPEC_FILE}, until you want them", switched_off),
-        *_naming("in the class", (each.name for each in active if not _is_beside_raft(each))),
-        *_naming(BESIDE_RAFT, (each.name for each in active if _is_beside_raft(each))),
+        *_naming("in the class", (each.name for each in active if not why_doubtful(each))),
+        *_doubts("in the class, but remove those that are not for clients", active),
         *([watch.note] if watch else []),
         *_naming("left empty", [*unsent, *(watch.unsent if watch else ())]),
         *_naming("made-up values; change those that must match an earlier answer or another field", made_up),
@@ -162,9 +177,13 @@ def _is_stream(method: MethodDescriptor) -> bool:
     return method.client_streaming or method.server_streaming
 
 
-def _is_beside_raft(method: MethodDescriptor) -> bool:
-    service = method.containing_service
-    return RAFT_SERVICE.search(service.name.lower()) is not None or any(map(is_for_peers, service.methods))
+def _doubts(advice: str, methods: Iterable[MethodDescriptor]) -> list[str]:
+    """Return one line for each reason to doubt that some of these methods are for clients."""
+    by_reason: dict[str, list[str]] = {}
+    for method in methods:
+        if why := why_doubtful(method):
+            by_reason.setdefault(why, []).append(method.name)
+    return [line for why, names in by_reason.items() for line in _naming(f"{advice}; {why}", names)]
 
 
 def _naming(what: str, names: Iterable[str]) -> list[str]:

@@ -30,6 +30,20 @@ ADMIN_METHOD = re.compile(
     r"|^(get_)?((node|server)_)?(status|metrics|ping|version|info)$|^(get_)?(node|server)(_stat[es])?$"
     r"|^(health|liveness|readiness|ready)(_?check)?$"
 )
+STOPS = r"stop|kill|exit|quit|terminate|halt|die|crash|panic|abort|suicide|shut_?down|power_?off|reboot|restart"
+STOPS_SERVER = re.compile(
+    rf"^((force|graceful|simulate|trigger|request|do)_)?({STOPS})(_(node|server|process|replica|service|self|now))?$"
+    rf"|^(node|server|process|replica)_({STOPS})$"
+)
+MAY_STOP_SERVER = re.compile(rf"(^|_)({STOPS}|close|destroy|disable|pause|suspend|freeze|sleep|offline)(_|$)")
+"""These words also fit an application, as in StopJob or CloseAccount."""
+INNER_METHOD = re.compile(r"^(on_)?(apply|commit|replay)_(entry|entries|logs?|log_entr(y|ies)|committed)$|^on_apply$")
+INNER_SERVICE = re.compile(r"(^|_)(state_?machine|fsm|r?sm|wal|log_stor(e|age)|applier)(_|$)")
+MAY_BE_INNER_METHOD = re.compile(
+    r"(^|_)(apply|fsm|state_machine|checkpoint|restore|recover|replay|(de)?serialize)(_|$)"
+    r"|^(save|load|set|install|reset)_state$"
+)
+LOG_POSITION = re.compile(r"^(log|raft|entry|commit|applied|last_applied)_(index|id)$")
 NODE_STATE = re.compile(r"^(current_)?term$|^(is_leader|role|commit_index)$")
 ADDRESS = re.compile(r"(^|_)(addr|address|url|uri|host|hostname|endpoint|port|ip|peer)(e?s)?(_|$)")
 QUERY = re.compile(
@@ -77,10 +91,29 @@ def why_switched_off(method: MethodDescriptor) -> str | None:
             return f"it takes an address ({'.'.join(each.name for each in path)})"
         if "term" in snake_case(field.name).split("_") and field.cpp_type != field.CPPTYPE_STRING:
             return f"it takes a term ({'.'.join(each.name for each in path)}), so it seems to be for Raft's nodes"
+    if STOPS_SERVER.search(snake_case(method.name)):
+        return "it seems to stop the server"
+    if INNER_METHOD.search(snake_case(method.name)):
+        return "it seems to change the state machine past the log"
     if ADMIN_SERVICE.search(snake_case(method.containing_service.name)) or ADMIN_METHOD.search(snake_case(method.name)):
         return "it seems to administer the cluster, or to describe a node"
     if not method.input_type.fields and any(NODE_STATE.search(snake_case(f.name)) for f in method.output_type.fields):
         return "it seems to describe a node"
+    return None
+
+
+def why_doubtful(method: MethodDescriptor) -> str | None:
+    """Return why a method may not be for clients, although too little speaks against it to switch it off."""
+    name, service = snake_case(method.name), method.containing_service
+    if MAY_STOP_SERVER.search(name):
+        return "they may stop the server"
+    takes_position = any(LOG_POSITION.search(snake_case(field.name)) for _, field in fields_within(method.input_type))
+    is_beside_inner = any(INNER_METHOD.search(snake_case(each.name)) for each in service.methods)
+    is_in_inner_service = is_beside_inner or INNER_SERVICE.search(snake_case(service.name))
+    if MAY_BE_INNER_METHOD.search(name) or takes_position or is_in_inner_service:
+        return "they may belong to the state machine's inner interface, past the log"
+    if RAFT_SERVICE.search(service.name.lower()) or any(map(is_for_peers, service.methods)):
+        return "their service seems to be Raft's own"
     return None
 
 

@@ -19,6 +19,8 @@ FOREIGN = frozenset({"vendor", "third_party", "third-party", "thirdparty", "3rdp
 FOREIGN_PACKAGES = ("google.", "grpc.", "opentelemetry.")
 SECONDARY = frozenset({"example", "examples", "test", "tests", "testdata", "docs", "build", "bench", "benches"})
 TOKEN = re.compile(r"""//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|[\w.]+|\s+|.""", re.DOTALL)
+SERVICE = re.compile(r"//[^\n]*|/\*.*?\*/|\"[^\"\n]*\"|\bservice\s+(\w+)\s*\{", re.DOTALL)
+"""Comments and texts match, too, but without a name."""
 CLOSING = {"{": "}", "[": "]", "(": ")"}
 
 
@@ -62,6 +64,23 @@ def own_services(project: Path, names: Sequence[str]) -> list[Source]:
     return [each for each in own if SECONDARY.isdisjoint(each.name.split("/"))] or own
 
 
+def service_names(project: Path, name: str) -> list[str]:
+    """Return the services of a file. It is much faster than `read_source`: a project may vendor thousands of files."""
+    return [service for service in SERVICE.findall(_read_text(project / name)) if service]
+
+
+def why_passed_over(project: Path, name: str) -> str:
+    """Return why a file with a service is not among `own_services`."""
+    if not FOREIGN.isdisjoint(name.split("/")):
+        return "they belong to a dependency"
+    source = read_source(project, name)
+    if source.has_other_rpc:
+        return "cc_generic_services says that they do not use gRPC"
+    if source.package.startswith(FOREIGN_PACKAGES):
+        return "they belong to a dependency"
+    return "they are in a folder of examples, tests or builds" if source.methods else "they have no methods"
+
+
 def resolve_import(path: str, importer: str, names: Sequence[str]) -> str | None:
     """Return the file whose path ends most like the imported one; of several, the nearest to the importer."""
     wanted, origin = PurePosixPath(path).parts[::-1], PurePosixPath(importer).parts
@@ -79,11 +98,15 @@ def _shared_length(one: Sequence[str], other: Sequence[str]) -> int:
     return next((at for at, (a, b) in enumerate(zip(one, other, strict=False)) if a != b), min(len(one), len(other)))
 
 
+def _read_text(path: Path) -> str:
+    content = path.read_bytes()
+    encoding = "utf-16" if content.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
+    return content.decode(encoding, errors="replace")
+
+
 def read_source(project: Path, name: str) -> Source:
     """Read a file. What is no valid protobuf stays in it, for protoc to report."""
-    content = (project / name).read_bytes()
-    encoding = "utf-16" if content.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
-    tokens = TOKEN.findall(content.decode(encoding, errors="replace"))
+    tokens = TOKEN.findall(_read_text(project / name))
     source = Source(name, [blank(token) if token.startswith(("//", "/*")) else token for token in tokens])
     service = ""
     for words, span in _statements(source.tokens):

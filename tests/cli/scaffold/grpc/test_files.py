@@ -318,6 +318,52 @@ def test_what_is_doubtful_in_a_class_is_named(generate):
     assert "needs a query" in files.todo[0]
 
 
+def test_a_method_that_may_stop_the_server_or_skip_the_log_is_switched_off_or_named(generate):
+    def service(name, methods, request="Item"):
+        return f"service {name} {{ {' '.join(f'rpc {each}({request}) returns (Item);' for each in methods.split())} }}"
+
+    services = [
+        service("Jobs", "Submit Terminate GracefulStop Exit StopJob Close Apply LoadState"),
+        service("StateMachine", "Lookup"),
+        service("Backend", "ApplyEntry Digest"),
+        service("Worker", "Execute", "Entry"),
+        "message Entry { uint64 log_index = 1; }",
+    ]
+    files = generate({"api.proto": HEAD + SHELF + "\n".join(services)})
+    notes = "\n".join([*files.notes, ""])
+    assert switched_off(files) == ["terminate", "graceful_stop", "exit", "apply_entry"]
+    assert "in the class: Put, Get, Submit\n" in notes
+    assert "stop the server: StopJob, Close\n" in notes
+    assert re.search(r"inner interface.*: Apply, LoadState, Lookup, Digest, Execute\n", notes)
+
+
+def test_reads_and_writes_of_an_inner_interface_are_named(generate):
+    notes = generate({"api.proto": HEAD + SHELF.replace("Shelf", "KvFsm")}, spec=False).notes
+    assert re.search(r"inner interface.*: Get, Put", "\n".join(notes))
+
+
+@pytest.mark.parametrize("flags", [[], ["--http"], ["--lang", "go"]])
+def test_init_names_every_service_that_it_passes_over(flags, generate, tmp_path, monkeypatch, capsys):
+    def service(name, head=HEAD):
+        return head + SHELF.replace("Shelf", name)
+
+    protos = {
+        "api.proto": service("Shelf") + "// service Old {}",
+        "vendor/lib/a.proto": service("Vendored"),
+        "examples/b.proto": service("Example"),
+        "c.proto": service("Brpc", f"{HEAD}option cc_generic_services = true;"),
+        "d.proto": service("Health", HEAD.replace("shop", "grpc.health.v1")),
+    }
+    generate(protos)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no.sock")
+    assert invoke(["init", *flags]) == 0
+    out = capsys.readouterr().out
+    passed_over = re.findall(r"(\w+) in \S+\.proto", "".join(re.findall(r"passed over.*\n", out)))
+    assert set(passed_over) == {"Vendored", "Example", "Brpc", "Health", *(["Shelf"] if "--http" in flags else [])}
+    assert "api.proto" in out
+
+
 def test_the_name_of_a_package_does_not_hide_its_service(generate, tmp_path):
     assert active(generate({"api.proto": HEAD.replace("shop", "raftpb") + SHELF})) == ["put", "get"]
     assert generate({"api.proto": HEAD + RAFT}) is None
