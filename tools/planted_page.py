@@ -19,11 +19,8 @@ Each row is one bug, planted alone in a released server. A model chose the bugs 
 another system. **capsize was tuned on them**, so the scores show that it still finds these bugs, and not how likely it
 is to find yours. For that, see [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
 
-Before the tuning, default runs found **1 of 15** bugs in etcd (between releases 0.2 and 0.3). Today's suite has another
-bug in place of one that they missed. NATS has no score from before the tuning.
-
-The rows show which check finds each bug. They were measured with release 0.5 or earlier, with other default faults and
-shorter campaigns than today's. [Results](results.md#regression-suites) has the latest totals.
+The rows show which check finds each bug, in one measurement with release 0.5 or earlier.
+[Results](results.md#regression-suites) has the totals, which were measured later.
 
 ```
 $ python bench/planted_servers.py --only {example} --campaign
@@ -45,18 +42,10 @@ def page(systems: Sequence[tuple[Server, Sequence[PlantedBug]]], figures: Mappin
         if not measured:
             continue
         example = example or measured[0].name
-        dates = sorted({figures[item.name]["measured"] for item in measured})
         known, late = excluded(server, figures.get(f"{server.system}-released", {}))
         anomalies = {item.name: found_by(figures[item.name]["runs"], known) for item in measured}
-        by_runs = sum(map(bool, anomalies.values()))
-        campaigns = [figures[item.name]["campaign"] for item in measured if "campaign" in figures[item.name]]
-        by_campaign = sum(bool(found_by_campaign(one, known, late)) for one in campaigns)
         parts.append(f"\n## {server.system} {server.version}\n")
-        when = " to ".join(dict.fromkeys((dates[0], dates[-1])))
-        parts.append(
-            f"Found by default runs: {by_runs} of {len(measured)}. By a default campaign: {by_campaign} of "
-            f"{len(campaigns)}. Measured {when}.{_control(server, figures)}\n"
-        )
+        parts += _control(server, figures)
         parts += _reservations(anomalies, late)
         parts.append("| bug | published | default runs | default campaign |\n|---|---|---|---|")
         for item in measured:
@@ -66,19 +55,20 @@ def page(systems: Sequence[tuple[Server, Sequence[PlantedBug]]], figures: Mappin
     return linked(HEAD.format(example=example) + "\n".join(parts) + "\n")
 
 
-def _control(server: Server, figures: Mapping[str, Any]) -> str:
+def _control(server: Server, figures: Mapping[str, Any]) -> list[str]:
+    """Return a paragraph on the unchanged server, if that was measured."""
     row = figures.get(f"{server.system}-released")
     if row is None:
-        return ""
+        return []
     runs = [*row["runs"], *row.get("campaign", ())[1:]]
     names = ", ".join(f"`{name}`" for name in found_by(runs))
     invalid = sum(bool(run.get("found")) for run in runs)
     shows = f", with {names}" if names else ""
-    text = f" The unchanged server was called invalid in {invalid} of {len(runs)} runs{shows}."
+    text = f"The unchanged server was called invalid in {invalid} of {len(runs)} runs{shows}."
     if server.known:
         names = ", ".join(f"`{name}`" for name in server.known)
         text += f" In further runs it showed {names}."
-    return text
+    return [f"{text}\n"]
 
 
 def _reservations(anomalies: Mapping[str, Sequence[str]], unchanged: Sequence[str]) -> list[str]:
@@ -86,7 +76,7 @@ def _reservations(anomalies: Mapping[str, Sequence[str]], unchanged: Sequence[st
     found = {bug: names for bug, names in anomalies.items() if names}
     paragraphs: list[str] = []
     if simulated := sum(all(name.startswith("library-") for name in names) for names in found.values()):
-        paragraphs.append(f"Default runs found {simulated} of these {len(found)} only in the simulated library.\n")
+        paragraphs.append(f"Default runs found {simulated} of these bugs only in the simulated library.\n")
     if doubtful := ", ".join(f"`{bug}`" for bug, names in found.items() if set(names) <= set(unchanged)):
         paragraphs.append(
             f"Counted, although the unchanged server shows the same anomalies in a campaign: {doubtful}.\n"

@@ -26,8 +26,6 @@ A mutant is one small deviation from correct Raft, planted in the [reference Raf
 that capsize still finds these bugs. They do not show how likely it is to find yours. For that, see
 [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
 
-The first recorded scores were 66 of 67 in the simulator and 52 of 67 on containers (before 0.1, also tuned).
-
 ```
 capsize mutants --runs 30           # in the simulator
 capsize mutants --backend docker    # on containers

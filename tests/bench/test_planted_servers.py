@@ -81,7 +81,7 @@ def test_every_recipe_is_complete_and_names_a_public_report(planted: Any, pages:
     assert len(names) == len(set(names))
 
 
-def test_the_page_counts_what_was_found(planted: Any, pages: Any) -> None:
+def test_the_page_lists_what_was_found(planted: Any, pages: Any) -> None:
     server = planted.Server("etcd", "go.etcd.io/etcd/server/v3", "3.6.17")
     items = [mistake(planted, name=name, says="It forgets.", published="a/b#1") for name in ("one", "two", "three")]
     hit = {"seed": 1, "found": ["lost-write"], "seconds": 40}
@@ -93,7 +93,7 @@ def test_the_page_counts_what_was_found(planted: Any, pages: Any) -> None:
         "etcd-released": {**day, "runs": [miss]},
     }
     text = pages.page([(server, items)], figures)
-    assert re.search(r"default runs\D*1 of 2\b.*campaign\D*1 of 1\b.*2026-12-22", text)
+    assert "2026" not in text
     assert "called invalid in 0 of 1 runs" in text
     assert "It forgets. | [a/b#1](https://github.com/a/b/issues/1) | `lost-write`, 40 s | `lost-write` |" in text
     assert "| not in 2 runs | not run |" in text
@@ -106,8 +106,8 @@ def test_the_page_says_which_evidence_is_weaker(planted: Any, pages: Any) -> Non
     figures = {name: {"measured": "2026-12-22", "runs": [{"found": found}]} for name, found in shown.items()}
     figures["two"]["campaign"] = [{"found": []}, {"found": ["stale-read"]}]
     text = pages.page([(server, [mistake(planted, name=name) for name in shown])], figures)
-    assert re.search(r"default runs\D*3 of 3\b.*campaign\D*0 of 1\b", text)
-    assert re.search(r"\b1 of\D*3 only\b.*simulated library", text)
+    assert "`library-crashed`, 0 s | not in 2 runs |" in text
+    assert re.search(r"\b1 of these bugs only\b.*simulated library", text)
     assert "shows the same anomalies in a campaign: `one`." in text
 
 
