@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.system import NodeStatus, System
@@ -15,14 +15,21 @@ STATUS_FIELDS = {
     "commit_index": "the check that every member catches up",
 }
 """Field of the status -> what it gains."""
+WITH_STATUS = "capsize can then make any node lead; a default run needs no other hook"
+EFFECTS: Mapping[tuple[str, ...], str] = {
+    ("status",): WITH_STATUS,
+    ("transfer_leadership",): "makes a node lead faster and more surely than capsize's cuts do",
+    ("snapshot",): "causes a snapshot faster and more surely than filling the log does",
+}
+"""What these hooks change in a default run. All others only add faults."""
 
 
 def gains(system: System, able: Collection[str], statuses: Iterable[NodeStatus]) -> list[str]:
     """Return one line for each addition; `able` are the backend's capabilities that work with `system`."""
-    lines = [
-        f"{quoted(group.hooks)}: {count(len(group.faults), 'more fault')} ({', '.join(group.faults)})"
-        for group in missing_hooks(system, able)
-    ]
+    lines: list[str] = []
+    for group in missing_hooks(system, able):
+        faults = f"{count(len(group.faults), 'more fault')} ({', '.join(group.faults)})"
+        lines.append(f"{quoted(group.hooks)}: {'; '.join(filter(None, [EFFECTS.get(group.hooks), faults]))}")
     answers = list(statuses)
     fields = dict(STATUS_FIELDS)
     if "snapshot" in system.capabilities():

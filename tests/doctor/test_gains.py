@@ -36,6 +36,13 @@ def test_each_missing_hook_is_named_with_its_faults_and_status_comes_first(tmp_p
     assert "kill-after-snapshot" in next(line for line in lines.splitlines() if line.startswith("`snapshot`: "))
 
 
+def test_the_hooks_that_capsize_can_do_without_only_make_a_run_faster(tmp_path: Path) -> None:
+    faster = [
+        line.partition(":")[0] for line in gains_of(tmp_path, "", "status = true").splitlines() if "faster" in line
+    ]
+    assert sorted(faster) == ["`snapshot`", "`transfer_leadership`"]
+
+
 def test_what_the_adapter_has_or_rules_out_is_not_suggested(tmp_path: Path) -> None:
     lines = gains_of(tmp_path, 'durable = true\nleft_out = {snapshot = "it has none"}', "status = true")
     assert not any(f"`{word}`" in lines for word in ("snapshot", "status", "durable", "shape_messages"))

@@ -21,8 +21,9 @@ from capsize.cluster.roles import declared_roles
 from capsize.config import RunConfig, Ssh, check_backend_options, parse_options, words_of
 from capsize.doctor.check_result import CheckResult
 from capsize.doctor.examination import NAMES, Examination, examine
+from capsize.doctor.gains import WITH_STATUS
 from capsize.errors import UsageError, no_such
-from capsize.run.plan.missing_hooks import is_users_own
+from capsize.run.plan.missing_hooks import is_users_own, quoted
 from capsize.run.plan.planner import prepare_system
 from capsize.text.formatting import count as counted_as
 from capsize.text.formatting import terminal_line
@@ -33,8 +34,6 @@ MARKS = {"good": "good ", "bad": "BAD  ", "note": "note ", "skipped": "skip "}
 NEEDS_WORK = 1
 NODES = 3
 STATUS_EVERY_S = 30.0
-MAX_GAINS = 2
-"""How many additions to an adapter are suggested without --verbose."""
 
 
 @click.command("doctor")
@@ -176,8 +175,17 @@ def _details(examination: Examination, gains: Sequence[str], *, verbose: bool) -
             lines += [f"note      {result.check}: {result.message}", *(f"  {line}" for line in result.lines)]
     if examination.coverage is not None:
         lines += examination.coverage.lines() if verbose else [examination.coverage.summary()]
-    shown = gains if verbose or len(gains) <= MAX_GAINS + 1 else gains[:MAX_GAINS]
-    lines += [f"add       {gain}" for gain in shown]
-    if len(shown) < len(gains):
-        lines.append(f"add       {len(gains) - len(shown)} more things; --verbose lists them")
+        if gains:
+            lines += _advice(gains, has_status="status" in examination.coverage.hooks, verbose=verbose)
+    return lines
+
+
+def _advice(gains: Sequence[str], *, has_status: bool, verbose: bool) -> list[str]:
+    """Return what the adapter could add. Only `status` is asked for."""
+    asks_for_status = not has_status and gains[0].startswith(quoted(["status"]))  # unless `left_out` rules it out
+    lines = [f"add       `status`: {WITH_STATUS}"] if asks_for_status else []
+    if verbose:
+        return lines + [f"optional  {gain}" for gain in (gains[1:] if asks_for_status else gains)]
+    if has_status:
+        lines.append("hooks     `status` is all that a default run needs; --verbose says what each further hook adds")
     return lines

@@ -45,7 +45,7 @@ from capsize.text.formatting import count
 
 FINDS = "capsize finds the leader and changes members itself; the program below sends the operations"
 WHOSE = "a finding that disappears without `command`, with capsize's own client, is a bug of yours"
-THEN = 'use this once the client answers "status": then faults can hit the leader'
+THEN = 'use this once the client answers "status": then capsize can make any node lead'
 TAKING_PORT = "taking port"
 LEAST = 3
 """Without a compose file, this many running containers of one image count as a cluster."""

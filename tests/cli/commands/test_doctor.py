@@ -34,10 +34,19 @@ def test_a_healthy_adapter_gets_a_few_lines(examination, capfd):
     output = capfd.readouterr()
     assert [line.split()[:2] for line in output.err.splitlines()] == [["good", "answers"], ["note", "leader"]]
     assert [line.split()[0] for line in output.out.splitlines()] == [
-        *("HEALTHY", "note", "evidence", "add", "add", "add", "repeat")
+        *("HEALTHY", "note", "evidence", "hooks", "repeat")
     ]
     assert "2 of 3 faults" in output.out
-    assert "5 more things" in output.out
+    assert "hook 0" not in output.out
+
+
+@pytest.mark.parametrize("flags", [[], ["--verbose"]])
+def test_only_status_is_asked_for(examination, capfd, flags):
+    examination.coverage = Coverage("L0 client histories only", [], ["kill"], {})
+    examination.gains = ["`status`: 9 more faults", "`snapshot`: 2 more faults"]
+    assert invoke(["doctor", "raft", "--backend", "local", *flags]) == 0
+    advice = [line.split()[:2] for line in capfd.readouterr().out.splitlines() if "`" in line]
+    assert advice == [["add", "`status`:"], *([["optional", "`snapshot`:"]] if flags else [])]
 
 
 def test_verbose_lists_every_check_fault_and_addition(examination, capfd):
