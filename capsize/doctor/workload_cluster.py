@@ -43,7 +43,10 @@ Answers = Mapping[Invocation, Any]
 
 
 class Effect(NamedTuple):
-    """After some commands, `query` gave `answer`. At `paths` that is new, and not what an empty cluster says."""
+    """A visible result of commands: the `answer` to `query` afterwards.
+
+    `paths` are the parts of the answer that changed, and that also differ from the answer of an empty cluster.
+    """
 
     query: Invocation
     answer: Any

@@ -129,7 +129,7 @@ class Anomaly:
     `name` is a term of the field: lost-write, stale-read, dirty-read, not-linearizable, split-brain …
     `operations` is a witness: these operations alone are impossible. `events` come from the nodes' traces.
     `details` has the reasons as JSON values, for the report. `known_bug` is the matching known bug.
-    `facts` is None if the checker gives only `operations` and `details`, or if an earlier release wrote the verdict.
+    `facts` is None if the checker gives only `operations` and `details`.
     """
 
     name: str

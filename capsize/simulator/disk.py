@@ -90,13 +90,13 @@ class Disk:
         self.syncs += 1
 
     def sync(self, up_to: int, *, everything: bool = True) -> None:
-        """Execute everything up to this number, and make it durable; without `everything` only where ordered."""
+        """Make the first `up_to` writes durable; without `everything`, only those that a barrier (`order`) covers."""
         self._reach(up_to)
         if everything and self._loose:
             self._settle("")
 
     def _reach(self, up_to: int) -> None:
-        """Execute everything up to this number."""
+        """Run the pending writes and barriers, until `up_to` of them are done in total."""
         pending, loose = self._pending, self._loose
         while self.synced < up_to:
             item = pending.popleft()

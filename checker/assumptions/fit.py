@@ -108,10 +108,6 @@ class Attempt:
         """The assumptions that fit, each once, the likeliest first."""
         return tuple(dict.fromkeys(fit.assumption for fit in self.fits))
 
-    def may_fit(self, assumption: str) -> bool:
-        """Return False if the search for this assumption ended without a fit."""
-        return bool(self.not_tried) or assumption in (*self.names, *self.undecided, *self.skipped)
-
     def to_json(self) -> dict[str, Any]:
         """Return the fields, with lists for tuples."""
         stored: dict[str, Any] = _with_lists(asdict(self))

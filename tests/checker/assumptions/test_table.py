@@ -195,4 +195,5 @@ def test_an_old_comparison_comes_before_its_own_write() -> None:
 def test_assumptions_that_were_not_tried_may_still_fit() -> None:
     result = attempt(REGISTER, "x=1 x=2! x:2@n2")
     assert result.names == ("failed-but-applied",)
-    assert [name for name in ("wrong-node", "old-reads", "never-applied") if result.may_fit(name)] == ["wrong-node"]
+    assert not result.not_tried
+    assert {"wrong-node", "old-reads", "never-applied"} & {*result.undecided, *result.skipped} == {"wrong-node"}
