@@ -43,7 +43,7 @@ ANY_TARGET = " to **"
 
 
 def point_regex(pattern: str) -> re.Pattern[str]:
-    """Return what matches the points that a pattern names. Folders and the target of a rename may be left out.
+    """Return what matches the points that a pattern names. Folders, and the target of a rename, may be left out.
 
     `*` stands for anything without a dot or a slash, `**` for anything.
 
@@ -54,16 +54,19 @@ def point_regex(pattern: str) -> re.Pattern[str]:
     side, verb, file = (
         re.escape(part).replace(r"\*\*", ".*").replace(r"\*", "[^./]*") for part in pattern.split(" ", 2)
     )
+    file = file.replace(re.escape(" to "), " to (.*/)?")
     return re.compile(f"{side} {verb} ((?:(?! to ).)*/)?{file}( to .*)?")
 
 
 class FileOperation:
     """An operation on one file. `text` has the file's path, `name` its kind."""
 
-    __slots__ = ("count", "is_armed", "name", "text")
+    __slots__ = ("count", "is_armed", "name", "text", "with_target")
 
     def __init__(self, name: str, text: str) -> None:
         self.name, self.text = name, text
+        self.with_target: tuple[str, ...] = ()
+        """Both again, for a rename whose target they leave out."""
         self.count = 0
         self.is_armed = False
 
@@ -76,6 +79,7 @@ class Trap:
 
     def __init__(self, patterns: Sequence[str], points: dict[str, bool], nth: int) -> None:
         self._patterns = [point_regex(pattern) for pattern in patterns]
+        self._with_target = [point_regex(pattern) for pattern in patterns if " to " in pattern]
         self._points = points
         self.left = nth
 
@@ -84,6 +88,8 @@ class Trap:
         for name in (point, point.partition(" to ")[0] + ANY_TARGET):
             if name in self._points:
                 return self._points[name]
+        if any(each.fullmatch(f"{side} {text}") for each in self._with_target for text in operation.with_target):
+            return True
         return any(each.fullmatch(point) or each.fullmatch(f"{side} {operation.text}") for each in self._patterns)
 
 
@@ -154,10 +160,13 @@ class CrashPoints:
         verb, names_at = ON_NAMES[opcode]
         names = names_in(body[names_at:])
         operation = self._named(verb, _path(folder, names[0]))
-        if verb == "rename" and names[1] not in names[0]:  # the old name does not show what the file becomes
+        if verb == "rename":
             target = _path(self._volume.inodes[struct.unpack_from("=Q", body)[0]], names[1])
-            operation.name += f" to {self._kinds.of(target)}"
-            operation.text += f" to {target}"
+            name, text = f"{operation.name} to {self._kinds.of(target)}", f"{operation.text} to {target}"
+            if names[1] in names[0]:  # the old name shows what the file becomes
+                operation.with_target = name, text
+            else:
+                operation.name, operation.text = name, text
         return operation
 
     def clear_cache(self) -> None:

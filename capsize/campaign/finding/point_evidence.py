@@ -11,6 +11,7 @@ bug may be now needs as many crashes as the old one would. A replay has up to th
 from __future__ import annotations
 
 import math
+import re
 from collections import Counter
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -35,6 +36,8 @@ MAX_IDLE_RUNS = 2
 """After this many runs that wait for them in vain, points count as out of reach."""
 MIN_SERIES = 5
 """Half of the runs with the bug fail within the usual crashes. So five times as many leave luck less than 5 %."""
+STRAY_POLLS = 2
+"""One temporary file is seen by at most this many polls."""
 MIN_LOOP_S = 12.0
 """The least load under a loop at other points. Shorter runs would spend most of their time on starting and ending."""
 
@@ -94,6 +97,23 @@ class PointEvidence:
 
     # -- where the bug may be now ------------------------------------------------------------------------------------
     @property
+    def _points(self) -> list[str]:
+        """The points of the program, without those of a random name that looked like words. They never return."""
+        seen = self.known.seen
+        usual = [
+            re.escape(each).replace(r"\*", r"[\w*-]+") for each in seen if "*" in each and seen[each] > STRAY_POLLS
+        ]
+
+        def is_stray(operation: str) -> bool:
+            return seen[operation] <= STRAY_POLLS and any(re.fullmatch(each, operation) for each in usual)
+
+        return [point for point in self.known.points if not is_stray(operation_of(point))]
+
+    @property
+    def _untried(self) -> list[str]:
+        return sorted({*self._points} & {*self.known.untried})
+
+    @property
     def removed(self) -> list[str]:
         """The points of the finding that no run has seen."""
         if not self.known.seen:
@@ -107,7 +127,8 @@ class PointEvidence:
 
     def _heirs(self, original: str) -> list[str]:
         """Return the points that need evidence in place of one of the finding."""
-        points, matches = self.known.points, self._matches(original)
+        points = self._points
+        matches = [point for point in self._matches(original) if point == original or point in points]
         alike = [point for point in points if _action(point) == _action(original)]
         if original in self.removed:
             loses_unsynced = fault_facts(self._originals[original].fault.word).loses_unsynced
@@ -150,7 +171,7 @@ class PointEvidence:
 
     @property
     def _is_sweeping(self) -> bool:
-        return bool(self.removed and self.known.untried) and self._idle_runs < MAX_IDLE_RUNS
+        return bool(self.removed and self._untried) and self._idle_runs < MAX_IDLE_RUNS
 
     # -- the answer --------------------------------------------------------------------------------------------------
     @property
@@ -168,7 +189,7 @@ class PointEvidence:
             if points := points or [each for each in self._lacking(original) if self._is_essential(each, original)]:
                 others = f" and {count(len(points) - 1, 'other point')}" if len(points) > 1 else ""
                 return f"the bug may be at `{points[0]}`{others}, where too few crashes have landed"
-        return f"no crash has landed at `{self.known.untried[0]}` yet" if self._is_sweeping else None
+        return f"no crash has landed at `{self._untried[0]}` yet" if self._is_sweeping else None
 
     def __str__(self) -> str:
         return f"the program no longer reaches `{self.removed[0]}`; instead, capsize {self.known}"

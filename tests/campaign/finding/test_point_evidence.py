@@ -168,6 +168,16 @@ def test_other_points_that_no_run_reaches_do_not_keep_the_replay_going():
     assert replayed(finding(), Program([*NEW, *rare], limits=rare)).valid is True
 
 
+def test_a_temporary_file_whose_name_looked_like_words_needs_no_evidence():
+    class WithStrayNames(Program):
+        def run(self, schedule):
+            outcome, known = super().run(schedule)
+            known.seen.update({"rename new.*.tmp": 9, f"rename new.ab_{'c' * self.crashes.total()}.tmp": 1})
+            return outcome, known
+
+    assert replayed(finding(), WithStrayNames([*LOG, "rename new.*.tmp"])).valid is True
+
+
 def test_crashes_in_a_run_that_does_not_count_are_no_evidence():
     replay = replayed(replace(finding(), operations=("read",)), Program(OLD))
     assert (replay.valid, replay.points.runs) == ("unknown", {})

@@ -13,6 +13,7 @@ import pytest
 from lone_node import WAIT_S, LoneNode
 
 from capsize.cluster.agent.polling import wait_until
+from capsize.cluster.disk.crash_points import ANY_TARGET, FileOperation, Trap, point_regex
 from capsize.cluster.disk.file_kinds import MAX_KINDS, FileKinds
 
 PROGRAM = """
@@ -195,6 +196,43 @@ def letters(rng, alphabet, length):
 def test_numbers_and_random_names_make_no_new_kinds(generate):
     kinds, rng = FileKinds(), random.Random(1)
     assert len({kinds.of(generate(rng)) for _ in range(500)}) == 1
+
+
+@pytest.mark.parametrize(
+    "generate",
+    [
+        lambda rng: f".state.{letters(rng, string.ascii_lowercase + '_', 8)}.tmp",
+        lambda rng: f"state{letters(rng, string.ascii_lowercase + '_', 8)}",
+        lambda rng: f"snap-{rng.randrange(999)}-{letters(rng, string.ascii_lowercase + '_', 8)}",
+        lambda rng: f"blobs/{letters(rng, string.ascii_letters + '-_', 22)}.part",
+        lambda rng: f"upload_{letters(rng, string.ascii_letters + '-_', 11)}/data",
+    ],
+)
+def test_random_names_with_separators_soon_stop_making_new_kinds(generate):
+    kinds, rng = FileKinds(), random.Random(1)
+    names = [kinds.of(generate(rng)) for _ in range(500)]
+    assert len(set(names)) <= 4
+    assert len(set(names[10:])) == 1
+
+
+@pytest.mark.fuse
+@pytest.mark.parametrize(("target", "point"), [("state", "after rename state.tmp"), ("other", None)])
+def test_a_pattern_may_name_the_target_of_any_rename(node, target, point):
+    node.disk.arm(1, [f"after rename state.tmp to {target}"], {"after delete wal/*.log": True})
+    node.start(ARGV)
+    assert node.disk.reached_point(1, wait_s=WAIT_S).point == (point or "after delete wal/*.log")
+
+
+def test_a_pattern_may_leave_out_the_folders_of_a_target():
+    assert point_regex("after rename new to state").fullmatch("after rename snap/new to snap/state")
+
+
+def test_a_recorded_name_matches_only_its_own_kind():
+    def matches(name, *operations):
+        return [Trap([], {name: True}, 1).matches("after", FileOperation(each, each)) for each in operations]
+
+    assert matches("after write *.log", "write *.log", "write server.log", "write logs/*.log") == [True, False, False]
+    assert matches(f"after rename log{ANY_TARGET}", "rename log to old", "rename wal to log") == [True, False]
 
 
 def test_words_stay_apart_up_to_a_limit():
