@@ -175,7 +175,7 @@ class StatusPoller:
     def _record_crash(self, name: str, pid: int | None, code: int | None) -> None:
         node = self._cluster.node(name)
         words, lines = self._cluster.crash_output(node), self._cluster.last_lines(node)
-        value = {"node": name, "pid": pid, "code": code, "last_words": words, "last_lines": lines}
+        value: dict[str, Any] = {"node": name, "pid": pid, "code": code, "last_words": words, "last_lines": lines}
         system = self._cluster.system_of(node)
         if isinstance(system, DescribedSystem) and (key := system.repeated_entry_key(node)):
             value["repeats"] = key
