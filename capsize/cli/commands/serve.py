@@ -10,6 +10,7 @@ import click
 
 from capsize.cli import options
 from capsize.errors import StoreError
+from capsize.text.paths import relative
 from capsize.text.progress_lines import warning
 
 HOST, PORT = "127.0.0.1", 8080
@@ -36,7 +37,11 @@ def serve(store: Path, host: str, port: int, quiet: bool) -> int:
         print(f"http://{shown}:{made.getsockname()[1]}/", flush=True)
         if not quiet:
             empty = "" if store.exists() else " (not there yet)"
-            print(f"          serving {store.resolve()}{empty}, read-only; Ctrl-C ends it", file=sys.stderr, flush=True)
+            print(
+                f"          serving {relative(store.resolve())}{empty}, read-only; Ctrl-C ends it",
+                file=sys.stderr,
+                flush=True,
+            )
         if not is_loopback(host):
             print(
                 warning("everyone who can connect to this machine can read the whole store"),

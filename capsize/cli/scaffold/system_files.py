@@ -24,6 +24,7 @@ from capsize.cli.scaffold.project import Project, read_text
 from capsize.cli.scaffold.requirement import requirement, what_to_fill_in
 from capsize.cli.scaffold.servers import Server, choose, describe, find_servers, named_server
 from capsize.errors import UsageError
+from capsize.text.paths import relative
 
 WORKFLOW = Path(".github/workflows/capsize.yml")
 
@@ -100,7 +101,7 @@ def init_system(folder: Path, client: ClientFiles, name: str | None, *, spec: bo
         print("now    fill in " + "\n       and ".join(todo))
     print(f"then   capsize doctor {system}\n       capsize run --system {system}")
     if not _has_pytest():
-        print(f"       {shlex.join([sys.executable, '-m', 'pip', 'install', 'pytest'])}")
+        print(f"       {_program(Path(sys.executable))} -m pip install pytest")
     print(f"       {_pytest()} {folder}")
     return 0
 
@@ -159,4 +160,10 @@ def _pytest() -> str:
     usual = shutil.which("pytest")
     if usual is not None and Path(usual).absolute() == own:
         return "pytest"
-    return shlex.quote(str(own)) if own.exists() or not _has_pytest() else shlex.join([sys.executable, "-m", "pytest"])
+    return _program(own) if own.exists() or not _has_pytest() else f"{_program(Path(sys.executable))} -m pytest"
+
+
+def _program(path: Path) -> str:
+    """Return how a shell in this folder starts a program."""
+    near = relative(path)
+    return shlex.quote(str(near) if len(near.parts) > 1 else str(path))

@@ -463,7 +463,7 @@ def plan_for_ready_cluster(plan: RunPlan) -> RunPlan:
 
 
 def _drop_leader_faults(plan: RunPlan) -> RunPlan:
-    """Return the plan with the steps that need no leader. They hit any node instead."""
+    """Return the plan for a system without `status`: drop the steps that need the leader, aim others at any node."""
     kinds = {step.kind: FAULTS.get(step.kind, type(step.fault)) for step in plan.schedule.steps}
     free = {name for name, kind in kinds.items() if not kind.needs_status()}
     steps = tuple(
