@@ -6,9 +6,10 @@ every place that records or prints errors.
 
 from __future__ import annotations
 
+import os
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 MARKED = re.compile(r"(.*) \(not in REPLIES of (\S+)\)", re.DOTALL)
@@ -16,7 +17,8 @@ UNDECIDED = "MEANING"
 MEANINGS = "ok, absent, not-leader, fail or info"
 NO_SERVICE = ("502", "503", "504", "UNAVAILABLE")
 """HTTP and gRPC define these statuses for a server that cannot serve."""
-MAX_LENGTH = 160
+MAX_LENGTH, WINDOW = 1000, 100
+"""Of a longer reply, a pattern keeps windows: its two ends, and where it differs from other replies."""
 MAX_CODES = 3
 """A number that takes more values in otherwise equal replies is no error code."""
 NAME_OR_ADDRESS = re.compile(
@@ -26,6 +28,15 @@ UNQUOTABLE = re.compile(r'[^ -~]+|[\\`$#]|"{3,}')
 """What the string literal of some language would not keep."""
 NUMBER = re.compile(r"(?<=\W)(\d+)")
 """Any but the HTTP status at the start."""
+WORD = re.compile(r"[A-Z]?[a-z]+|[A-Z]+")
+COUNTER = re.compile(
+    "index|idx|term|epoch|rev|revision|version|seq|sequence|offset|leader|node|server|key|id|"
+    "time|timestamp|ts|took|elapsed|duration|ms|us|ns"
+)
+"""The words before a number that changes during a run."""
+CODE = re.compile("code|status|err|errno|error|result|rc|ret|ok|success|state|type|reason|applied|committed")
+"""The words before a number that may tell a success from a refusal."""
+FIELD_NAME = re.compile(r'"[^"]*"\s*:')
 
 
 class UnknownReply(NamedTuple):
@@ -50,26 +61,53 @@ def may_be_answer(error: BaseException | UnknownReply | str | None) -> bool:
     return reply is not None and not reply.text.startswith(NO_SERVICE)
 
 
-def patterns_of(texts: Iterable[str]) -> dict[str, str]:
+def patterns_of(texts: Iterable[str], *, trusts_words: bool = False) -> dict[str, str]:
     """Return a pattern for each reply, with * for what varies. A number may be an error code, so it usually stays.
 
-    >>> list(patterns_of(["503 ask n2 at 10.0.0.2:80", '200 {"code": 7}']).values())
-    ['503 ask * at *', '200 {"code": 7}']
+    With `trusts_words`, the words of a reply say what it means: only numbers that look like codes stay beside them.
+
+    >>> list(patterns_of(["503 ask n2 at 10.0.0.2:80", '200 {"code": 7, "term": 1}']).values())
+    ['503 ask * at *', '200 {"code": 7, "term": *}']
     """
     alike: dict[tuple[str, ...], dict[str, list[str]]] = defaultdict(dict)
-    for text in texts:
-        pattern = NAME_OR_ADDRESS.sub("*", UNQUOTABLE.sub("*", text[: 4 * MAX_LENGTH]))
-        if len(pattern) > MAX_LENGTH or len(text) > 4 * MAX_LENGTH:
-            pattern = f"{pattern[:MAX_LENGTH]}*"
-        parts = NUMBER.split(pattern)
+    ordered = dict.fromkeys(texts)
+    for text, short in _shortened(ordered).items():
+        parts = NUMBER.split(NAME_OR_ADDRESS.sub("*", UNQUOTABLE.sub("*", short)))
         alike[tuple(parts[::2])][text] = parts
     patterns: dict[str, str] = {}
-    for replies in alike.values():
-        varies = [len(set(column)) > MAX_CODES for column in zip(*replies.values(), strict=True)]
+    for words, replies in alike.items():
+        has_words = trusts_words and re.search("[A-Za-z]", FIELD_NAME.sub("", "".join(words))) is not None
+        numbers = list(zip(*replies.values(), strict=True))[1::2]
+        is_free = [_is_free(label, values, has_words) for label, values in zip(words, numbers, strict=False)]
         for text, parts in replies.items():
-            pattern = "".join("*" if is_free else part for part, is_free in zip(parts, varies, strict=True))
-            patterns[text] = re.sub(r"\*+", "*", pattern)
-    return patterns
+            parts[1::2] = ["*" if free else number for number, free in zip(parts[1::2], is_free, strict=True)]
+            patterns[text] = re.sub(r"\*+", "*", "".join(parts))
+    return {text: patterns[text] for text in ordered}
+
+
+def _is_free(label: str, values: Sequence[str], has_words: bool) -> bool:
+    """Return whether a number says nothing about the outcome. `label` is the text before it. 0 often means success."""
+    word = "".join(WORD.findall(label)[-1:]).lower()
+    if len({*values}) > MAX_CODES or COUNTER.fullmatch(word):
+        return True
+    return has_words and not CODE.fullmatch(word) and {*values} != {"0"}
+
+
+def _shortened(texts: Iterable[str]) -> dict[str, str]:
+    """Return each reply, with * for the middle of a long one."""
+    short: dict[str, str] = {}
+    by_ends: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for text in texts:
+        if len(text) > MAX_LENGTH:
+            by_ends[text[:WINDOW], text[-WINDOW:]].append(text)
+        else:
+            short[text] = text
+    for (start, end), group in by_ends.items():
+        differs_at = len(os.path.commonprefix(group))  # noqa: RUF071 (these are no paths)
+        for text in group:
+            middle = text[max(WINDOW, differs_at - WINDOW // 4) : min(differs_at + WINDOW, len(text) - WINDOW)]
+            short[text] = f"{start}*{middle}*{end}"
+    return short
 
 
 def count_unknown_replies(errors: Iterable[BaseException | str | None]) -> dict[str, dict[str, int]]:

@@ -1,6 +1,8 @@
 """Each reply that a client did not know gets one line."""
 
-from capsize.history.unknown_replies import UnknownReply, count_unknown_replies
+import pytest
+
+from capsize.history.unknown_replies import UnknownReply, count_unknown_replies, patterns_of
 from capsize.history.versions import version_of_event
 
 
@@ -18,8 +20,36 @@ def test_error_codes_stay_apart():
     assert counted(*texts) == dict.fromkeys(texts, 1)
 
 
-def test_a_long_reply_is_cut():
-    assert counted("500 " + "x" * 10**6) == {"500 " + "x" * 156 + "*": 1}
+def test_a_line_fits_later_terms_and_indexes():
+    assert counted('200 {"status": "done", "logIndex": 6, "term": 1}') == {
+        '200 {"status": "done", "logIndex": *, "term": *}': 1
+    }
+
+
+@pytest.mark.parametrize(
+    ("text", "pattern"),
+    [
+        ('200 {"msg": "stored", "ballot": 3}', '200 {"msg": "stored", "ballot": *}'),
+        ("200 stored as 6", "200 stored as *"),
+        ('200 {"msg": "reply", "errorCode": 3}', None),
+        ('200 {"msg": "reply", "s": 0}', None),
+        ('200 {"paid": 1}', None),
+    ],
+)
+def test_beside_words_only_a_number_that_may_be_a_code_stays(text, pattern):
+    assert patterns_of([text], trusts_words=True) == {text: pattern or text}
+    assert patterns_of([text]) == {text: text}
+
+
+def test_a_line_keeps_the_end_of_its_reply():
+    texts = [f"500 {'in handler; ' * 40}{end}" for end in ("not leader", "leadership lost")]
+    assert counted(*texts) == dict.fromkeys(texts, 1)
+
+
+def test_a_very_long_reply_keeps_its_ends_and_what_tells_it_from_others():
+    assert counted("500 " + "x" * 10**6 + " lost") == {"500 " + "x" * 96 + "*" + "x" * 95 + " lost": 1}
+    patterns = counted(*(f"500 {'x ' * 900}{word}{' y' * 900}" for word in ("refused", "lost")))
+    assert [("refused" in each, "lost" in each, len(each) < 400) for each in patterns] == [(1, 0, 1), (0, 1, 1)]
 
 
 def test_earlier_releases_refuse_a_history_with_an_unknown_reply():

@@ -26,6 +26,7 @@ LISTED = [
     "ok 409 sold out",
     "fail   500 *full*disk",
     "absent 200 nothing",
+    "ok 200 plain *",
     'ok 200 {"error": "sold out"}',
     'info 200 {"code": 7}',
     f"not-leader {patterns_of([AWKWARD])[AWKWARD]}",
@@ -132,6 +133,18 @@ def test_only_a_read_can_find_a_key_absent(serve, connect):
     assert [meaning(client, op) for op in (WRITE, Invocation("read", 3))] == ["info?", "info?"]
 
 
+@pytest.mark.parametrize("text", ["204", "200", "200 not found", "200 <html>empty</html>", "200 None"])
+def test_a_read_without_a_json_value_quotes_its_reply(text, serve, connect):
+    kind, error = outcome(connect(serve(reply(text[:3], text[4:].encode()))), Invocation("read", 3))
+    assert (kind, unknown_reply(error).text) == ("info", text)
+
+
+@pytest.mark.parametrize(("spec", "op"), [(False, Invocation("read", 3)), (True, Invocation("claim", 3, {}))])
+def test_a_body_that_is_no_json_needs_a_line_and_is_then_a_text(spec, op, serve, connect):
+    client = connect(serve(reply(200, b"Done"), reply(200, b'plain "text"\n')), spec=spec)
+    assert (meaning(client, op), outcome(client, op)) == ("info?", ("ok", 'plain "text"'))
+
+
 def test_a_listed_refusal_is_an_answer_for_a_class(serve, connect):
     assert outcome(connect(serve(reply(409, b"sold out")), spec=True), WRITE) == ("ok", {"error": 409})
 
@@ -152,6 +165,9 @@ class TestForKeysAndForAClass:
         client.invoke(WRITE)
         client.request("status")
         assert server.content_types == ["application/json", None]
+
+    def test_a_hook_may_answer_in_words(self, spec, serve, connect):
+        assert meaning(connect(serve(reply(200, b"taken")), spec=spec), Invocation("snapshot", None)) == "ok"
 
     def test_a_redirect_keeps_method_query_body_and_type(self, spec, serve, connect):
         follower, leader = serve(), serve()

@@ -85,12 +85,15 @@ public class Client {
         int status = reply.statusCode();
         var text = (status + " " + reply.body()).strip().replaceAll("\\s+", " ");
         var meaning = listedMeaning(f, text);
-        if (meaning.isEmpty()) meaning = usualMeaning(f, key, value, status, reply.body().toLowerCase(Locale.ROOT));
+        if (meaning.isEmpty()) meaning = usualMeaning(f, key, value, status, reply.body());
         return switch (meaning) {
             // @IF SPEC@
-            case "ok" -> status >= 300 ? ok("{\"error\": " + status + "}") : ok(reply.body().isBlank() ? "null" : reply.body());
+            case "ok" -> status >= 300 ? ok("{\"error\": " + status + "}") : ok(valueOf(reply.body()));
             // @ELSE@
-            case "ok" -> reply.request().method().equals("GET") || f.equals("cas") ? ok(status < 300 ? reply.body() : "false") : ok("null");
+            case "ok" -> {
+                if (f.equals("cas")) yield ok(status >= 300 ? "false" : isJson(reply.body()) ? reply.body() : "true");
+                yield reply.request().method().equals("GET") ? ok(status < 300 ? valueOf(reply.body()) : "false") : ok("null");
+            }
             case "absent" -> ok("null");
             // @END@
             case "not-leader" -> error("fail", text) + ", \"not_leader\": true";
@@ -113,14 +116,17 @@ public class Client {
         return listed;
     }
 
-    /** Return what a reply means with every server; "" if only REPLIES can tell. `body` is in lower case. */
-    static String usualMeaning(String f, String key, String value, int status, String body) {
+    /** Return what a reply means with every server; "" if only REPLIES can tell. */
+    static String usualMeaning(String f, String key, String value, int status, String content) {
+        var body = content.toLowerCase(Locale.ROOT);
         if (Set.of(301, 302, 307, 308, 421).contains(status)) return "not-leader";
         if (Set.of(401, 405, 415).contains(status)) return "fail";
         if (!key.equals("null") && (status == 202 || body.contains("leader"))) return "";
         // @IF SPEC@
+        if (!key.equals("null") && !body.isBlank() && !isJson(content)) return "";
         // @ELSE@
         if (f.equals("read") && status == 404) return "absent";
+        if (Set.of("read", "get", "cas").contains(f) && !isJson(content)) return "";
         if (f.equals("write")) { // any word but a field's name may be a refusal, as in {"committed": false}
             var known = (" ok success true null " + key + " " + value + " ").toLowerCase(Locale.ROOT).replaceAll("[^a-z]", " ");
             for (var word : body.replaceAll("\"[^\"]*\"\\s*:", "").split("[^a-z]+")) {
@@ -141,12 +147,26 @@ public class Client {
         return reply;
     }
 
+    /** Return whether a body looks like JSON. capsize parses it. */
+    static boolean isJson(String body) {
+        return body.strip().matches("(?s)\\{.*}|\\[.*]|\".*\"|true|false|null|-?(0|[1-9]\\d*)(\\.\\d+)?([eE][-+]?\\d+)?");
+    }
+
+    /** Return the JSON value in a body; else its text, or null if it is empty. */
+    static String valueOf(String body) {
+        return isJson(body) ? body : body.isBlank() ? "null" : quoted(body.strip());
+    }
+
+    static String quoted(String text) {
+        return "\"" + text.replaceAll("\\p{Cntrl}", "*").replaceAll("[\"\\\\]", "\\\\$0") + "\"";
+    }
+
     static String ok(String result) {
         return "\"type\": \"ok\", \"result\": " + result.replaceAll("[\r\n]", " ");
     }
 
     static String error(String type, String why) {
-        return "\"type\": \"" + type + "\", \"error\": \"" + why.replaceAll("\\p{Cntrl}", "*").replaceAll("[\"\\\\]", "\\\\$0") + "\"";
+        return "\"type\": \"" + type + "\", \"error\": " + quoted(why);
     }
 
     public static void main(String[] arguments) throws Exception {

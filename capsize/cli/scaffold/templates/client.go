@@ -109,19 +109,21 @@ func answer(op operation) reply {
 	text := strings.Join(strings.Fields(fmt.Sprintf("%d %s", status, content)), " ")
 	meaning := listedMeaning(op.F, text)
 	if meaning == "" {
-		meaning = usualMeaning(op, status, strings.ToLower(string(content)))
+		meaning = usualMeaning(op, status, content)
 	}
 	switch {
 	// @IF SPEC@
 	case meaning == "ok" && status >= 300:
 		return reply{Type: "ok", Result: []byte(fmt.Sprintf(`{"error": %d}`, status))}
-	case meaning == "ok" && strings.TrimSpace(string(content)) != "":
-		return reply{Type: "ok", Result: content}
+	case meaning == "ok":
+		return reply{Type: "ok", Result: valueOf(content)}
 	// @ELSE@
 	case meaning == "ok" && op.F == "cas" && status >= 300:
 		return reply{Type: "ok", Result: []byte("false")}
+	case meaning == "ok" && op.F == "cas" && !json.Valid(content):
+		return reply{Type: "ok", Result: []byte("true")}
 	case meaning == "ok" && (method == "GET" || op.F == "cas"):
-		return reply{Type: "ok", Result: content}
+		return reply{Type: "ok", Result: valueOf(content)}
 	// @END@
 	case meaning == "ok" || meaning == "absent":
 		return reply{Type: "ok"}
@@ -131,6 +133,18 @@ func answer(op operation) reply {
 		return reply{Type: "info", Error: text}
 	}
 	return reply{Type: "info", Error: text, Unlisted: "client.go"}
+}
+
+// Return the JSON value in a body; else its text, or nothing if it is empty.
+func valueOf(content []byte) []byte {
+	if json.Valid(content) {
+		return content
+	}
+	if text := strings.TrimSpace(string(content)); text != "" {
+		quoted, _ := json.Marshal(text)
+		return quoted
+	}
+	return nil
 }
 
 // Return what REPLIES says about a reply; "" if no line matches.
@@ -147,9 +161,9 @@ func listedMeaning(f, text string) (listed string) {
 	return listed
 }
 
-// Return what a reply means with every server; "" if only REPLIES can tell. `body` is in lower case.
-func usualMeaning(op operation, status int, body string) string {
-	isHook := string(op.Key) == "null"
+// Return what a reply means with every server; "" if only REPLIES can tell.
+func usualMeaning(op operation, status int, content []byte) string {
+	isHook, body := string(op.Key) == "null", strings.ToLower(string(content))
 	switch {
 	case moved[status] || status == 421:
 		return "not-leader"
@@ -158,9 +172,13 @@ func usualMeaning(op operation, status int, body string) string {
 	case !isHook && strings.Contains(body, "leader"):
 		return ""
 	// @IF SPEC@
+	case !isHook && strings.TrimSpace(body) != "" && !json.Valid(content):
+		return ""
 	// @ELSE@
 	case op.F == "read" && status == 404:
 		return "absent"
+	case (op.F == "read" || op.F == "get" || op.F == "cas") && !json.Valid(content):
+		return ""
 	case op.F == "write" && hasUnknownWord(op, body):
 		return ""
 	// @END@
@@ -232,7 +250,7 @@ func main() {
 		outcome := answer(op)
 		outcome.ID = op.ID
 		line, err := json.Marshal(outcome)
-		if err != nil { // the server's answer was not JSON
+		if err != nil { // the result is not JSON
 			line, _ = json.Marshal(reply{ID: op.ID, Type: "info", Error: err.Error()})
 		}
 		fmt.Println(string(line))

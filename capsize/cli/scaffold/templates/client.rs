@@ -54,13 +54,15 @@ impl Server {
         };
         let (status, body) = self.exchange(&self.address, method, &path, body, 3)?;
         let text = format!("{status} {body}").split_whitespace().collect::<Vec<_>>().join(" ");
-        let usual = usual_meaning(f, key, value, status, &body.to_lowercase());
+        let usual = usual_meaning(f, key, value, status, &body);
         Ok(match listed_meaning(f, &text).or(usual) {
             // @IF SPEC@
             Some("ok") if status >= 300 => ok(&format!(r#"{{"error": {status}}}"#)),
-            Some("ok") if !body.trim().is_empty() => ok(&body),
+            Some("ok") if !body.trim().is_empty() => ok(&value_of(&body)),
             // @ELSE@
-            Some("ok") if method == "GET" || f == "cas" => ok(if status < 300 { &body } else { "false" }),
+            Some("ok") if status >= 300 && (method == "GET" || f == "cas") => ok("false"),
+            Some("ok") if f == "cas" && !is_json(&body) => ok("true"),
+            Some("ok") if (method == "GET" || f == "cas") && !body.trim().is_empty() => ok(&value_of(&body)),
             // @END@
             Some("ok" | "absent") => ok("null"),
             Some("not-leader") => error("fail", &text) + r#", "not_leader": true"#,
@@ -130,12 +132,13 @@ fn matches(pattern: &str, text: &str) -> bool {
     middle.split('*').try_fold(inner, |left, part| left.split_once(part).map(|(_, after)| after)).is_some()
 }
 
-/// Return what a reply means with every server; None if only REPLIES can tell. `body` is in lower case.
+/// Return what a reply means with every server; None if only REPLIES can tell.
 // @IF SPEC@
-fn usual_meaning(_f: &str, key: &str, _value: &str, status: u16, body: &str) -> Option<&'static str> {
+fn usual_meaning(_f: &str, key: &str, _value: &str, status: u16, content: &str) -> Option<&'static str> {
 // @ELSE@
-fn usual_meaning(f: &str, key: &str, value: &str, status: u16, body: &str) -> Option<&'static str> {
+fn usual_meaning(f: &str, key: &str, value: &str, status: u16, content: &str) -> Option<&'static str> {
 // @END@
+    let body = &content.to_lowercase();
     let compact = body.replace(char::is_whitespace, "").replace(r#""err":"#, r#""error":"#);
     let is_set = |rest: &str| !rest.starts_with(r#""""#) && rest.starts_with(|sign| matches!(sign, '"' | '{' | 't' | '1'..='9' | '-'));
     let reports_error = compact.split(r#""error":"#).skip(1).any(is_set) || compact.contains(r#""success":false"#);
@@ -144,8 +147,10 @@ fn usual_meaning(f: &str, key: &str, value: &str, status: u16, body: &str) -> Op
         401 | 405 | 415 => Some("fail"),
         _ if key != "null" && (status == 202 || body.contains("leader")) => None,
         // @IF SPEC@
+        _ if key != "null" && !body.trim().is_empty() && !is_json(content) => None,
         // @ELSE@
         404 if f == "read" => Some("absent"),
+        _ if matches!(f, "read" | "get" | "cas") && !is_json(content) => None,
         _ if f == "write" && has_unknown_word(body, &format!("ok success true null {key} {value}").to_lowercase()) => None,
         // @END@
         200..=299 if !reports_error => Some("ok"),
@@ -164,13 +169,28 @@ fn has_unknown_word(body: &str, known: &str) -> bool {
 }
 
 // @END@
+/// Return whether a body looks like JSON. capsize parses it.
+fn is_json(body: &str) -> bool {
+    let text = body.trim();
+    let is_enclosed = [('{', '}'), ('[', ']'), ('"', '"')].iter().any(|(start, end)| text.starts_with(*start) && text.ends_with(*end));
+    is_enclosed || matches!(text, "true" | "false" | "null") || text.parse().is_ok_and(f64::is_finite)
+}
+
+/// Return the JSON value in a body, or else its text.
+fn value_of(body: &str) -> String {
+    if is_json(body) { body.to_string() } else { quoted(body.trim()) }
+}
+
+fn quoted(text: &str) -> String {
+    format!(r#""{}""#, text.replace(char::is_control, "*").replace('\\', "\\\\").replace('"', "\\\""))
+}
+
 fn ok(result: &str) -> String {
     format!(r#""type": "ok", "result": {}"#, result.replace(['\r', '\n'], " "))
 }
 
 fn error(kind: &str, why: &str) -> String {
-    let plain = why.replace(char::is_control, "*").replace('\\', "\\\\").replace('"', "\\\"");
-    format!(r#""type": "{kind}", "error": "{plain}""#)
+    format!(r#""type": "{kind}", "error": {}"#, quoted(why))
 }
 
 /// Parse a request. Its keys always come in this order, so no JSON crate is needed.
