@@ -26,6 +26,7 @@ from capsize.nemesis.faults.admin_requests import TransferLeadership
 from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.injection import Injection
+from capsize.nemesis.promotion import promote
 from capsize.nemesis.step import Step
 from capsize.nemesis.targeting import Shared
 from capsize.nemesis.trigger import ANY_POINT, LOG, VERBS, Failpoint, RecordedPoint, Trigger
@@ -254,14 +255,19 @@ class CrashPointInjection(Injection):
         word = TransferLeadership.word
         transfer = Step(0.0, 0.0, word, 1, TransferLeadership((name,)), optional=True, queue=word)
 
-        def leads() -> bool:
-            if watch.leader()[0] not in (name, None) and not self._is_recovering(name) and not self.shared.steps.owed():
-                self._follow_up(transfer)
-            return watch.leader()[0] == name
-
         watch.inspected.add(name)
         try:
-            if not waiter.is_cancelled and waiter.until(leads, LEADS_WITHIN_S, IDLE, every_s=2 * POLL_S):
+            if promote(
+                name,
+                lambda: watch.leader()[0],
+                lambda _: self._follow_up(transfer),
+                waiter,
+                within_s=LEADS_WITHIN_S,
+                every_s=2 * POLL_S,
+                is_ready=lambda: not self._is_recovering(name) and not self.shared.steps.owed(),
+                tries=math.inf,
+                reason=IDLE,
+            ):
                 waiter.sleep(SERVE_S, IDLE)
         finally:
             watch.inspected.discard(name)

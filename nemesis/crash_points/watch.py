@@ -13,6 +13,7 @@ from capsize.cluster.cluster import leading
 from capsize.cluster.system import NodeStatus
 from capsize.errors import CapsizeError, StoreError
 from capsize.history.cluster.crash_points import DEPOSED, FILE_OPERATIONS, FOLLOWER, LEADER, RECOVERING, KnownPoints
+from capsize.nemesis.catching_up import Goal
 from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.targeting import Intent, Shared
 from capsize.supervisor import SupervisedThread
@@ -51,8 +52,8 @@ class CrashPointWatch:
         self._counts = Counter[str]()
         self._recoveries: dict[str, Recovery] = {}
         self._read_intents = 0
-        self._goals = [0, 0]
-        """The highest applied index at the last polls, the oldest first."""
+        self._goals = [Goal(), Goal()]
+        """The goals of the last polls, the oldest first."""
         self._lock = threading.RLock()
         self._thread = SupervisedThread("crash-points", self._watch)
         self._is_stopped = False
@@ -151,18 +152,12 @@ class CrashPointWatch:
     def _end_recoveries(self) -> None:
         active, statuses, now_s = self._active, self._statuses(), self._active.waiter.now_s()
         has_status = active.asks and active.admin.has("status")
-        self._goals.append(max((status.applied_index or 0 for status in statuses.values()), default=0))
+        self._goals.append(Goal.of(statuses.values()))
         goal = self._goals.pop(0)
         with self._lock:
             for name, recovery in list(self._recoveries.items()):
-                is_behind = has_status and not _has_caught_up(statuses.get(name), goal)
+                is_behind = has_status and not goal.has_caught_up(statuses.get(name))
                 if is_behind or active.impaired(name) or self.is_cut_off(name):
                     recovery.unwell_at_s = now_s
                 elif now_s - recovery.unwell_at_s >= (SETTLED_S if has_status else WITHOUT_STATUS_S):
                     del self._recoveries[name]
-
-
-def _has_caught_up(status: NodeStatus | None, goal: int) -> bool:
-    if status is None or status.role == "candidate":
-        return False
-    return status.applied_index is None or status.applied_index >= goal

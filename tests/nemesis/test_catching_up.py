@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from capsize.cluster.system import NodeStatus
-from capsize.nemesis.catching_up import Progress, catching_up
+from capsize.nemesis.catching_up import Goal, Progress, catching_up
 
 
 def cluster(**statuses):
@@ -24,6 +24,26 @@ def test_a_node_is_behind_until_it_has_what_the_first_had_at_the_last_look(index
     assert catching_up(active).reason == "n2 is still catching up"
     second[index] = 9
     assert catching_up(active) is None
+
+
+@pytest.mark.parametrize(
+    ("leader", "follower", "is_reached"),
+    [
+        ({"applied_index": 9, "commit_index": 12}, {"applied_index": 9}, True),
+        ({"applied_index": 9}, {"applied_index": 8, "commit_index": 9}, False),
+        ({"applied_index": 9}, {"commit_index": 3}, True),
+        ({"commit_index": 9}, {"applied_index": 3, "commit_index": 9}, True),
+        ({"commit_index": 9, "applied_index": 0}, {"commit_index": 8, "applied_index": 0}, False),
+        ({}, {"applied_index": 3}, True),
+    ],
+)
+def test_a_node_is_compared_by_the_same_kind_of_index_as_the_goal(leader, follower, is_reached):
+    goal = Goal.of([NodeStatus("n1", **leader), None])
+    assert (goal.is_reached(NodeStatus("n2", **follower)), goal.is_reached(None)) == (is_reached, False)
+
+
+def test_a_candidate_has_not_caught_up():
+    assert [Goal().has_caught_up(NodeStatus("n2", role)) for role in ("follower", "candidate")] == [True, False]
 
 
 def test_without_indexes_it_is_enough_that_all_nodes_answer():

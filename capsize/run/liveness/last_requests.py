@@ -21,6 +21,7 @@ from capsize.checker.liveness.limits import ns
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import leading
 from capsize.errors import NotLeader
+from capsize.nemesis.catching_up import Goal
 from capsize.run.liveness.attempts import Attempts
 from capsize.run.liveness.deadlines import MARGIN_NS, Deadline
 from capsize.run.liveness.write_probes import Failure, Probes
@@ -315,17 +316,17 @@ class LastRequests:
         found = self._find_goal()
         if found is None:
             return True
-        leader, word, goal = found
+        leader, goal = found
         since_ns = self._now_ns()
         behind: dict[str, tuple[int | None, int]] = dict.fromkeys(probes.nodes, (None, since_ns))  # index, since when
         while True:
             statuses = probes.statuses()
             behind = {node: position for node, position in behind.items() if node in statuses}
             for node, status in statuses.items():
-                index: int | None = None if status is None else getattr(status, word)
+                index = None if status is None else goal.position(status)
                 if node not in behind:
                     continue
-                if node in excused or (status is not None and (index is None or goal is None or index >= goal)):
+                if node in excused or goal.is_reached(status):
                     del behind[node]
                 elif status is not None and index != behind[node][0]:
                     behind[node] = index, self._now_ns()
@@ -343,18 +344,17 @@ class LastRequests:
         lagging = {
             node: {"at": at, "still_s": round((now_ns - at_ns) / 1e9, 1)} for node, (at, at_ns) in behind.items()
         }
-        probes.record(CATCH_UP, {"leader": leader, "goal": goal, "since_ns": since_ns, "behind": lagging})
+        probes.record(CATCH_UP, {"leader": leader, "goal": goal.index, "since_ns": since_ns, "behind": lagging})
         return not behind
 
-    def _find_goal(self) -> tuple[str, str, int | None] | None:
-        """Return the leader, the field of the status that nodes are compared by, and its value at the leader."""
+    def _find_goal(self) -> tuple[str, Goal] | None:
+        """Return the leader, and the index that it has now."""
         end_ns = self._now_ns() + ns(self._probes.limits.usual_s)
         while True:
             statuses = self._probes.statuses()
             leader, _ = leading(statuses)
-            if leader is not None and (status := statuses[leader]) is not None:
-                word = "commit_index" if status.applied_index is None else "applied_index"
-                return leader, word, getattr(status, word)
+            if leader is not None:
+                return leader, Goal.of([statuses[leader]])
             if not self._probes.deadlines.had_leader() or self._now_ns() >= end_ns:
                 return None
             if not self._waiter.sleep(RETRY_S, "a leader"):

@@ -10,6 +10,7 @@ from typing import Any
 from capsize.cluster.agent.agent import KILLED_WITHIN_S
 from capsize.cluster.node import Node
 from capsize.nemesis.active import ActiveFaults, Errors
+from capsize.nemesis.catching_up import Goal
 from capsize.nemesis.fault import Fault, Plan, Situation, Skip, Wait
 from capsize.nemesis.faults.partition import confirm_cut, split
 from capsize.nemesis.faults.process import Kill
@@ -83,19 +84,22 @@ class KillCatchingUp(Kill):
         kills = 1
         from_log = self.when_applied and number in active.notes(RenameNotes).in_vain
         while not wait(0.1):
-            goal = _highest_applied(active) if from_log else 0
+            goal = _applied_goal(active) if from_log else None
             started = active.bounce(number, plan.targets)
             self._kill(number, [name for name in plan.targets if name not in started], active, kills, goal)
             kills += 1
         return {"kills": kills}
 
-    def _kill(self, number: int, names: Any, active: ActiveFaults, nth: int, goal: int = 0) -> Errors:
-        """Kill each node when it has applied the index `goal`; without one, between two changes of its disk."""
+    def _kill(self, number: int, names: Any, active: ActiveFaults, nth: int, goal: Goal | None = None) -> Errors:
+        """Kill each node when it has reached the `goal`; without one, between two changes of its disk."""
 
         def kill(node: Node) -> None:
-            if goal:
+            if goal is not None:
                 active.waiter.until(
-                    lambda: _applied(node, active) >= goal, APPLIED_WITHIN_S, "a node to catch up", every_s=POLL_S
+                    lambda: goal.is_reached(active.admin.statuses(ANSWER_S).get(node.name)),
+                    APPLIED_WITHIN_S,
+                    "a node to catch up",
+                    every_s=POLL_S,
                 )
                 node.kill(wait_s=2.0)
                 return
@@ -108,14 +112,9 @@ class KillCatchingUp(Kill):
         return active.links.heal(number) | super().heal(number, plan, active)
 
 
-def _highest_applied(active: ActiveFaults) -> int:
-    """Return the highest applied index of any node; 0 if the system reports none."""
+def _applied_goal(active: ActiveFaults) -> Goal | None:
+    """Return the highest applied index of any node; None if the system reports none."""
     if not (active.asks and active.admin.has("status")):
-        return 0
-    return max((status.applied_index or 0 for status in active.admin.statuses(ANSWER_S).values()), default=0)
-
-
-def _applied(node: Node, active: ActiveFaults) -> int:
-    """Return the applied index of a node; 0 while it does not answer."""
-    status = active.admin.statuses(ANSWER_S).get(node.name)
-    return 0 if status is None else status.applied_index or 0
+        return None
+    goal = Goal.of(active.admin.statuses(ANSWER_S).values())
+    return goal if goal.is_applied and goal.index else None

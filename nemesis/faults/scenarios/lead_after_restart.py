@@ -6,12 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from capsize.errors import in_words
+from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.catching_up import catching_up
 from capsize.nemesis.fault import Fault, Plan, Wait
+from capsize.nemesis.faults.admin_requests import TransferLeadership
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.restarts import stop_gracefully
+from capsize.nemesis.promotion import promote
 
 POLL_S = 0.1
 CAUGHT_UP_WITHIN_S = 5.0
@@ -52,26 +54,29 @@ class LeadAfterRestart(Kill):
         errors = active.release(self.state, number, plan.targets)
         led: dict[str, str] = {}
         for name in plan.targets:
-            led[name] = errors.get(name) or self._promote(name, active)
+            led[name] = errors.get(name) or self._let_lead(number, name, active)
         wait(0.0)
         return {"led": led}
 
-    def _promote(self, name: str, active: ActiveFaults) -> str:
+    def _let_lead(self, number: int, name: str, active: ActiveFaults) -> str:
         """Make `name` the leader as soon as it has caught up; return "yes", or why it does not lead."""
         admin = active.admin
         if not active.waiter.until(
             lambda: catching_up(active) is None, CAUGHT_UP_WITHIN_S, "a node to catch up", every_s=POLL_S
         ):
             return "it did not catch up in time"
-        leader, _ = admin.leader()
-        if leader is None:
-            return "there was no leader"
         try:
-            if leader != name:
-                admin.transfer(leader, name)
-        except Exception as error:  # a client call, which may still have worked
-            return in_words(error)
-        if not active.waiter.until(lambda: admin.leader()[0] == name, LEADS_WITHIN_S, "a leader", every_s=POLL_S):
-            return "another node was elected"
+            leads = promote(
+                name,
+                lambda: admin.leader()[0],
+                lambda leader: TransferLeadership((name,)).inject(number, Plan((leader, name)), active),
+                active.waiter,
+                within_s=LEADS_WITHIN_S,
+                every_s=POLL_S,
+            )
+        except Declined as reason:
+            return str(reason)
+        if not leads:
+            return "there was no leader" if admin.leader()[0] is None else "another node was elected"
         active.waiter.sleep(self.serve_s, f"the fault {self.word}")
         return "yes"

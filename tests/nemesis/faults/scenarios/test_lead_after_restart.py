@@ -10,6 +10,7 @@ import pytest
 from fake_cluster import World, nodes_of
 from virtual_time import VirtualWaiter
 
+from capsize.cluster.system import NodeStatus
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation
 from capsize.nemesis.faults.scenarios.lead_after_restart import LeadAfterRestart
@@ -33,7 +34,9 @@ class Led:
         alive = [name for name, alive in self.world.alive.items() if alive]
         for name in alive:
             self.looks[name] += 1
-        return {name: SimpleNamespace(leader=self.leader, applied_index=min(7, 5 + self.looks[name])) for name in alive}
+        return {
+            name: NodeStatus(name, leader=self.leader, applied_index=min(7, 5 + self.looks[name])) for name in alive
+        }
 
     def transfer(self, leader: str, to: str) -> None:
         assert leader == self.leader
