@@ -38,7 +38,7 @@ FEW_SUCCEEDED = 0.15
 """Below this share of successes a run proves little. If only the leader of five nodes answers, it is 0.2."""
 USUAL_REFUSALS, ENOUGH = 0.8, 500
 """If this share of the failures are refusals by other nodes than the leader, `ENOUGH` successes prove enough."""
-LONG_GAP_S = 15
+LONG_GAP_S = 10
 """Most systems recover from one fault faster."""
 
 

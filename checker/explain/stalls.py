@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from capsize.checker.liveness.assumptions import Assumption
@@ -82,6 +83,8 @@ def as_note(stall: Stall, claims: frozenset[str]) -> str:
     if unclaimed := sorted(set(stall.conditions) - claims):
         words, attributes = [CONDITIONS[word] for word in unclaimed], [CLAIMS[word] for word in unclaimed]
         why = f"Raft promises nothing with {joined(words)}, unless the system sets {joined(attributes)}"
+    elif stall.limit_s is None and stall.faults:
+        return f"{headline(replace(stall, name=DID_NOT_RECOVER))}; capsize demands no service then"
     elif stall.limit_s is None:
         why = "it was still catching up"
     else:

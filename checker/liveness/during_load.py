@@ -40,6 +40,23 @@ class Gaps:
                 for node in period.majority:
                     yield from self._of_node(period, node, NODE_STALLED, service.writes)
                     yield from self._of_node(period, node, READS_STALLED, service.reads)
+        yield from self._while_degraded(end_ns)
+
+    def _while_degraded(self, end_ns: int) -> Iterator[CheckedStall]:
+        """Yield the long gaps during faults that stop no node and cut no link, such as a slow disk. They get a note."""
+        service, nodes = self._service, tuple(self._service.nodes)
+        faults = [each for each in service.timeline.landed() if each.facts.state is None and not each.facts.kills]
+        for start_ns, until_ns in pairwise([*service.writes.served_ns(nodes, 0, end_ns), end_ns] if faults else ()):
+            if until_ns - start_ns < ns(self._limits.usual_s):
+                continue
+            lasting = [
+                each.name
+                for each in faults
+                if 2 * (min(until_ns, each.end_ns or end_ns) - max(start_ns, each.start_ns)) >= until_ns - start_ns
+            ]
+            if lasting and len(service.writes.failed_operations(nodes, start_ns, until_ns)) >= MIN_FAILED:
+                stall = Stall(MAJORITY_STALLED, nodes, start_ns, until_ns, tuple(dict.fromkeys(lasting)))
+                yield CheckedStall(service.with_facts(stall), "allowed")
 
     def _gaps(self, period: Period, marks_ns: Sequence[int]) -> Iterator[tuple[int, int]]:
         """Yield the times between the marks that are long enough to be suspect."""

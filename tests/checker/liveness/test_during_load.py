@@ -5,8 +5,12 @@ from __future__ import annotations
 import pytest
 from service_events import CUT, NODES, S, changed, fault, judged, line, outcome, probes, reads, stalled, vitals, writes
 
+from capsize.history.verdict import Verdict
+from capsize.report.text import warnings
+
 MAJORITY, STALLED = ["n2", "n3"], "majority-stalled n2 n3"
 PARTIAL = fault("partition", NODES, 5, 20, dropped={"n1": ["n2", "n3"]})
+SLOW = fault("slow-disk:followers", MAJORITY, 5, 20)
 
 
 def gap(start_s, end_s):
@@ -38,6 +42,13 @@ CASES = {
     "not suspect": (gap(5, 6) + probes(["n1"], 5, 6), "valid"),
     "timeouts in a partial partition": (PARTIAL + gap(5, 21) + writes(MAJORITY, 6, 9, "info"), "note"),
     "refusals in a partial partition": (PARTIAL + gap(5, 21) + writes(MAJORITY, 6, 9, "fail"), "valid"),
+    "slow disks": (SLOW + gap(6, 18) + writes(NODES, 6, 17, "info"), "note"),
+    "slow disks without requests": (SLOW + gap(6, 18), "valid"),
+    "slow disks, briefly": (SLOW + gap(6, 9) + writes(NODES, 6, 9, "info"), "valid"),
+    "slow disks for a small part of the gap": (
+        fault("slow-disk", MAJORITY, 5, 7) + fault("kill", MAJORITY, 5, 20) + gap(6, 18) + writes(NODES, 6, 17, "info"),
+        "valid",
+    ),
     "a linked node serves": (PARTIAL + stalled() + writes(["n1"], 5, 20), "valid"),
     "node": (CUT + SERVING + N3, "node-stalled n3"),
     "node, beside good probes of another": (CUT + probes(["n2"], 5, 20, outcome="ok") + N3, "node-stalled n3"),
@@ -96,6 +107,12 @@ def test_notes_have_their_limit_and_the_longest_comes_first():
     load = writes(NODES, 0, 5) + writes(NODES, 8, 15) + writes(NODES, 19, 30)
     notes = judged(load, probes(NODES, 6, 7), probes(NODES, 16, 17)).figures["stalls"]
     assert [(note["seconds"], note["limit_s"]) for note in notes] == [(4.5, 6.0), (3.5, 6.0)]
+
+
+def test_the_summary_names_the_fault_under_which_nothing_was_answered():
+    progress = judged(SLOW, gap(6, 18), writes(NODES, 6, 17, "info")).figures
+    (note,) = warnings(Verdict("run", {}, figures={"progress": progress}), {})
+    assert "during slow-disk:followers; capsize demands no service" in note
 
 
 def test_a_system_can_switch_the_check_off():
