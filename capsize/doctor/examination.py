@@ -28,6 +28,7 @@ from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
 from capsize.doctor.gains import gains
 from capsize.doctor.keys import mixed_up_keys
 from capsize.doctor.reading import COMPARE, misread
+from capsize.doctor.server_failures import crash
 from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import CapsizeError, Declined, in_words
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
@@ -75,6 +76,8 @@ LONG_S = 5.0
 """A check that takes longer says what it does."""
 GIVES_UP = frozenset({"replies", "kill"})
 """Checks after which the examination ends if they fail: the others need to understand replies and to kill processes."""
+STOP_NO_NODE = frozenset({"model", "replies", "answers"})
+"""Checks in which a process can end only by itself."""
 NEED_NO_WRITES = frozenset({"model", "kill", "transfer", "logs"})
 NEED_KEPT_STATE = frozenset({"restart", "snapshot", "dump-log", "recover-quorum"})
 """Checks of what a node still has after its process has ended."""
@@ -270,7 +273,7 @@ def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[Ch
         does = (check.__doc__ or "").partition("\n")[0].rstrip(".")
         try:
             with announced(f"{name}: {does}", after_s=LONG_S, word="waiting"):
-                for result in check(cluster):
+                for result in _unless_crashed(cluster, name, check) if name in STOP_NO_NODE else check(cluster):
                     verdicts.append(result.verdict)
                     report(result)
         except Declined as reason:
@@ -287,6 +290,20 @@ def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[Ch
         if name in GIVES_UP and "bad" in verdicts:
             return False
     return True
+
+
+def _unless_crashed(cluster: ExaminedCluster, name: str, check: Check) -> list[CheckResult]:
+    """Return the results of a check. If the server crashed, they would blame or praise the wrong part."""
+    try:
+        results = list(check(cluster))
+    except Exception:  # the adapter may raise anything
+        if crash(cluster) is None:
+            raise
+        results = []
+    if (problem := crash(cluster)) is None:
+        return results
+    _revive(cluster)
+    return [bad(name, f"{problem}. No fault was injected; fix the server, and run the doctor again")]
 
 
 def _revive(cluster: ExaminedCluster) -> None:

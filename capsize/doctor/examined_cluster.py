@@ -237,6 +237,10 @@ class ExaminedCluster(Cluster):
             time.sleep(0.1)
         return sent.reply.result
 
+    def recent_output(self, node: Node) -> str:
+        """Return the end of what the node's process has printed."""
+        return self._end_of_log(node)
+
     def _state_and_advice(self, node: Node) -> str:
         """Quote the log of a node that does not answer. A longer wait is advised only if it can help."""
         state = examine_start(node, self._end_of_log(node), owns_host=False, quotes_any_line=True)

@@ -9,7 +9,7 @@ import re
 import signal
 import time
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from enum import Enum
 from itertools import islice
@@ -23,7 +23,8 @@ from capsize.doctor.leadership import ELECTION_S
 from capsize.doctor.workload_cluster import WorkloadCluster
 from capsize.errors import AdapterError
 from capsize.history.operation import Invocation, thaw
-from capsize.history.unknown_replies import UnknownReply, may_be_answer, patterns_of
+from capsize.history.unknown_replies import MAX_CODES, UnknownReply, may_be_answer, patterns_of
+from capsize.run.clients.interception import InterceptedNode
 from capsize.run.clients.sent import Sent
 
 CHECK = "replies"
@@ -32,6 +33,8 @@ NO_QUORUM_REQUESTS, NO_QUORUM_S = 20, 3.0
 MAX_REFUSALS = 60
 """A node does not serve if no command succeeds among this many requests."""
 RETRY_S = 0.1
+ROUNDS = MAX_CODES + 2
+"""This many writes and reads show which numbers in their replies vary."""
 
 
 class Situation(Enum):
@@ -62,9 +65,14 @@ def by_pattern(seen: Sequence[tuple[str, Situation]]) -> dict[str, set[Situation
     def matches(pattern: str, text: str) -> bool:
         return re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), text, re.DOTALL) is not None
 
-    patterns = set(patterns_of(text for text, _ in seen).values())
+    def situations(pattern: str) -> set[Situation]:
+        return {situation for text, situation in seen if matches(pattern, text)}
+
+    texts = [text for text, _ in seen]
+    wide, narrow = patterns_of(texts, trusts_words=True), patterns_of(texts)
+    patterns = {narrow[text] if meaning_of(situations(wide[text])) == "info" else wide[text] for text in texts}
     widest = [each for each in patterns if not any(matches(other, each) for other in patterns - {each})]
-    return {pattern: {situation for text, situation in seen if matches(pattern, text)} for pattern in widest}
+    return {pattern: situations(pattern) for pattern in widest}
 
 
 def replies(cluster: ExaminedCluster) -> Iterator[CheckResult]:
@@ -93,6 +101,7 @@ class Experiment:
         self._reads = ("read",) if self._workload is None else self._workload.reads
         self._served: list[Sent] = []
         self._seen: list[tuple[UnknownReply, Situation]] = []
+        self._has_failed_redirect = False
 
     def find_leader(self) -> bool:
         """Find a node that serves before and after a sample of requests, and note its replies."""
@@ -111,12 +120,28 @@ class Experiment:
         for node in (each for each in self._cluster.client_nodes if each is not self._leader):
             if self._serves(node):
                 continue
-            with self._cluster.worker(node) as worker:
-                sent = [worker.send(op) for op in self._each_kind()]
+            sent, redirected = self._ask_follower(node)
             if self._serves(node) or not self._serves(self._leader):  # there was an election
                 continue
-            self._note(sent, Situation.FOLLOWER)
+            self._note((each for each in sent if each.op.f not in redirected), Situation.FOLLOWER)
+            failed = next((each for each in sent if each.op.f in redirected and each.outcome != "ok"), None)
+            if failed is not None and not self._has_failed_redirect:
+                self._has_failed_redirect, f = True, failed.op.f
+                answer = failed.unknown_reply.text if failed.unknown_reply else failed.error
+                problem = f"{node.name} redirected {f} to {redirected[f]}, and the answer there was {answer}"
+                yield note(CHECK, f"{problem}. Check the server's redirect; a line in REPLIES would hide a wrong one")
             yield from self._check_effects(sent, f"on {node.name}")
+
+    def _ask_follower(self, node: Node) -> tuple[list[Sent], dict[str, str]]:
+        """Return a request of each kind, and the address for each kind that the node has redirected."""
+        sent, redirected, between = list[Sent](), dict[str, str](), InterceptedNode(node)
+        with closing(between), self._cluster.worker(between.node) as worker:
+            for op in self._each_kind():
+                between.arm("pass")
+                sent.append(worker.send(op))
+                if (address := between.redirect) is not None:
+                    redirected[op.f] = address
+        return sent, redirected
 
     def lose_quorum(self) -> Iterator[CheckResult]:
         """Pause all other nodes, and send commands to the leader until it has noticed that."""
@@ -153,7 +178,8 @@ class Experiment:
     def conclusions(self) -> Iterator[CheckResult]:
         """Yield the lines for the client's table. Without one for an ordinary answer, no other check can work."""
         if not self._seen:
-            yield good(CHECK, "the client knew every reply")
+            if not self._has_failed_redirect:
+                yield good(CHECK, "the client knew every reply")
             return
         situations = by_pattern([(reply.text, situation) for reply, situation in self._seen])
         meanings = {pattern: meaning_of(each) for pattern, each in situations.items()}
@@ -195,7 +221,8 @@ class Experiment:
     def _sample(self, node: Node) -> Iterator[Sent]:
         """Send the workload's requests. A node that says that it follows gets no further ones."""
         workload, deadline = self._workload, time.monotonic() + SAMPLE_S
-        requests = self._each_kind() if workload is None else workload.requests(0)
+        rounds = (op for _ in range(ROUNDS) for op in self._each_kind())
+        requests = rounds if workload is None else workload.requests(0)
         with self._cluster.worker(node) as worker:
             for op in islice(requests, MAX_REQUESTS):
                 sent = worker.send(op)

@@ -16,6 +16,7 @@ from capsize.checker.linearizability import Linearizability
 from capsize.checker.spec.text import call_text, json_text
 from capsize.doctor.check_result import CheckResult, bad, good, note
 from capsize.doctor.examined_cluster import ExaminedCluster
+from capsize.doctor.server_failures import survived_panic
 from capsize.doctor.timers import requests_after_timers, time_results
 from capsize.doctor.workload_cluster import LAG_S, WorkloadCluster
 from capsize.errors import UsageError
@@ -52,7 +53,9 @@ def model(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     workload = cluster.new_workload()
     cluster.query_until_served()
     operations = _explore(cluster, workload)
-    yield from _unanswered_kinds(workload, operations)
+    is_cut_off = any(op.outcome != "ok" for op in operations)
+    gaps = list(_unanswered_kinds(workload, operations, survived_panic(cluster) if is_cut_off else None))
+    yield from gaps
     try:
         wrong = _up_to_wrong_answer(workload, operations)
         result = _report(cluster, workload, wrong) if wrong else None
@@ -63,6 +66,8 @@ def model(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     sent = f"{count(len(answered), 'operation')} ({', '.join(sorted({op.f for op in answered}))})"
     if result is not None:
         yield result
+    elif any(each.verdict == "bad" for each in gaps):
+        yield note(CHECK, f"only {sent} could be checked")
     elif workload.model is None:
         yield good(CHECK, f"the server answered {sent}; the workload has no model to compare them with")
     else:
@@ -121,13 +126,17 @@ def _explore(cluster: WorkloadCluster, workload: Workload) -> list[Operation]:
     return operations
 
 
-def _unanswered_kinds(workload: Workload, operations: Sequence[Operation]) -> Iterator[CheckResult]:
+def _unanswered_kinds(workload: Workload, operations: Sequence[Operation], panic: str | None) -> Iterator[CheckResult]:
     answered = {op.f for op in operations if op.outcome == "ok"}
+    if panic is not None:
+        *_, last = (op for op in operations if op.outcome != "ok")
+        lost = next((op for op in operations if op.f not in answered or op.outcome == "info"), None)
+        yield (note if lost is None else bad)(CHECK, f"{_line(lost or last)}, and {panic}")
     for op in {op.f: op for op in operations if op.f not in answered}.values():
         problem = f"{op.f} never succeeded: {_line(op)}"
         if unknown_reply(op.error) is not None:
             yield note(CHECK, f"not checked: {op.f}, because the client did not know its replies; see `--only replies`")
-        elif workload.answers_refusals:
+        elif workload.answers_refusals and panic is None:
             yield bad(CHECK, f"{problem}. If the application refuses it, the client must return that as its result")
         else:
             yield note(CHECK, problem)

@@ -30,10 +30,10 @@ LINES = ("absent 500 nothing there", "info 400 gave up", "not-leader 400 ask *",
 def examined(tmp_path, monkeypatch):
     monkeypatch.setattr(replies, "NO_QUORUM_REQUESTS", 1)
 
-    def examined(*lines):
+    def examined(*lines, mistake=""):
         client = http_client(tmp_path, "python", spec=False).texts["client.py"]
         (tmp_path / "client.py").write_text(with_replies(client, lines))
-        (tmp_path / "system.toml").write_text(DESCRIPTION)
+        (tmp_path / "system.toml").write_text(f'{DESCRIPTION}node.env = {{MISTAKE = "{mistake}"}}\n')
         return examine(
             lambda: make(str(tmp_path / "system.toml"), {}),
             lambda label: LocalBackend(label, disk="plain"),
@@ -59,6 +59,33 @@ def test_the_lines_that_the_doctor_prints_settle_every_reply(examined):
 @pytest.mark.realtime
 def test_a_failed_write_that_took_effect_is_a_mistake_of_the_client(examined):
     assert "gave up" in bad(examined(*(line.replace("info", "fail") for line in LINES)))["replies"]
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.realtime
+def test_the_answer_at_the_end_of_a_redirect_is_no_refusal_of_a_follower(examined):
+    results = [each for each in examined(*LINES, mistake="redirect").results if each.check == "replies"]
+    assert [(each.verdict, each.lines) for each in results] == [("note", ())]
+    assert "/lost, and the answer there was 404 page not found" in results[0].message
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.realtime
+def test_a_crash_of_the_server_is_all_that_a_check_reports(examined, monkeypatch):
+    monkeypatch.setattr(replies, "ELECTION_S", 1)
+    (result,) = (each for each in examined(*LINES, mistake="crash").results if each.check == "replies")
+    assert "the server crashed on n1 (code 2): panic: index out of range" in result.message
+
+
+def test_a_number_stays_in_a_line_only_if_it_tells_two_situations_apart():
+    served, refused = (
+        ('200 {"msg": "done", "n": 1}', Situation.SERVED),
+        ('200 {"msg": "done", "n": 2}', Situation.FOLLOWER),
+    )
+    assert list(by_pattern([served])) == ['200 {"msg": "done", "n": *}']
+    assert by_pattern([served, refused]) == {text: {situation} for text, situation in (served, refused)}
 
 
 @pytest.mark.parametrize(

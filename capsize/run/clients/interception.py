@@ -8,6 +8,7 @@ frames: it counts requests, and withholds only answers.
 from __future__ import annotations
 
 import contextlib
+import re
 import socket
 import threading
 from dataclasses import dataclass, field
@@ -22,6 +23,8 @@ Mode = Literal["pass", "cut", "silent"]
 HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 FRAME_HEADER = 9
 DATA = 0
+MAX_KEPT = 4096
+REDIRECT = re.compile(rb"HTTP/1\.[01] 30[12378][^\r]*\r\n(?:[^\r]+\r\n)*?location: *([^\r]*)", re.IGNORECASE)
 ANSWER_FRAMES = frozenset({DATA, 1, 3, 9})
 """DATA, HEADERS, RST_STREAM and CONTINUATION (RFC 9113, section 6)."""
 
@@ -55,6 +58,8 @@ class _Traffic:
     """Its data as it was received, except over HTTP/2."""
     streams: set[tuple[_Link, bytes]] = field(default_factory=set[tuple[_Link, bytes]])
     """The HTTP/2 streams on which it sent a body."""
+    answer: bytes = b""
+    """The beginning of the server's first answer."""
     is_withheld: bool = False
     has_reconnected: bool = False
 
@@ -136,6 +141,7 @@ class InterceptingProxy:
         buffer = bytearray()
         with contextlib.suppress(OSError):
             while data := link.server.recv(65536):
+                self.traffic.answer += data[: MAX_KEPT - len(self.traffic.answer)]
                 is_http2 = link.is_http2  # until the client's preface is here, a server sends only its settings
                 buffer += data if is_http2 else b""
                 for part in take_frames(buffer) if is_http2 else [data]:
@@ -176,6 +182,12 @@ class InterceptedNode:
     def sent(self) -> int:
         """Bytes that the client sent since `arm`."""
         return sum(proxy.traffic.size for proxy in self.proxies.values())
+
+    @property
+    def redirect(self) -> str | None:
+        """Where the node's first answer since `arm` has sent the client, if that was a redirect of HTTP."""
+        matches = (REDIRECT.match(proxy.traffic.answer) for proxy in self.proxies.values())
+        return next((match[1].decode(errors="replace") for match in matches if match), None)
 
     def has_retried(self, *, succeeded: bool) -> bool:
         return any(proxy.has_retried(succeeded=succeeded) for proxy in self.proxies.values())
