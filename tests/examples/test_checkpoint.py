@@ -94,7 +94,7 @@ class TestOnARealDisk:
         path = Path(SHRINK.split()[-1])
         shrink(path)
         finding = json.loads(path.read_text())
-        assert [step["when"]["failpoint"] for step in finding["faults"]] == [POINT]
+        assert [step["when"]["point"] for step in finding["faults"]] == [POINT]
         apply_fix()
         answer = output_of([*CAPSIZE, *REPLAY.split()], 0)
         assert re.search(r"crashed at \d+ of 1[46] known points", answer)

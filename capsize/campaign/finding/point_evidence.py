@@ -4,8 +4,8 @@ A change may remove that point, or only rename it, and a pattern may now match o
 bug may be now needs as many crashes as the old one would. A replay has up to three kinds of runs:
 
     its own    the schedule of the finding, while the program still has its points
-    a sweep    after a point is gone: one crash at each point of the program
     a series   many crashes in a row at each point that lacks evidence
+    a sweep    after a point is gone: one crash at each other point of the program, as soon as a node reaches it
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ MIN_SERIES = 5
 """Half of the runs with the bug fail within the usual crashes. So five times as many leave luck less than 5 %."""
 STRAY_POLLS = 2
 """One temporary file is seen by at most this many polls."""
-MIN_LOOP_S = 12.0
-"""The least load under a loop at other points. Shorter runs would spend most of their time on starting and ending."""
+MIN_LOOP_S, MAX_LOOP_S = 12.0, 30.0
+"""The load under a loop at other points. Shorter runs would spend most of their time on starting and ending."""
 
 
 @dataclass
@@ -57,6 +57,8 @@ class PointEvidence:
     """Those of them that had any."""
     _matched: set[str] = field(default_factory=set[str])
     """The patterns that have led to a crash. One may name a file's path, which `known` does not have."""
+    _unprompted: set[str] = field(default_factory=set[str])
+    """The operations that came without a crash at another point."""
     _idle_runs: int = 0
 
     # -- what the finding says ---------------------------------------------------------------------------------------
@@ -113,6 +115,10 @@ class PointEvidence:
     def _untried(self) -> list[str]:
         return sorted({*self._points} & {*self.known.untried})
 
+    def _comes_by_itself(self, point: str) -> bool:
+        """False for a point that only follows crashes at other points, such as the removal of a half-written file."""
+        return operation_of(point) in self._unprompted
+
     @property
     def removed(self) -> list[str]:
         """The points of the finding that no run has seen."""
@@ -133,7 +139,7 @@ class PointEvidence:
         if original in self.removed:
             loses_unsynced = fault_facts(self._originals[original].fault.word).loses_unsynced
             # A crash before an operation, or a kill after a sync, leaves the files of an earlier point.
-            changes = [point for point in points if point.startswith("after")]
+            changes = [point for point in points if point.startswith("after") and self._comes_by_itself(point)]
             others = [point for point in changes if loses_unsynced or _action(point) != "after sync"]
             return list(dict.fromkeys([*alike, *filter(self._is_new, others)]))
         if original in matches and not self.finding.file_operations:  # nothing shows which points are new
@@ -141,7 +147,7 @@ class PointEvidence:
         return list(dict.fromkeys([*matches, *filter(self._is_new, alike)]))
 
     def _is_essential(self, point: str, original: str) -> bool:
-        """Return whether a fix stays open if runs do not reach this heir. Others may come only during a recovery."""
+        """Return whether a fix stays open if runs do not reach this heir. Others may be rare work of their own."""
         if point == original:
             return True
         may_be_renamed = _action(point) == _action(original) and original not in self.known.points
@@ -201,11 +207,11 @@ class PointEvidence:
         lacking = next(filter(self._within_reach, self._originals), None)
         if not removed and not (lacking and has_clean_runs):
             return own
-        if lacking and self._is_sweeping and _action(self._within_reach(lacking)[0]) != _action(lacking):
-            lacking = None  # only the likeliest heirs come before the sweep
+        points = self._next_series(lacking) if lacking else []
         if own.every_s is not None:
-            own = replace(own, config=replace(own.config, time_limit_s=max(own.config.time_limit_s, MIN_LOOP_S)))
-        series = cycle(self._next_series(lacking) if lacking else ())
+            load_s = min(MIN_LOOP_S + len(points) * own.every_s, MAX_LOOP_S)
+            own = replace(own, config=replace(own.config, time_limit_s=max(own.config.time_limit_s, round(load_s))))
+        series = cycle(points)
 
         def adapt(step: Step) -> Step:
             original = self._original_of(step)
@@ -225,7 +231,10 @@ class PointEvidence:
         for point in self._within_reach(original):
             missing = math.ceil(self._series * (1 - self.runs.get(point, 0.0) / self.needed))
             series += [point] * max(missing, 2 * self._usual_crashes)
-        return series
+        untried = [point for point in self._untried if point not in series] if self.removed else []
+        return series + sorted(
+            filter(self._comes_by_itself, untried), key=lambda point: -self.known.seen[operation_of(point)]
+        )
 
     def add(self, of_run: KnownPoints, schedule: Schedule, outcome: Outcome) -> None:
         """Take what a run saw, with the schedule that it followed."""
@@ -235,6 +244,12 @@ class PointEvidence:
             tried = {*self.known.points} - {*self.known.untried}
             self._idle_runs = self._idle_runs + 1 if {*of_run.points} - {*of_run.untried} <= tried else 0
         self.known += of_run
+        own = self.finding.scenario.trial.schedule
+        is_own = {*_point_triggers(schedule)} == {*_point_triggers(own)}
+        kinds = {step.kind for step in self._originals.values()}
+        for operation, polls in of_run.seen.items():
+            if is_own or 2 * sum(of_run.causes.get(operation, Counter())[kind] for kind in kinds) < polls:
+                self._unprompted.add(operation)
         strikes = [strike for strike in outcome.strikes if strike.point is not None]
         struck = (schedule.steps[strike.step] for strike in strikes)
         self._matched.update(filter(None, (named_point(step) for step in struck if type(step.when) is Failpoint)))
@@ -248,8 +263,6 @@ class PointEvidence:
         if outcome.doubt is not None:
             return
         # A run of the finding's own schedule has had the crashes on which the rate rests, however many landed.
-        own = self.finding.scenario.trial.schedule
-        is_own = {*_point_triggers(schedule)} == {*_point_triggers(own)}
         whole_run = crashes.total() if is_own else len(_point_triggers(own))
         for point, times in enough.items():
             share = min(1.0, len(self._originals) * times / whole_run)
@@ -259,12 +272,14 @@ class PointEvidence:
     # -- between replays ---------------------------------------------------------------------------------------------
     def to_json(self) -> dict[str, Any]:
         """Return the evidence. A later replay gives the points that were out of reach new chances."""
-        return {"known": self.known.to_json(), "runs": self.runs, "matched": sorted(self._matched)}
+        names = {"matched": sorted(self._matched), "unprompted": sorted(self._unprompted)}
+        return {"known": self.known.to_json(), "runs": self.runs, **names}
 
     def restore(self, data: JsonObject) -> None:
         """Take what `to_json` wrote, before the first run."""
         runs = data.child("runs")
-        self.known, self._matched = KnownPoints.from_json(data.child("known")), set(data.texts("matched"))
+        self.known = KnownPoints.from_json(data.child("known"))
+        self._matched, self._unprompted = set(data.texts("matched")), set(data.texts("unprompted"))
         self.runs = {point: runs.number(point) or 0.0 for point in runs}
 
 

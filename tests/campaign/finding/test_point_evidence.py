@@ -178,6 +178,18 @@ def test_a_temporary_file_whose_name_looked_like_words_needs_no_evidence():
     assert replayed(finding(), WithStrayNames([*LOG, "rename new.*.tmp"])).valid is True
 
 
+def test_a_point_that_only_follows_a_crash_needs_no_series():
+    class CleansUp(Program):
+        def run(self, schedule):
+            outcome, known = super().run(schedule)
+            if outcome.strikes:
+                known.add_operation("delete new", "crash-point")
+            return outcome, known
+
+    replay = replayed(finding(), CleansUp(NEW))
+    assert (replay.valid, replay.points.missed) == (True, {})
+
+
 def test_crashes_in_a_run_that_does_not_count_are_no_evidence():
     replay = replayed(replace(finding(), operations=("read",)), Program(OLD))
     assert (replay.valid, replay.points.runs) == ("unknown", {})
@@ -186,7 +198,8 @@ def test_crashes_in_a_run_that_does_not_count_are_no_evidence():
 def test_a_point_that_was_only_rare_starts_the_count_again():
     replay = replayed(finding(usual=4), Program(NEW), runs=3)
     assert replay.clean > 0
-    replay.add_points(KnownPoints(Counter(OLD)), replay.finding.scenario.trial.schedule)
+    replay.add(Outcome(fingerprint="changed"))
+    replay.add_points(KnownPoints(Counter(OLD)), replay.finding.scenario.schedule)
     assert (replay.clean, replay.next_scenario()) == (0, replay.finding.scenario)
 
 
