@@ -48,14 +48,16 @@ def as_function(member: Any, name: str) -> Callable[..., Any]:
     """
     functions = functions_in(member)
     own = [each for each in functions if each is member or each.__name__ == name or hasattr(each, "__operation__")]
-    if not own or not hasattr(type(member), "__get__"):
-        raise TypeError(f"it is a {type(member).__name__}, and no method; let its decorator return a function")
+    if not own:
+        raise TypeError(f"it is a {type(member).__name__}; expected a method")
     written = next(filter(_names_its_parameters, own), own[0])
     if written is member:
-        return written
+        return own[0]
 
     @functools.wraps(written)
     def function(instance: object, /, **arguments: Any) -> Any:
+        if not hasattr(type(member), "__get__"):
+            return member(instance, **arguments)
         bound = member.__get__(instance, type(instance))
         return bound(**arguments) if callable(bound) else bound  # a property has answered already
 

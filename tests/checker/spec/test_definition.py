@@ -1,6 +1,7 @@
 """What a class declares."""
 
 import contextvars
+import functools
 import itertools
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
@@ -122,15 +123,14 @@ def test_a_helper_that_wraps_a_command_is_no_further_command():
     assert list(Definition.of(Wrapped).methods) == ["change", "read", "stop"]
 
 
-def test_a_command_in_an_object_that_is_no_method_is_named():
-    class Counted:
-        def __init__(self, function):
-            self.function = function
+def test_a_command_may_be_inside_a_callable_object():
+    stop = functools.partial(command(lambda self: self))
+    assert Definition.of(type("Odd", (Plain,), {"stop": stop})).methods["stop"].function("instance") == "instance"
 
-        def __call__(self): ...
 
-    with pytest.raises(SpecError, match="stop: it is a Counted"):
-        Definition.of(type("Odd", (Plain,), {"stop": Counted(command(lambda self: 1))}))
+def test_a_command_that_a_subclass_has_removed_is_named():
+    with pytest.raises(SpecError, match="change: it is a NoneType"):
+        Definition.of(type("Odd", (Plain,), {"change": None}))
 
 
 def test_a_decorator_may_hide_the_name_of_a_timer():
