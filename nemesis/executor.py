@@ -2,7 +2,7 @@
 
 Each step starts at its time in its own thread, so faults can overlap, and a slow fault delays no other. A step with a
 trigger starts to wait for the trigger at that time. The steps of a queue share one thread, except a long outage
-and a crash at a point: the queue goes on beside them.
+and a crash at a point: the queue goes on beside them. Scenarios are left to the run.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from capsize.cluster.cluster import leading
 from capsize.history.clock import Clock
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.nemesis import brisk
@@ -26,6 +27,7 @@ from capsize.nemesis.faults.membership import MembershipNotes
 from capsize.nemesis.faults.skip_time import LONGEST_S, SkipTime
 from capsize.nemesis.injection import Injection
 from capsize.nemesis.outage import fits_outage
+from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.schedule_clock import ScheduleClock
 from capsize.nemesis.targeting import LeaderOf, Record, Shared
@@ -80,7 +82,8 @@ class Nemesis:
         self._by_hand: list[Waiter] = []
         self._numbers = itertools.count(len(schedule.steps) + 1)
         """For faults by hand. The number of a step is its position in the schedule."""
-        self._first_steps = sum(not (step.queue or step.optional or step.nth) for step in schedule.steps)
+        self._steps = [each for each in enumerate(schedule.steps, start=1) if not isinstance(each[1].fault, Scenario)]
+        self._first_steps = sum(not (step.queue or step.optional or step.nth) for _, step in self._steps)
         """The number of timed steps that are the first of their kind, and have not begun."""
         self._began_ns = 0
         self._optional_until_s = math.inf
@@ -94,7 +97,7 @@ class Nemesis:
         if any(step.is_at_crash_point for step in self.schedule.steps):
             self._crash_points.start()
         queues: dict[str, list[tuple[int, Step]]] = {}
-        for number, step in enumerate(self.schedule.steps, start=1):
+        for number, step in self._steps:
             if step.queue:
                 queues.setdefault(step.queue, []).append((number, step))
                 if not step.optional:
@@ -113,7 +116,7 @@ class Nemesis:
     @property
     def without_turn(self) -> set[str]:
         """The kinds of queued faults and long outages that have not had their turn."""
-        return {step.kind for step in self.schedule.steps if step.queue or step.fault.is_outage} - self._shared.had_turn
+        return {step.kind for _, step in self._steps if step.queue or step.fault.is_outage} - self._shared.had_turn
 
     def stop(self, *, timeout_s: float = 30.0, waiter: Waiter | None = None) -> None:
         """Start no further fault, wait until the active ones have healed, and undo what is left.
@@ -148,7 +151,7 @@ class Nemesis:
             log.debug("a nemesis line was not recorded: %s", problem)
 
     def _follow(self) -> None:
-        for number, step in enumerate(self.schedule.steps, start=1):
+        for number, step in self._steps:
             if step.queue:
                 continue
             if not self._wait_for(step):
@@ -206,8 +209,7 @@ class Nemesis:
 
     def _is_hurried(self) -> bool:
         """Return whether the required faults of the main queue would outlast the time limit at their pace so far."""
-        steps = enumerate(self.schedule.steps, start=1)
-        required = {number for number, step in steps if step.queue == brisk.QUEUE and not step.optional}
+        required = {number for number, step in self._steps if step.queue == brisk.QUEUE and not step.optional}
         share_left = 1 - (self._elapsed_s() + self.clock.held_s) / max(self._optional_until_s, 1.0)
         return len(required) > 1 and len(required & self._shared.late) > share_left * len(required)
 
@@ -225,7 +227,14 @@ class Nemesis:
         """
         self._by_hand.append(waiter)
         shared = replace(self._shared, waiter=waiter, steps=StepsDone(self._active, waiter), record=record)
-        return self._begin(self._injection(next(self._numbers), step, shared))
+        if isinstance(step.fault.target, tuple) and not step.fault.hooks and self._active.asks:
+            # The leader is only recorded. Asking for it would delay the fault, by a second if a node is paused.
+            shared = replace(shared, leader=lambda: leading(self._active.admin.recent_statuses()))
+        return self._begin(self._injection(self.next_number(), step, shared))
+
+    def next_number(self) -> int:
+        """Return an id for a fault or step that the schedule does not have."""
+        return next(self._numbers)
 
     def skip_time(self, seconds: float) -> bool:
         """Skip time now, also after `stop`; return whether it landed. False if the schedule has no skips."""

@@ -59,6 +59,8 @@ UNKNOWN_REPLIES = 6
 """Of a history with a reply that its client did not know. Earlier readers may take an answer for a stall."""
 REFUSED_CALLS = 7
 """Of a history with a crash after a call that capsize's disk refused. Earlier readers blame the server."""
+SCENARIOS = 7
+"""Of a history with a scenario or one of its steps. Earlier readers take them for faults that excuse any stall."""
 TRIAL_OPTIONS = {
     "waits_for_checks": 2,
     "exact_faults": 2,
@@ -88,6 +90,8 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
             return ANSWERS_OF_WRITES
         return OPERATIONS.get((model or "", event["f"]), FIRST)
     value = JsonObject.of(event.get("value"))
+    if "step" in value and "phase" in value:
+        return SCENARIOS
     if value.text("phase") == "skip":
         return FIRST
     if may_be_answer(value.text("error")):

@@ -16,11 +16,13 @@ from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import MIN_LIMIT_S
 from capsize.cluster.client import in_background
 from capsize.errors import AdapterError, BackendError
+from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.final_members import record_members
 from capsize.run.liveness.last_requests import LastRequests
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.results import proves_stall
+from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.run.session import ClusterSession
 from capsize.run.stacks import collect_at_end
 from capsize.run.teardown import compare_replicas, detect_starvation, recover, unreachable
@@ -46,8 +48,8 @@ class Ending:
 
     _last: LastRequests
 
-    def __init__(self, session: ClusterSession) -> None:
-        self._session = session
+    def __init__(self, session: ClusterSession, scenarios: ScenarioPlayer | None = None) -> None:
+        self._session, self._scenarios = session, scenarios
         self._cluster, self._recorder, self._waiter = session.cluster, session.recorder, session.waiter
         self._serves = False
         """Whether the cluster has answered a final read."""
@@ -73,6 +75,7 @@ class Ending:
             Step(self._ask_for_duties, "the duties"),
             Step(self._compare_replicas, "the replicas to agree"),
             Step(self._compare_members, "the members to agree"),
+            Step(self._look_at_every_node, "each node to lead"),
             Step(self._report_unreachable_nodes, "the hosts", always=True),
             Step(self._detect_hidden_retries, "the test for hidden retries"),
             Step(self._session.poller.detect_restart_loops, "the test for restart loops"),
@@ -188,6 +191,17 @@ class Ending:
                 waiter=self._waiter,
                 within_s=self._catch_up_s,
             )
+
+    def _look_at_every_node(self) -> None:
+        """In a default run, let each voter lead and answer. This comes after all that an election might repair."""
+        session, plan = self._session, self._session.plan
+        if self._scenarios is None or plan.default_faults is None or self._why_no_comparison():
+            return
+        if "status" in plan.system.capabilities() and not plan.workload.settles_s and self._scenarios.problem is None:
+            session.show("load", scenario=(EVERY_NODE, 0))
+            session.clients.resume_probes()
+            self._scenarios.look_at_every_node()
+            session.clients.end_probes()
 
     def _report_unreachable_nodes(self) -> None:
         for problem in unreachable(self._cluster):

@@ -1,11 +1,33 @@
-"""How long the load of a run may go on after its time limit, for faults that are late."""
+"""How long the load of a run lasts: its share after the scenarios, and its extra time for faults that are late."""
 
 from __future__ import annotations
 
 from capsize.config import MAX_DEFAULT_LOAD_S, RunConfig
+from capsize.nemesis.faults import find
+from capsize.nemesis.scenario import Scenario
 
 LATE_S = 15.0
 """Extra seconds of load, at most, while a fault still waits for its target; never more than the time limit."""
+OPEN_ENDED_SHARE_S = 10.0
+SHARE = 0.4
+SCENARIOS_S = 60.0
+"""Of a long time limit, the scenarios get this much."""
+TIMED_SHARE, TIMED_S = 0.6, 30.0
+"""Faults at fixed times and upgrades need this long, but get at most this share of a given time limit for it."""
+
+
+def random_share_s(config: RunConfig, has_scenarios: bool) -> float:
+    """Return how many seconds of load and random faults follow the scenarios. The pattern must be resolved."""
+    limit_s = config.time_limit_s
+    if not has_scenarios:
+        return limit_s
+    is_named = not config.schedule and not config.has_default_faults
+    if is_named and all(issubclass(find(name), Scenario) for name in config.faults):
+        return 0.0
+    is_timed = config.pattern.mix != "brisk" or bool(config.then)
+    if config.is_open_ended:
+        return min(limit_s, TIMED_S if is_timed else OPEN_ENDED_SHARE_S)
+    return max(SHARE * limit_s, limit_s - SCENARIOS_S, min(TIMED_S, TIMED_SHARE * limit_s) if is_timed else 0.0)
 
 
 def late_allowance_s(config: RunConfig) -> float:

@@ -1,11 +1,11 @@
-"""The nemesis of a test: injects single faults or a random schedule, and confirms that each landed and was healed."""
+"""How code injects faults, in a scenario or a test. Each is recorded, and probed when it lands and when it heals."""
 
 from __future__ import annotations
 
 import contextlib
 import threading
 import time
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -15,6 +15,7 @@ from capsize.nemesis.crash_points.steps import at_known_failpoint
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose, find
 from capsize.nemesis.rollout import add_rollout, other_kinds
+from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Schedule, Step, generate_schedule, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import Failpoint
@@ -36,11 +37,11 @@ Target = str | Node | Sequence[str] | None
 
 
 class NotLanded(CapsizeError):
-    """A fault had no target, or its probe could not confirm that it landed or was healed."""
+    """A fault, a step or a scenario did not reach its state, or a fault was not confirmed as healed."""
 
 
 class InjectedFault:
-    """One fault of a test. `phases` has the recorded event of each phase: inject, probe, heal …"""
+    """One fault of a scenario or a test. `phases` has the recorded event of each phase: inject, probe, heal …"""
 
     def __init__(self, step: Step, waiter: Waiter) -> None:
         self.step = step
@@ -85,10 +86,14 @@ class InjectedFault:
 
 
 class ManualNemesis:
-    """`with nemesis("kill-leader") as fault: …` injects a fault, waits until it has landed, and heals it at the end."""
+    """`with nemesis("kill-leader") as fault: …` injects a fault, waits until it has landed, and heals it at the end.
 
-    def __init__(self, session: ClusterSession) -> None:
-        self._session = session
+    In a run, `within` is the id of the scenario or step, and `waiter` ends with it. A test has neither: its faults
+    become the run's schedule.
+    """
+
+    def __init__(self, session: ClusterSession, within: int | None = None, waiter: Waiter | None = None) -> None:
+        self._session, self._within, self._waiter = session, within, waiter or session.waiter
         self._seed = session.config.seed
         self._nths: dict[str, int] = {}
         self._faults: list[InjectedFault] = []
@@ -101,11 +106,17 @@ class ManualNemesis:
     ) -> Generator[InjectedFault, None, None]:
         """Inject a fault, and heal it at the end of the block. Raises NotLanded if either is not confirmed."""
         __tracebackhide__ = True
-        injected = self.strike(fault, on, at=at)
+        with self.healing(self.strike(fault, on, at=at)) as injected:
+            yield injected
+
+    @contextlib.contextmanager
+    def healing(self, injected: InjectedFault) -> Generator[InjectedFault, None, None]:
+        """Heal a fault at the end of the block."""
+        __tracebackhide__ = True
         try:
             yield injected
         except BaseException:
-            injected.waiter.cancel()  # the test's own error matters more than a failed heal
+            self._release([injected])  # the caller's own error matters more than a failed heal
             raise
         self.heal(injected)
 
@@ -117,24 +128,42 @@ class ManualNemesis:
         failpoint to wait for, such as "after rename *.tmp".
         """
         __tracebackhide__ = True
+        return self.confirm(self.begin(fault, on, at=at))
+
+    def begin(self, fault: str | Fault, on: Target = None, *, at: str | Failpoint | None = None) -> InjectedFault:
+        """Like `strike`, but return as soon as the fault is injected, before its probe; with `at`, at once."""
+        __tracebackhide__ = True
         step = self._step(fault, on, at)
         self._refuse(step)
+        self._session.nemesis.clock.wait_while_held(self._waiter)
         injected = self._begin(step)
-        self._session.waiter.until(lambda: injected.is_decided, LANDS_WITHIN_S, "the probe of a fault", every_s=0.005)
+        if step.when is None:
+            self._await(lambda: "inject" in injected.phases or injected.is_decided, LANDS_WITHIN_S)
+        return injected
+
+    def confirm(self, injected: InjectedFault, within_s: float = LANDS_WITHIN_S) -> InjectedFault:
+        """Wait for the probe of a fault. Raises NotLanded, after healing it, unless it has landed."""
+        __tracebackhide__ = True
+        self._await(lambda: injected.is_decided, within_s)
         if not injected.landed:
-            injected.waiter.cancel()
-            injected.ends(HEALS_WITHIN_S)
-            raise NotLanded(f"{step.kind} did not land: {injected.reason()}")
+            if self._release([injected]):
+                injected.ends(HEALS_WITHIN_S)
+            raise NotLanded(f"{injected.step.kind} did not land: {injected.reason()}")
         return injected
 
     def heal(self, fault: InjectedFault | None = None) -> None:
         """Heal `fault`, or all faults. Raises NotLanded if a probe cannot confirm it."""
         __tracebackhide__ = True
-        faults = [fault] if fault is not None else [each for each in self._faults if each.thread.is_alive()]
-        for injected in faults:
-            injected.waiter.cancel()
+        faults = [fault] if fault is not None else self.active
+        if not self._release(faults):
+            raise NotLanded("the cluster has stalled")
         for injected in faults:
             self._confirm_healed(injected)
+
+    @property
+    def active(self) -> list[InjectedFault]:
+        """The faults that are not healed yet."""
+        return [each for each in self._faults if each.thread.is_alive()]
 
     def follow(self, seconds: float, faults: str | Sequence[str] = ()) -> None:
         """Generate faults from the test's seed, inject them during the next `seconds`, and heal all of them.
@@ -169,15 +198,25 @@ class ManualNemesis:
     def close(self) -> None:
         """Heal all faults and accept no others; takes a limited time. The session reports faults that stayed."""
         self._closed = True
-        for injected in self._faults:
+        if self._release(self._faults):
+            self._session.active.waiter.join([each.thread for each in self._faults], HEALS_WITHIN_S, "the last heal")
+
+    def _release(self, faults: Sequence[InjectedFault]) -> bool:
+        """Let faults heal when liveness mode allows it. Return False after a stall: the run heals them, later."""
+        clock = self._session.nemesis.clock
+        clock.wait_while_held(self._waiter)
+        if self._session.liveness.has_stalled:
+            return False
+        for injected in faults:
             injected.waiter.cancel()
-        deadline = time.monotonic() + HEALS_WITHIN_S
-        for injected in self._faults:
-            injected.ends(max(0.0, deadline - time.monotonic()))
+        return True
+
+    def _await(self, condition: Callable[[], object], within_s: float) -> None:
+        self._waiter.until(condition, within_s, "the probe of a fault")
 
     def _begin(self, step: Step) -> InjectedFault:
-        if self._closed:
-            raise CapsizeError(f"{step.kind}: the test has ended, so no fault can be injected")
+        if self._closed or (self._within is not None and self._waiter.is_cancelled):
+            raise NotLanded(f"{step.kind}: the test has ended, so no fault can be injected")
         session = self._session
         began_s = session.clock.now_ns() / 1e9
         injected = InjectedFault(replace(step, at_s=round(began_s, 3)), session.active.waiter.child())
@@ -189,9 +228,10 @@ class ManualNemesis:
                 injected.step = replace(injected.step, duration_s=round(held_s, 3))
                 self._write_schedule()
             try:
-                session.recorder.nemesis(word, value)
+                session.recorder.nemesis(word, value if self._within is None else {**value, "within": self._within})
             finally:
                 injected.phases[phase] = dict(value)  # only after it is on disk may the test continue
+                self._waiter.wake()
 
         injected.thread = session.nemesis.begin(step, injected.waiter, record)
         self._faults.append(injected)
@@ -199,7 +239,9 @@ class ManualNemesis:
         return injected
 
     def _write_schedule(self) -> None:
-        """Store the faults so far as a schedule, so that the run can be repeated."""
+        """Store the faults of a test so far as a schedule, so that the run can be repeated."""
+        if self._within is not None:
+            return
         with self._schedule_lock, contextlib.suppress(CapsizeError):  # a full disk must not prevent healing
             steps = sorted((injected.step for injected in self._faults), key=lambda step: step.at_s)
             self._session.record.write_schedule(Schedule(tuple(steps), self._seed))
@@ -210,18 +252,19 @@ class ManualNemesis:
             where = ", ".join(injected.targets) or "no node"
             raise NotLanded(f"{injected.step.kind} on {where} was not confirmed as healed: {injected.reason()}")
 
-    def _step(self, fault: str | Fault, on: Target, at: str | None) -> Step:
+    def _step(self, fault: str | Fault, on: Target, at: str | Failpoint | None) -> Step:
         word = fault if isinstance(fault, str) else fault.word
         nth = self._nths.get(word, 0)
         if isinstance(fault, str):
-            kind, rng = find(word), stream(self._seed, "hand", word, nth)
+            kind, rng = find(word), stream(self._seed, "hand", word, nth + (self._within or 0))
             step = step_of(kind, rng, nth, 0.0, UNTIL_HEALED_S, kind.draw(rng, nth))
         else:
             step = Step(0.0, UNTIL_HEALED_S, word, nth, fault)
         self._nths[word] = nth + 1
         if at is not None:
             node = "leader" if step.fault.target == "leader" and find(word).needs_status() else "one"
-            step = replace(step, when=Failpoint(place=at, node=node), fault=replace(step.fault, target=node))
+            when = at if isinstance(at, Failpoint) else Failpoint(place=at)
+            step = replace(step, when=replace(when, node=node), fault=replace(step.fault, target=node))
         if on is not None:
             target = on.name if isinstance(on, Node) else on if isinstance(on, str) else tuple(on)
             check_target(target, [node.name for node in self._session.cluster.nodes])
@@ -232,6 +275,8 @@ class ManualNemesis:
 
     def _refuse(self, step: Step) -> None:
         """Raise Refused if the backend or the system does not support the fault."""
+        if isinstance(step.fault, Scenario):
+            raise Refused(f"{step.kind} is a scenario; call its function with the session instead")
         plan, nodes = self._session.plan, len(self._session.cluster.nodes)
         if step.fault.least_nodes > nodes:
             raise Refused(f"{step.kind} needs {step.fault.least_nodes} nodes or more; this test has {nodes}")

@@ -22,6 +22,8 @@ class RunProgress:
     """What this phase waits for, if that takes long."""
     reports_leader: bool = True
     """Whether the adapter has status(), without which no leader is ever known."""
+    scenario: tuple[str, int] | None = None
+    """The name of the scenario that is being played, and how many are left."""
 
 
 class ProgressListener(Protocol):

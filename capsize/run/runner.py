@@ -9,32 +9,22 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from capsize.config import LOAD_KEY, RunConfig
+from capsize.config import RunConfig
 from capsize.history import store
 from capsize.history.verdict import Verdict
-from capsize.run.clients.load import Load
-from capsize.run.clients.optional_operations import can_delete
-from capsize.run.early_stop import EarlyStop
 from capsize.run.ending import Ending
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
-from capsize.run.load_time import LATE_S, late_allowance_s
+from capsize.run.load_phase import LoadPhase
 from capsize.run.named_faults import keeps_skips, require_named_faults
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
 from capsize.run.results import write_reports
+from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.run.session import ClusterSession
 from capsize.run.timers.steps import TimeSteps
-from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
 
-POLL_S = 0.1
-FIRST_WRITE_S = 10.0
-"""How long faults and time limit wait for the first acknowledged write: client programs may be slow to start."""
-LAST_START_S = 3.0
-"""In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
-ENDING_S = 3.0
-"""After an early stop, the final reads get this time beyond an election: they tell lost writes from stale reads."""
 RUNS_PER_COLLECTION = 10
 """A run leaves garbage cycles, perhaps with an adapter's open files. Python's own full collection never becomes due,
 because each check resets its counters (`gc_pause.py`)."""
@@ -129,6 +119,7 @@ def _attempt(
                 f"interrupted by {interrupted.by} before the load began; nothing was recorded, nothing is left running"
             ) from None
         try:
+            scenarios = ScenarioPlayer(session)
             is_named = plan.default_faults is None and not is_generated
             if is_named:
                 require_named_faults(plan, session.record)
@@ -136,10 +127,10 @@ def _attempt(
             if plan.default_faults is not None and library_module is not None:
                 session.simulate_library(library_module)
             with session.advise_on_errors(), session.surviving_bugs():
-                _follow_schedule(session)
+                LoadPhase(session, scenarios).run()
                 if plan.default_faults is not None:
                     _make_unstarted_faults_optional(session)
-            Ending(session).run()
+            Ending(session, scenarios).run()
             with session.advise_on_errors():
                 verdict = session.check(remove=True)
             with session.waiter.measure("the reports"):
@@ -188,84 +179,3 @@ def _make_unstarted_faults_optional(session: ClusterSession) -> None:
     had_turn = [kind for kind in session.record.metadata["kinds"] if kind not in left_out]
     if left_out and len(had_turn) >= len(left_out):
         session.record.update(kinds=had_turn)
-
-
-def _wait_for_first_write(session: ClusterSession, load: Load, timeout_s: float) -> None:
-    deadline_ns = session.watch.now_ns() + int(timeout_s * 1e9)
-    while not load.has_written and session.failure is None and session.watch.now_ns() < deadline_ns:
-        if not session.waiter.sleep(POLL_S / 2, "the first write"):
-            return
-        if not load.has_written:
-            session.show("load", "the first write")
-
-
-def _faults_left(session: ClusterSession) -> str:
-    """Return what the load waits for after its time limit."""
-    without_turn, steps = session.nemesis.without_turn, session.plan.schedule.steps
-    kinds = list(dict.fromkeys(step.kind for step in steps if not step.optional and step.kind in without_turn))
-    return f"{count(len(kinds), 'more fault')}: {', '.join(kinds)}" if kinds else "faults that are late"
-
-
-def _stops_at_anomaly(session: ClusterSession) -> bool:
-    """Return whether the first anomaly ends the load. It does unasked if the user left the run's length open."""
-    config = session.config
-    is_default = config.is_open_ended and not config.ignores_anomalies and session.plan.workload.model is not None
-    return config.stop_at_anomaly or is_default
-
-
-def _follow_schedule(session: ClusterSession) -> None:
-    """Run load and faults until the time is over, a signal comes, or the run cannot continue."""
-    limit_s, nemesis, clock = session.config.time_limit_s, session.nemesis, session.watch
-    early_stop = None
-    if _stops_at_anomaly(session):
-        early_stop = EarlyStop(session.recorder.live, session.plan.workload.judges())
-    workload = session.plan.workload
-    if "delete" in workload.optional and can_delete(session.cluster):
-        workload.confirmed = frozenset({"delete"})
-    load = session.clients.new_load()
-    load.start()
-    _wait_for_first_write(session, load, min(FIRST_WRITE_S, limit_s))
-    began_ns, liveness = clock.now_ns(), session.liveness
-
-    def time_left() -> float:
-        """Liveness mode runs to its end. Its time does not count while faults that the run needs are outstanding."""
-        if liveness.has_stalled:
-            return 0.0
-        left_s = limit_s - (clock.now_ns() - began_ns) / 1e9
-        if nemesis.late or session.config.schedule:
-            left_s += nemesis.clock.held_s
-        if nemesis.late:
-            left_s += late_allowance_s(session.config)
-        return POLL_S if liveness.waits_for else max(0.0, left_s)
-
-    liveness.start()
-    nemesis.start(optional_until_s=limit_s - LAST_START_S)
-    if early_stop is not None:
-        early_stop.start()
-    try:
-        while (left_s := time_left()) and session.failure is None:
-            is_late = clock.now_ns() - began_ns > limit_s * 1e9
-            reason = "faults that are late" if is_late else "the load"
-            if not session.waiter.sleep(min(POLL_S, left_s), "the end of a stall" if liveness.waits_for else reason):
-                return
-            session.show("load", liveness.waits_for or (_faults_left(session) if is_late else ""))
-            if early_stop is not None and (anomaly := early_stop.anomaly) is not None:
-                session.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
-                session.record.update(stopped=anomaly.to_json())
-                session.log(f"stopped   {anomaly}")
-                return
-    finally:
-        load_s = (clock.now_ns() - began_ns) / 1e9
-        with session.waiter.measure("the last heal"):
-            session.quiesce()
-        if early_stop is not None:
-            early_stop.stop()
-            if session.config.stop_at_anomaly and (problem := early_stop.warning()):
-                session.log(warning(problem))
-        if "stopped" in session.record.metadata:  # a cluster that the bug has broken could take minutes more
-            ending_s = ENDING_S + session.plan.system.election_s + workload.settles_s
-            if not session.config.stop_at_anomaly:  # a single run is worth its final reads, even after split votes
-                ending_s += session.probes.limits.usual_s
-            session.end_within(ending_s, f"{ending_s:g} s after its first anomaly")
-        if session.config.is_open_ended and load_s - nemesis.clock.held_s > limit_s + LATE_S:
-            session.record.update(**{LOAD_KEY: float(round(load_s))})

@@ -326,7 +326,7 @@ class ClusterSession:
         if self.failure is not None:
             raise self.failure
 
-    def show(self, phase: str, waits_for: str = "") -> None:
+    def show(self, phase: str, waits_for: str = "", *, scenario: tuple[str, int] | None = None) -> None:
         """Send the current state to the listener."""
         if self._listener is not None:
             self._listener.show(
@@ -339,6 +339,7 @@ class ClusterSession:
                     tuple(self.nemesis.under_way.values()),
                     waits_for,
                     "status" in self.plan.system.capabilities(),
+                    scenario,
                 )
             )
 

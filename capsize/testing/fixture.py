@@ -2,34 +2,28 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Generator, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
 from capsize.checker.budget import Budget
-from capsize.cluster.agent.polling import attempts
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
-from capsize.cluster.system import NodeStatus, System
+from capsize.cluster.system import System
 from capsize.config import RunConfig
-from capsize.errors import AdapterError, Refused, no_such
 from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.schedule import Schedule
-from capsize.run.clients.load import Load
 from capsize.run.ending import Ending
-from capsize.run.manual_nemesis import ManualNemesis
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.record import RunRecord
 from capsize.run.results import write_reports
+from capsize.run.scenarios.session import Session
 from capsize.run.session import ClusterSession
 from capsize.testing.recorded_client import RecordedClient
 from capsize.workloads import Workload
-
-LEADER_S = 15.0
 
 
 class LiveHistory:
@@ -55,15 +49,18 @@ class LiveHistory:
         return merge("so far", [checker.check(history, Budget()) for checker in self._workload.judges()])
 
 
-class ClusterUnderTest:
-    """A cluster for one test: `open` starts it, `finish` checks the run, `close` removes everything at any time."""
+class ClusterUnderTest(Session):
+    """A cluster for one test: `open` starts it, `finish` checks the run, `close` removes everything at any time.
 
-    nemesis: ManualNemesis
+    It is the session that scenarios get, so a test can call a scenario, or begin as a copy of one.
+    """
+
     history: LiveHistory
 
     def __init__(self, config: RunConfig, root: Path, *, repeat: str) -> None:
         without_faults = replace(plan_run(config), schedule=Schedule((), config.seed))
         self.session = ClusterSession(without_faults, RunRecord(without_faults, root, repeat=repeat))
+        super().__init__(self.session)
         self.report: Path | None = None
         """The page of the run, once `finish` has written it."""
         self._clients = 0
@@ -80,44 +77,14 @@ class ClusterUnderTest:
         return self.session.cluster
 
     @property
-    def nodes(self) -> tuple[Node, ...]:
-        """All nodes, in order."""
-        return self.cluster.nodes
-
-    @property
-    def names(self) -> tuple[str, ...]:
-        """The names of all nodes."""
-        return tuple(node.name for node in self.nodes)
-
-    @property
     def system(self) -> System:
         """The adapter, with its optional hooks: `capsize.system.snapshot(node)`."""
         return self.cluster.system
-
-    def node(self, name: str) -> Node:
-        """Return the node called `name`."""
-        if name not in self.names:
-            raise no_such("node", name, self.names)
-        return self.cluster.node(name)
-
-    def leader(self, *, within_s: float = LEADER_S) -> Node:
-        """Return the current leader; wait up to `within_s` seconds for one. Raises AdapterError if there is none."""
-        __tracebackhide__ = True
-        if "status" not in self.system.capabilities():
-            raise Refused(f"{self.session.config.system} has no leader() here, because its adapter has no status()")
-        for _ in attempts(within_s):
-            if (node := self.cluster.leader()[0]) is not None:
-                return node
-        raise AdapterError(f"no node reported itself as leader within {within_s:g} s")
 
     def followers(self) -> tuple[Node, ...]:
         """Return all nodes but the current leader."""
         leader = self.leader()
         return tuple(node for node in self.nodes if node is not leader)
-
-    def statuses(self) -> dict[str, NodeStatus | None]:
-        """Return the status that each node reports; None for a node that does not answer."""
-        return self.cluster.statuses()
 
     def client(self, node: Node | str | None = None) -> RecordedClient:
         """Return a new client, pinned to `node`. Without `node`, clients take the nodes in turn."""
@@ -127,24 +94,11 @@ class ClusterUnderTest:
         self._clients += 1
         return RecordedClient(self.session.clients.new_client(name), self.session.plan.workload)
 
-    @contextlib.contextmanager
-    def load(self, *, rate: float | None = None) -> Generator[Load, None, None]:
-        """Run the workload in the background during the `with` block, with `concurrency` clients for each node."""
-        __tracebackhide__ = True
-        load = self.session.clients.new_load(rate)
-        load.start()
-        try:
-            yield load
-        finally:
-            load.stop()
-        if load.failure is not None:
-            raise load.failure
-
     # -- life cycle ----------------------------------------------------------------------------------------------
     def open(self, open_place: ClusterFactory = create_cluster) -> None:
         """Start the cluster and the recording. If that fails, remove everything and raise CapsizeError."""
         self.session.open(open_place)
-        self.nemesis = ManualNemesis(self.session)
+        self.connect()
         self.history = LiveHistory(self.session.recorder.path, self.session.plan.workload)
 
     def finish(self) -> Verdict:

@@ -5,12 +5,15 @@ from __future__ import annotations
 import threading
 import time
 from dataclasses import dataclass
+from typing import Any
 
+from capsize.checker.spec.arguments import Arguments
 from capsize.errors import no_such
-from capsize.history.operation import Invocation, Outcome, Value, freeze
+from capsize.history.operation import Invocation, Outcome, Value, freeze, thaw
 from capsize.run.clients.worker import Worker
 from capsize.supervisor import SupervisedThread
 from capsize.workloads import Workload
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 RETRY_S = 0.1
 
@@ -43,7 +46,7 @@ class RecordedClient:
     def __init__(self, worker: Worker, workload: Workload) -> None:
         self._worker = worker
         self._words = frozenset[str]() if workload.model is None else workload.model.words
-        self._workload = workload.name
+        self._workload = workload
         self._turn = threading.Lock()
 
     @property
@@ -55,8 +58,8 @@ class RecordedClient:
         """Run one operation and return its outcome, even if the client raises an error or hangs."""
         __tracebackhide__ = True
         if self._words and f not in self._words:
-            raise no_such(f"operation of the workload {self._workload}", f, self._words)
-        op = Invocation(f, key, freeze(value))
+            raise no_such(f"operation of the workload {self._workload.name}", f, self._words)
+        op = Invocation(f, key, self._argument(f, value))
         with self._turn:
             caller = SupervisedThread("test-client", self._worker.perform, op)
             caller.start()
@@ -65,7 +68,14 @@ class RecordedClient:
             outcome, reply, error = self._worker.outcome, self._worker.reply, self._worker.error or ""
         if outcome is None:  # the operation was not recorded
             return Answer("info", None, error)
+        self._workload.on_answer(-1, op, outcome, thaw(reply.result) if reply is not None else None)
         return Answer(outcome, reply.result if reply is not None else None, error)
+
+    def _argument(self, f: str, value: object) -> Any:
+        """Return the value of a request. A client gets the arguments of a class's method as a mapping."""
+        if isinstance(self._workload, SpecWorkload) and f in self._workload.definition.methods:
+            return Arguments(thaw(freeze(value)) or {})
+        return freeze(value)
 
     def ask(self, f: str, key: Value = None, value: object = None, *, within_s: float = 0.0) -> Value:
         """Run an operation and return its result; repeat it until it succeeds, for at most `within_s` seconds.

@@ -28,7 +28,7 @@ from capsize.checker.liveness.limits import LINE as LIMITS
 from capsize.checker.liveness.requests import KEY_PROBE, READ_PROBE, WRITE_PROBE
 from capsize.checker.models.model import Model, typed
 from capsize.history.cluster.script_lines import scripted_objects
-from capsize.history.cluster.timeline import Line, RecordedFault, Timeline, names
+from capsize.history.cluster.timeline import SCENARIO, Line, RecordedFault, Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.history.unknown_replies import may_be_answer
@@ -64,7 +64,8 @@ class Health:
         timeline = Timeline.of(history)
         by_kind: dict[str, list[RecordedFault]] = {kind: [] for kind in self.kinds}
         for fault in timeline.faults.values():
-            by_kind.setdefault(fault.name, []).append(fault)
+            if fault.step is None or (fault.step == SCENARIO and fault.name in self.kinds):
+                by_kind.setdefault(fault.name, []).append(fault)
         final = final_reads(history, self.nodes)
         recover_ns = timeline.began_ns("recover")
         recovery_ns = max(final.served_ns) - recover_ns if recover_ns is not None and final.served_ns else None
@@ -113,6 +114,7 @@ class Health:
             if not by.get("ok") and sum(by.values()) >= TRIES_THAT_SHOULD_DO:
                 because.append(f"none of {sum(by.values())} {f} operations succeeded{_usual_error(history, f)}")
         for kind, faults in by_kind.items():
+            faults = [fault for fault in faults if fault.within is None]  # otherwise its scenario was not reached
             landed, missed = sum(fault.landed is True for fault in faults), [f for f in faults if f.landed is False]
             if not landed and (missed or kind in self.kinds):
                 why = "; ".join(dict.fromkeys(map(_why, faults))) or "it was never tried"

@@ -16,7 +16,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from capsize.checker.cluster.probe_text import BYPASSED, in_a_sentence
@@ -48,6 +48,8 @@ class Partition(Fault):
     shape: str = "isolate"
     sever: bool = False
     """Whether connections over the cut links end. Otherwise TCP sends their data again after the heal."""
+    others: tuple[str, ...] = field(default=(), kw_only=True)
+    """For `isolate`, `mute` and `deaf`: the nodes from which the target is cut off; by default all other nodes."""
 
     word = "partition"
     needs = frozenset({"network"})
@@ -85,7 +87,7 @@ class Partition(Fault):
             generators = {"halves": halves, "ring": ring, "bridge": bridge, "random": scattered}
             return nodes, generators[self.shape](nodes, rng)
         targets = situation.resolve(self.target, rng)
-        rest = [name for name in nodes if name not in targets]
+        rest = [name for name in nodes if name not in targets and (not self.others or name in self.others)]
         cuts: dict[str, frozenset[str]] = {}
         if self.shape in ("isolate", "deaf"):
             cuts |= {name: frozenset(rest) for name in targets}
@@ -107,8 +109,7 @@ class Partition(Fault):
         return link_probe(plan, active, expected=False)
 
     def to_json(self) -> dict[str, Any]:
-        data = super().to_json()
-        return data if self.sever else {key: value for key, value in data.items() if key != "sever"}
+        return {key: value for key, value in super().to_json().items() if value or key not in ("sever", "others")}
 
 
 preset("isolate-leader", "Cut the leader off from all other nodes", Partition("leader", "isolate"), phase=0.44)

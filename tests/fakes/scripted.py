@@ -2,10 +2,10 @@
 
 import itertools
 
+from capsize.run.clients.lanes import Lanes
+from capsize.run.clients.routing import Routing, operations_of
 from capsize.run.clients.worker import Worker
-from capsize.run.scripts.clients import ScriptClients
 from capsize.run.scripts.player import Player
-from capsize.run.scripts.routing import Routing
 
 
 def player_of(workload, nodes, connect, recorder, clock, waiter):
@@ -17,6 +17,6 @@ def player_of(workload, nodes, connect, recorder, clock, waiter):
             node, processes=processes, make=make, recorder=recorder, reads=workload.reads, timeout_s=1.0, clock=clock
         )
 
-    routing = Routing(nodes, workload.definition)
+    routing = Routing(nodes, operations_of(workload))
     recorder.listeners.append(routing.note)
-    return Player(workload, ScriptClients(nodes, 3, connect, new_worker), routing, recorder, waiter, 15.0)
+    return Player(Lanes(nodes, 3, connect, new_worker), routing, waiter, 15.0, workload=workload, recorder=recorder)

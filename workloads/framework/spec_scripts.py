@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Generator
+from collections.abc import Collection, Generator, Mapping
 from functools import cached_property
 from random import Random
 from typing import Any
@@ -75,6 +75,27 @@ class SpecScripts(SpecRequests):
         with self._lock:
             arguments: Any = action.resolve(Supply(self._rng_of(target), self._numbers, target.seen))
         return None if arguments is None else Invocation(action.method.name, target.key, arguments)
+
+    def random_command(self, target: ServerObject, weights: Mapping[str, float]) -> Invocation | None:
+        """Return a command with new arguments; None if the object can take none of those that have a weight."""
+        with self._lock:
+            rng = self._rng_of(target)
+            supply, left_out = Supply(rng, self._numbers, target.seen), self._left_out(target)
+            ready = [each for each in self._commands if each.name not in left_out and each.is_ready(supply)]
+            chances = [weights.get(each.name, 0.0) for each in ready]
+            return self._generate(rng.choices(ready, chances), target, rng) if any(chances) else None
+
+    @property
+    def growing_commands(self) -> Collection[str]:
+        """The commands that make an object grow again and again."""
+        return self._rehearsal.accumulating
+
+    @cached_property
+    def removing_commands(self) -> Collection[str]:
+        """The commands that were seen to empty an object, or to end the life of an id."""
+        last = (each.setup[-1] for each in self.exploration.scripts(Event.RESTART).values() if each.is_emptied)
+        emptying = {action.method.name for action in last if isinstance(action, Send)}
+        return emptying | {name for name, _ in self._rehearsal.ending}
 
     def as_sent(self, op: Invocation) -> Invocation:
         """Return a request as the clients expect it."""

@@ -51,6 +51,11 @@ class SpecWorkload(SpecScripts):
         """The timers that the class was seen to start."""
         return {delay for delays in self._time.delays.values() for delay in delays}
 
+    @property
+    def timer_commands(self) -> Collection[str]:
+        """The commands that may add a timer."""
+        return self._time.creators
+
     def _timer_lengths_s(self) -> tuple[float, ...]:
         return tuple(sorted({delay.seconds for delay in self.delays}))
 

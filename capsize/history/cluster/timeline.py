@@ -22,6 +22,8 @@ from capsize.history.json_object import JsonObject
 if TYPE_CHECKING:
     from capsize.history.columns import History
 
+SCENARIO, STEP_OF_SCENARIO = "scenario", "step"
+"""The values of `step` in the lines of a scenario, and of a step such as `lead`."""
 OF_ONE_GROUP = frozenset(
     {
         "status",
@@ -91,7 +93,7 @@ class RecordedFault:
     over_ns: int | None = None
     """When the nemesis was done with it."""
     step: str | None = None
-    """"scenario" for a scenario, "step" for one of its steps that are no faults, and None for a fault."""
+    """`SCENARIO` or `STEP_OF_SCENARIO`; None for a fault."""
     within: str | None = None
     """The id of the scenario that injected it."""
 

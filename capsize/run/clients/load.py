@@ -8,7 +8,8 @@ from __future__ import annotations
 import contextlib
 import itertools
 import logging
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+import math
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
 
 from capsize.checker.liveness.tally import Tally
 from capsize.cluster.client import GRACE_S
@@ -34,6 +35,8 @@ FOLLOWER_PAUSE_S = 0.6
 """A client whose node only says `not_leader` pauses this long, while another node serves."""
 GIVE_WAY_S = 0.2
 """The pause between a client's requests while the scripts cannot get their share of the rate."""
+PASSING_S = 0.04
+"""The pause between the requests that a paused load lets pass."""
 LEADER_SILENT_NS = 120_000_000
 """After this time without an answer, any node may be the next leader."""
 GroupOf = Callable[[Value], str | None]
@@ -104,6 +107,8 @@ class Load:
         self._timeout_s = timeout_s
         self._read_tallies = {f: Tally(max_pause_ns=0) for f in workload.reads}
         """By operation type, because followers may serve only some reads."""
+        self._passing: Collection[str] | None = None
+        """While the load is paused, the kinds of requests that it still sends."""
         self.has_written = False
         """Whether a write has been acknowledged."""
         self.failure: Exception | None = None
@@ -134,6 +139,15 @@ class Load:
                 if worker.abandon_if_stuck():
                     log.info("client %d on %s did not come back: abandoned", thread, worker.node)
                     self._launch(thread)
+
+    def pause(self, passing: Collection[str] = ()) -> None:
+        """Start no operations until `resume`. The clients that only read still send the kinds in `passing`."""
+        self._passing = passing
+
+    def resume(self) -> None:
+        """Continue after `pause`."""
+        self._passing = None
+        self._waiter.wake()
 
     def end(self) -> None:
         """Start no more operations; returns at once."""
@@ -224,6 +238,11 @@ class Load:
         except Exception as error:  # a bug of capsize; without its clients, the run would test less than it says
             self.failure = error
 
+    @property
+    def _is_alone(self) -> bool:
+        """Whether each node has only one client."""
+        return self.workload.clients_per_node == 1
+
     def _may_lead(self, node: str) -> bool:
         if self.aimed is not None and self.aimed.finds_leader:
             return self.aimed.is_serving(node)
@@ -237,6 +256,11 @@ class Load:
                 self._waiter.until(lambda: self._may_lead(worker.node), FOLLOWER_PAUSE_S, IDLE)
             elif self.aimed is not None and self.aimed.is_short_of_clients:
                 self._waiter.sleep(GIVE_WAY_S, IDLE)
+            if self._passing is not None:
+                is_watcher = bool(self._passing) and (self.workload.only_reads(number) or self._is_alone)
+                self._waiter.until(
+                    lambda: self._passing is None, PASSING_S if is_watcher else math.inf, IDLE, every_s=1
+                )
             missed = self._pace.skip(number) if failures else 0
             now_ns = self._clock.now_ns()
             if failures >= FAILING_FROM:
@@ -252,6 +276,8 @@ class Load:
                 request = next(itertools.islice(requests, missed, None), None)
             if request is None:
                 return
+            if (passing := self._passing) is not None and request.f not in passing:
+                continue
             route, call_ns = self._route(worker, request), self._clock.now_ns()
             if route is not None and not self._silent[worker.node].admit(number, route):
                 continue

@@ -13,15 +13,15 @@ from capsize.errors import DefiniteError, StoreError
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply, thaw
 from capsize.history.recorder import Recorder
+from capsize.run.clients.lanes import Lanes
 from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.request_streams import RequestStreams
+from capsize.run.clients.routing import Routing, operations_of
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.scripts import scripts_of
 from capsize.run.scripts.aimed_load import AimedLoad
-from capsize.run.scripts.clients import ScriptClients
 from capsize.run.scripts.player import Player
-from capsize.run.scripts.routing import Routing
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
@@ -54,6 +54,9 @@ class ClientPool:
         """The recorded probes that wait for an answer; None once they have been ended."""
         self._lock = threading.Lock()
         self._workers: list[Worker] = []
+        self._lanes: list[Lanes] = []
+        self.routing = Routing([node.name for node in cluster.client_nodes], operations_of(plan.workload))
+        recorder.listeners.append(self.routing.note)
         self.player = self._new_player(plan.workload) if isinstance(plan.workload, SpecWorkload) else None
         """Sends the scripts of a class."""
 
@@ -65,16 +68,18 @@ class ClientPool:
         return self.player
 
     def _new_player(self, workload: SpecWorkload) -> Player:
-        config, nodes = self._plan.config, [node.name for node in self._cluster.client_nodes]
-        clients = ScriptClients(
-            nodes,
-            workload.script_clients,
-            self.connect,
-            lambda node, make: self.new_probe_client(node, config.timeout_s, make),
+        config, waiter = self._plan.config, self._waiter or Waiter()
+        clients = self.new_lanes(workload.script_clients, config.timeout_s)
+        return Player(
+            clients, self.routing, waiter, config.recovery_timeout_s, workload=workload, recorder=self._recorder
         )
-        routing = Routing(nodes, workload.definition)
-        self._recorder.listeners.append(routing.note)
-        return Player(workload, clients, routing, self._recorder, self._waiter or Waiter(), config.recovery_timeout_s)
+
+    def new_lanes(self, per_node: int, timeout_s: float) -> Lanes:
+        """Return clients that threads can borrow. They connect when they are first used."""
+        nodes = self.routing.nodes
+        lanes = Lanes(nodes, per_node, self.connect, lambda node, make: self.new_probe_client(node, timeout_s, make))
+        self._lanes.append(lanes)
+        return lanes
 
     def new_load(self, rate: float | None = None) -> Load:
         """Return a new load, not yet started; it continues the requests of the one before."""
@@ -162,8 +167,8 @@ class ClientPool:
         for load in self.loads:
             load.close()
         close_clients(self._workers)
-        if self.player is not None:
-            self.player.clients.close()
+        for lanes in self._lanes:
+            lanes.close()
 
     def connect(self, node: str, process: int) -> Client:
         """Return an unopened client of the adapter."""

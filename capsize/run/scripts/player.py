@@ -4,25 +4,18 @@ from __future__ import annotations
 
 import heapq
 import math
-import threading
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Sequence
+from collections.abc import Collection, Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from capsize.checker.cases.script import Action, AwaitTimer, Script, Send
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
-from capsize.run.clients.pace import IDLE_PER_START
-from capsize.run.scripts.clients import NOT_SENT, Answer, ScriptClients
+from capsize.run.clients.lanes import NOT_SENT, Answer
+from capsize.run.clients.sender import Sender
 from capsize.run.scripts.missed_changes import MissedChanges
-from capsize.run.scripts.object_cost import ObjectCost
-from capsize.run.scripts.routing import Routing
-from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_objects import ServerObject
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
-RETRY_S, MAX_RETRY_S = 0.15, 1.0
-"""While no node serves, each is tried once in this time; less often if each try starts a program."""
-POLL_S = 0.02
 USUAL_LATE_S = 0.6
 """A setup expects a timer to have run this long after it was due. If it has not, the script just takes another case."""
 
@@ -30,21 +23,13 @@ Play = Iterator[float]
 """A script under way. It yields the times, on the waiter's clock, at which it wants to continue."""
 
 
-@dataclass(frozen=True)
-class Player:
-    """Safe from any thread. `send` waits `timeout_s` for a node that serves. `pace` is called before each request."""
+@dataclass(frozen=True, kw_only=True)
+class Player(Sender):
+    """A sender for a class."""
 
-    workload: SpecWorkload
-    clients: ScriptClients
-    routing: Routing
+    workload: SpecWorkload  # pyright: ignore[reportIncompatibleVariableOverride]
     recorder: Recorder
-    waiter: Waiter
-    timeout_s: float
-    pace: Callable[[], object] = bool
-    cost: ObjectCost = field(default_factory=ObjectCost)
     missed: MissedChanges = field(default_factory=MissedChanges)
-    ahead_s: float = 0.0
-    """How urgent its requests are: see `ScriptClients.perform`."""
 
     def new_objects(self, names: Sequence[str]) -> list[ServerObject]:
         """Return an unused object for each name of a script. A class with one state has only the object 0."""
@@ -53,32 +38,8 @@ class Player:
             self.recorder.scripts(targets[0].key, names)
         return targets
 
-    def send_to(self, op: Invocation, node: str, together: threading.Barrier | None = None) -> Answer:
-        """Send a request to one node, once. The caller of two requests that go `together` paces them."""
-        if together is None:
-            self.pace()
-        answer = self.clients.perform(self.workload.as_sent(op), node, self.waiter, together, ahead_s=self.ahead_s)
-        if answer.outcome == "ok" and op.f not in self.workload.reads:
-            self.cost.note(op.key, answer.seconds)
-        self.workload.on_answer(-1, op, answer.outcome, answer.result)
-        return answer
-
-    def send(self, op: Invocation, *, prefer: Collection[str] = (), without: str | None = None) -> Answer:
-        """Send a request to a node that serves. If it certainly failed, try another node, as a new operation."""
-        answer, refusals, end_s = NOT_SENT, 0, self.waiter.now_s() + self.timeout_s
-        while self.waiter.now_s() < end_s and not self.waiter.is_cancelled:
-            pause_s = min(MAX_RETRY_S, max(RETRY_S, IDLE_PER_START * self.clients.start_s))
-            node = self.routing.choose(op, self.waiter.now_s(), pause_s, prefer=prefer, without=without)
-            if node is None:
-                self.waiter.sleep(POLL_S, "a node that serves")
-                continue
-            answer = self.send_to(op, node)
-            refusals += answer.is_refused
-            is_own_reason = answer.is_refused and node in self.routing.serving(is_query=op.f in self.workload.reads)
-            if answer.outcome != "fail" or is_own_reason or refusals >= len(self.routing.nodes):
-                break
-            op = self.workload.recordable_repetition(op)
-        return answer
+    def _as_sent(self, op: Invocation) -> Invocation:
+        return self.workload.as_sent(op)
 
     def act(
         self, target: ServerObject, action: Send, *, prefer: Collection[str] = (), without: str | None = None

@@ -48,6 +48,12 @@ def play_deadlines(deck: Deck, player: Player, rng: Random) -> None:
         player.run(_deadline(script, target, player, rng) for script, target in _batch(deck, player, BATCH))
 
 
+def meet_deadlines(deck: Deck, player: Player, rng: Random, until_s: float) -> None:
+    """Play batches of scripts that meet a deadline. The last one begins before `until_s`."""
+    while deck.cases and player.waiter.now_s() < until_s and not player.waiter.is_cancelled:
+        player.run(_deadline(script, target, player, rng) for script, target in _batch(deck, player, 2 * BATCH))
+
+
 def _batch(deck: Deck, player: Player, size: int) -> list[tuple[Script, ServerObject]]:
     hand = deck.deal(size)
     return list(zip((script for _, script in hand), player.new_objects([name for name, _ in hand]), strict=True))

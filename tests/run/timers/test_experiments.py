@@ -13,10 +13,10 @@ from capsize.cluster.client import Client
 from capsize.errors import DefiniteError
 from capsize.history.operation import Reply
 from capsize.history.recorder import Recorder
+from capsize.run.clients.lanes import Lanes
+from capsize.run.clients.routing import Routing, operations_of
 from capsize.run.clients.worker import Worker
-from capsize.run.scripts.clients import ScriptClients
 from capsize.run.scripts.player import Player
-from capsize.run.scripts.routing import Routing
 from capsize.run.timers.deadlines import DeadlineExperiment
 from capsize.run.timers.objects import TimedObjects
 from capsize.run.timers.skip_trial import TrialResult, try_skip
@@ -62,11 +62,11 @@ class Sound:
         self.recorder.nemesis("leader", {"leader": "n2"})
         self.time.advance(1)
         self.workload = workload_of(self.spec)(1, 2)
-        routing = Routing(NODES, self.workload.definition)
+        routing = Routing(NODES, operations_of(self.workload))
         self.recorder.listeners.append(routing.note)
-        clients = ScriptClients(NODES, 1, self.connect, self.worker)
+        clients = Lanes(NODES, 1, self.connect, self.worker)
         self.objects = TimedObjects(
-            Player(self.workload, clients, routing, self.recorder, self.time, 5), self.time, LIMITS
+            Player(clients, routing, self.time, 5, workload=self.workload, recorder=self.recorder), self.time, LIMITS
         )
 
     def connect(self, node, process):

@@ -1,6 +1,6 @@
 import pytest
 
-from capsize.run.scripts.object_cost import EXPENSIVE_EVERY_S, ObjectCost
+from capsize.run.clients.object_cost import EXPENSIVE_EVERY_S, ObjectCost
 
 
 @pytest.mark.parametrize(

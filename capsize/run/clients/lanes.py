@@ -1,4 +1,4 @@
-"""The clients of the scripts: a few for each node, which any thread may borrow."""
+"""Clients that any thread may borrow for one request: a few for each node."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Answer(NamedTuple):
 NOT_SENT = Answer("fail")
 
 
-class ScriptClients:
+class Lanes:
     """Sends and records requests. Safe from any thread."""
 
     def __init__(self, nodes: Sequence[str], per_node: int, connect: MakeClient, new_worker: NewWorker) -> None:

@@ -1,27 +1,39 @@
-"""Which nodes serve, as the answers to all clients show. Scripts ask those, and try the others only now and then."""
+"""Which nodes serve, as the answers to all clients show. A `Sender` tries the others only now and then."""
 
 from __future__ import annotations
 
 import itertools
 import threading
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
-from capsize.checker.spec.definition import Definition
 from capsize.history.operation import Invocation, Outcome
+from capsize.workloads import Workload
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 MAX_FAILURES = 3
 """A node counts as serving until this many requests in a row have failed: each may have had a reason of its own."""
 
 
-class Routing:
-    """Tells commands from queries, because followers may serve only the latter. Safe from any thread."""
+def operations_of(workload: Workload) -> dict[str, bool]:
+    """Return for each operation whose answer shows that a node serves whether it is a query."""
+    if isinstance(workload, SpecWorkload):
+        return {name: each.is_query for name, each in workload.definition.methods.items() if not each.is_local}
+    words = () if workload.model is None else workload.model.words
+    return {name: name in workload.reads for name in (*words, *workload.reads)}
 
-    def __init__(self, nodes: Sequence[str], definition: Definition) -> None:
+
+class Routing:
+    """Tells commands from queries, because followers may serve only the latter. Safe from any thread.
+
+    `is_query` has the operations whose answers show that a node serves.
+    """
+
+    def __init__(self, nodes: Sequence[str], is_query: Mapping[str, bool]) -> None:
         self.nodes = tuple(nodes)
         self.avoided: Collection[str] = ()
         """The nodes that a fault holds. They are tried only if no other node serves."""
-        self._is_query = {name: each.is_query for name, each in definition.methods.items() if not each.is_local}
+        self._is_query = is_query
         self._serving: dict[bool, set[str]] = {False: set(), True: set()}
         self._failures = Counter[tuple[str, bool]]()
         self._tried_s = dict.fromkeys(nodes, float("-inf"))

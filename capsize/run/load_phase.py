@@ -1,0 +1,159 @@
+"""The load of a run: first its scenarios, then random requests under the other steps of its schedule."""
+
+from __future__ import annotations
+
+from capsize.config import LOAD_KEY, is_given
+from capsize.nemesis.scenario import Scenario
+from capsize.run.clients.optional_operations import can_delete
+from capsize.run.early_stop import EarlyStop
+from capsize.run.load_time import LATE_S, OPEN_ENDED_SHARE_S, late_allowance_s, random_share_s
+from capsize.run.scenarios.player import ScenarioPlayer
+from capsize.run.session import ClusterSession
+from capsize.text.formatting import count
+from capsize.text.progress_lines import warning
+
+POLL_S = 0.1
+FIRST_WRITE_S = 10.0
+"""How long faults and time limit wait for the first acknowledged write: client programs may be slow to start."""
+LAST_START_S = 3.0
+"""In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
+ENDING_S = 3.0
+"""After an early stop, the final reads get this time beyond an election: they tell lost writes from stale reads."""
+OPEN_ENDED_SCENARIOS_S = 120.0
+"""Without --time-limit, no scenario of a default run begins after this time. Slow elections leave some to the next."""
+
+
+class LoadPhase:
+    """`run` returns when the time is over, an anomaly is seen, a signal comes, or the run cannot continue."""
+
+    def __init__(self, session: ClusterSession, scenarios: ScenarioPlayer) -> None:
+        self._session, self._config, self._scenarios = session, session.config, scenarios
+        self._early_stop: EarlyStop | None = None
+        self._began_ns = 0
+
+    def run(self) -> None:
+        """Start the load, follow the schedule, and heal everything."""
+        session, workload = self._session, self._session.plan.workload
+        if "delete" in workload.optional and can_delete(session.cluster):
+            workload.confirmed = frozenset({"delete"})
+        load = session.clients.new_load()
+        load.start()
+        self._wait_for_first_write()
+        self._began_ns = session.watch.now_ns()
+        session.liveness.start()
+        if self._stops_at_anomaly():
+            self._early_stop = EarlyStop(session.recorder.live, workload.judges())
+            self._early_stop.start()
+        try:
+            if self._play_scenarios():
+                load.resume()
+                self._follow_faults()
+        finally:
+            self._end()
+
+    def _elapsed_s(self, since_ns: int | None = None) -> float:
+        return (self._session.watch.now_ns() - (self._began_ns if since_ns is None else since_ns)) / 1e9
+
+    def _stops_at_anomaly(self) -> bool:
+        """Return whether the first anomaly ends the load. It does unasked if the user left the run's length open."""
+        config = self._config
+        is_default = config.is_open_ended and not config.ignores_anomalies
+        return config.stop_at_anomaly or (is_default and self._session.plan.workload.model is not None)
+
+    def _wait_for_first_write(self) -> None:
+        session, load = self._session, self._session.clients.loads[-1]
+        began_ns, timeout_s = session.watch.now_ns(), min(FIRST_WRITE_S, self._config.time_limit_s)
+        while not load.has_written and session.failure is None and self._elapsed_s(began_ns) < timeout_s:
+            if not session.waiter.sleep(POLL_S / 2, "the first write"):
+                return
+            if not load.has_written:
+                session.show("load", "the first write")
+
+    def _play_scenarios(self) -> bool:
+        """Return whether the load goes on afterwards."""
+        session, config, scenarios = self._session, self._config, self._scenarios
+        if not scenarios.has_scenarios:
+            return True
+        if config.schedule:
+            seconds = config.time_limit_s
+        elif is_given(config, "time_limit_s"):
+            seconds = config.time_limit_s - random_share_s(config, has_scenarios=True)
+        else:
+            seconds = OPEN_ENDED_SCENARIOS_S
+        scenarios.start_scenarios(seconds)
+        while scenarios.is_playing:
+            if not self._goes_on(POLL_S, "the scenarios"):
+                return False
+            session.show("load", session.liveness.waits_for, scenario=scenarios.progress)
+        return scenarios.problem is None
+
+    def _random_s(self) -> float:
+        """Return how long the random load lasts from now on."""
+        config, steps = self._config, self._session.plan.schedule.steps
+        if not self._scenarios.has_scenarios:
+            return config.time_limit_s
+        if all(isinstance(step.fault, Scenario) for step in steps):
+            return 0.0
+        left_s = config.time_limit_s - self._elapsed_s()
+        if config.schedule:
+            return max(left_s, min(config.time_limit_s, OPEN_ENDED_SHARE_S))
+        return max(left_s if is_given(config, "time_limit_s") else 0.0, random_share_s(config, has_scenarios=True))
+
+    def _follow_faults(self) -> None:
+        session, limit_s = self._session, self._random_s()
+        nemesis, liveness = session.nemesis, session.liveness
+        began_ns, held_before_s = session.watch.now_ns(), nemesis.clock.held_s
+
+        def time_left() -> float:
+            """Liveness mode runs to its end. Its time does not count while required faults are outstanding."""
+            left_s = limit_s - self._elapsed_s(began_ns)
+            if nemesis.late or self._config.schedule:
+                left_s += nemesis.clock.held_s - held_before_s
+            if nemesis.late:
+                left_s += late_allowance_s(self._config)
+            return POLL_S if liveness.waits_for else max(0.0, left_s)
+
+        nemesis.start(optional_until_s=limit_s - LAST_START_S)
+        while left_s := time_left():
+            is_late = self._elapsed_s(began_ns) > limit_s
+            if not self._goes_on(min(POLL_S, left_s), "faults that are late" if is_late else "the load"):
+                return
+            session.show("load", liveness.waits_for or (self._faults_left() if is_late else ""))
+
+    def _goes_on(self, seconds: float, reason: str) -> bool:
+        """Wait a moment; return False if the load must end."""
+        session = self._session
+        if session.failure is not None or session.liveness.has_stalled:
+            return False
+        if not session.waiter.sleep(seconds, "the end of a stall" if session.liveness.waits_for else reason):
+            return False
+        if self._early_stop is not None and (anomaly := self._early_stop.anomaly) is not None:
+            session.recorder.phase("stopped", at_s=round(anomaly.at_s, 3), operation=anomaly.operation)
+            session.record.update(stopped=anomaly.to_json())
+            session.log(f"stopped   {anomaly}")
+            return False
+        return True
+
+    def _faults_left(self) -> str:
+        """Return what the load waits for after its time limit."""
+        without_turn, steps = self._session.nemesis.without_turn, self._session.plan.schedule.steps
+        kinds = list(dict.fromkeys(step.kind for step in steps if not step.optional and step.kind in without_turn))
+        return f"{count(len(kinds), 'more fault')}: {', '.join(kinds)}" if kinds else "faults that are late"
+
+    def _end(self) -> None:
+        session, config, load_s = self._session, self._config, self._elapsed_s()
+        with session.waiter.measure("the last heal"):
+            self._scenarios.stop()
+            session.quiesce()
+        if self._early_stop is not None:
+            self._early_stop.stop()
+            if config.stop_at_anomaly and (problem := self._early_stop.warning()):
+                session.log(warning(problem))
+        if "stopped" in session.record.metadata:  # a cluster that the bug has broken could take minutes more
+            ending_s = ENDING_S + session.plan.system.election_s + session.plan.workload.settles_s
+            if not config.stop_at_anomaly:  # a single run is worth its final reads, even after split votes
+                ending_s += session.probes.limits.usual_s
+            session.end_within(ending_s, f"{ending_s:g} s after its first anomaly")
+        spare_s = 0.0 if self._scenarios.has_scenarios else LATE_S
+        if config.is_open_ended and load_s - session.nemesis.clock.held_s > config.time_limit_s + spare_s:
+            session.record.update(**{LOAD_KEY: float(round(load_s))})

@@ -1,0 +1,252 @@
+"""The part of a session that its steps are built on: who leads, waiting, requests and cuts."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Collection, Generator, Iterable
+from concurrent.futures import Future
+from contextlib import AbstractContextManager
+from typing import Any, TypeVar
+
+from capsize.cluster.client import in_background
+from capsize.cluster.cluster import leading
+from capsize.cluster.node import Node
+from capsize.cluster.system import NodeStatus
+from capsize.errors import AdapterError, Refused, no_such
+from capsize.history.cluster.node_status import is_learner
+from capsize.history.cluster.timeline import STEP_OF_SCENARIO
+from capsize.history.operation import Invocation
+from capsize.nemesis.faults.partition import Partition
+from capsize.run.clients.lanes import Answer
+from capsize.run.clients.sender import Sender
+from capsize.run.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
+from capsize.run.plan.planner import explain_impossible, explain_left_out
+from capsize.run.scenarios.recording import Recording
+from capsize.run.session import ClusterSession
+from capsize.waiter import Waiter
+
+T = TypeVar("T")
+Nodes = Node | str | Iterable[Node | str]
+
+POLL_S = 0.02
+STATUS_S = 0.3
+"""How long a poll waits for a node that does not answer."""
+WITHOUT_INDEXES_S = 0.25
+"""How long a node gets to catch up if its status has no index."""
+MAX_LANES = 16
+"""The most requests that may be open on one node."""
+
+
+class NoLeader(NotLanded, AdapterError):
+    """No node reported that it leads, within the time for several elections."""
+
+
+class Basics:
+    """`run` is the cluster with its recording. Every wait is bounded, and ends with NotLanded when `waiter` does."""
+
+    nemesis: ManualNemesis
+    """Injects faults: `with session.nemesis("kill", on=node): …`."""
+    waiter: Waiter
+    sender: Sender
+
+    def __init__(self, run: ClusterSession) -> None:
+        self.run = run
+        self.group: str | None = None
+        """The Raft group that leaders, voters and statuses mean; None for the main one."""
+        self._within: int | None = None
+        self._leader: Node | None = None
+        self._obstacles: dict[str, str] = {}
+
+    def connect(self) -> None:
+        """Make the session usable, once the cluster runs. Its clients wait for as long as an election may take."""
+        run, timeout_s = self.run, self.run.config.timeout_s + self.run.plan.system.election_s
+        self.nemesis, self.waiter = ManualNemesis(run), run.waiter
+        lanes = run.clients.new_lanes(MAX_LANES, timeout_s)
+        self.sender = Sender(run.plan.workload, lanes, run.clients.routing, self.waiter, run.probes.limits.cluster_s)
+
+    # -- nodes -------------------------------------------------------------------------------------------------------
+    @property
+    def nodes(self) -> tuple[Node, ...]:
+        """All nodes, in order."""
+        return self.run.cluster.nodes
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The names of all nodes."""
+        return tuple(node.name for node in self.nodes)
+
+    def node(self, name: Node | str) -> Node:
+        """Return the node called `name`."""
+        if not isinstance(name, str):
+            return name
+        if name not in self.names:
+            raise no_such("node", name, self.names)
+        return self.run.cluster.node(name)
+
+    def names_of(self, nodes: Nodes) -> tuple[str, ...]:
+        """Return the names of a node, or of several."""
+        several = nodes if isinstance(nodes, Iterable) and not isinstance(nodes, str) else [nodes]
+        return tuple(self.node(each).name for each in several)
+
+    def voters(self) -> list[Node]:
+        """Return the nodes that vote."""
+        cluster, recent = self.run.cluster, self.run.active.admin.recent_statuses()
+        names = cluster.groups.voters(self.group or cluster.main_group)
+        learners = () if cluster.groups.are_named else [name for name in recent if is_learner(recent[name].role)]
+        return [node for node in self.nodes if node.name in names and node.name not in learners]
+
+    def others(self, *nodes: Node) -> list[Node]:
+        """Return the voters without these."""
+        return [node for node in self.voters() if node not in nodes]
+
+    def statuses(self) -> dict[str, NodeStatus | None]:
+        """Return the status that each node reports; None for a node that does not answer."""
+        return self.run.cluster.statuses(group=self.group)
+
+    def status(self, node: Node) -> NodeStatus:
+        """Return what a node reports now. All fields are None if it does not answer."""
+        return self._poll([node]).get(node.name) or NodeStatus(node.name)
+
+    def leader(self, *, within_s: float | None = None, without: Nodes = ()) -> Node:
+        """Return the leader; wait for one for `within_s`, by default for several elections. `without` may not be it."""
+        __tracebackhide__ = True
+        if not self.has("status"):
+            raise Refused(f"{self.run.config.system} has no leader() here, because its adapter has no status()")
+        asked = [node for node in self.nodes if node.name not in self.names_of(without)]
+        within_s = self.run.probes.limits.cluster_s if within_s is None else within_s
+        if (name := self.until(lambda: leading(self._poll(asked))[0], within_s, "a leader")) is None:
+            raise NoLeader(f"no node reported itself as leader within {within_s:g} s")
+        self._leader = self.node(name)
+        return self._leader
+
+    def _poll(self, nodes: Collection[Node]) -> dict[str, NodeStatus | None]:
+        unasked = [node.name for node in self.nodes if node not in nodes]
+        return self.run.cluster.statuses(STATUS_S, without=unasked, group=self.group)
+
+    # -- what is possible --------------------------------------------------------------------------------------------
+    def has(self, hook: str) -> bool:
+        """Return whether the adapter has an optional hook."""
+        return self.run.active.admin.has(hook)
+
+    def can(self, fault: str) -> bool:
+        """Return whether a fault is possible here. In a default run it must also be fair, and not skipped."""
+        return not self.why_not(fault)
+
+    def why_not(self, fault: str) -> str:
+        """Return why `can` is false; "" if it is true."""
+        if fault not in self._obstacles:
+            plan = self.run.plan
+            explain = explain_impossible if plan.default_faults is None else explain_left_out
+            self._obstacles[fault] = explain(fault, plan, self.run.cluster.backend)
+        return self._obstacles[fault]
+
+    def require(self, condition: object, reason: str) -> None:
+        """Raise NotLanded unless `condition` is true. `reason` says what was missing, and what to change."""
+        __tracebackhide__ = True
+        if not condition:
+            raise NotLanded(reason)
+
+    # -- waiting -----------------------------------------------------------------------------------------------------
+    def until(self, condition: Callable[[], T], within_s: float, reason: str = "a scenario") -> T | None:
+        """Return the first true result of `condition`; None if there was none in time."""
+        results: list[T] = []
+
+        def holds() -> bool:
+            results[:] = [condition()]
+            return bool(results[0])
+
+        is_in_time = self.waiter.until(holds, within_s, reason, every_s=POLL_S)
+        self.require(not self.waiter.is_cancelled, "the run ended first")
+        return results[0] if is_in_time else None
+
+    def sleep(self, seconds: float) -> None:
+        """Wait."""
+        self.until(lambda: False, seconds)
+
+    def caught_up(self, *nodes: Node, within_s: float | None = None) -> None:
+        """Wait until these nodes, by default all voters, have applied what the leader has now. Raises NotLanded."""
+        __tracebackhide__ = True
+        limits = self.run.probes.limits
+        within_s = limits.node_s + limits.rejoin_s if within_s is None else within_s
+        goal, behind = progress_of(self.status(self.leader())), list(nodes or self.voters())
+
+        def have_all() -> bool:
+            statuses = self._poll(behind)
+            behind[:] = [node for node in behind if not _has_reached(statuses[node.name], goal)]
+            return not behind
+
+        self.until(have_all, within_s, "a node to catch up")
+        self.require(not behind, f"{', '.join(self.names_of(behind))} did not catch up within {within_s:g} s")
+        if goal is None:
+            self.sleep(WITHOUT_INDEXES_S)
+
+    def beside(self, call: Callable[[], T]) -> Future[T]:
+        """Run `call` in another thread, such as requests that will wait for a node."""
+
+        def guarded() -> T:
+            try:
+                return call()
+            finally:
+                self.waiter.wake()
+
+        return in_background("beside", guarded)
+
+    # -- requests ----------------------------------------------------------------------------------------------------
+    def send(self, op: Invocation, via: Node | str | None = None) -> Answer:
+        """Send a request through a node, by default one that serves, and return its outcome.
+
+        A request that certainly failed is repeated as a new operation, but `via` a node only while that is the leader.
+        """
+        self.require(not self.waiter.is_cancelled, "the run ended first")
+        sender, node = self.sender, self._leader if via is None else self.node(via)
+        if node is None or node not in self.run.cluster.client_nodes:
+            return sender.send(op)
+        answer = sender.send_to(op, node.name)
+        end_s = self.waiter.now_s() + self.run.probes.limits.usual_s
+        while not sender.is_final(op, answer):
+            op = sender.workload.recordable_repetition(op) or op
+            if via is None:
+                self._leader = None
+                return sender.send(op)
+            if node is not self._leader or self.waiter.now_s() > end_s or self.status(node).role != "leader":
+                break
+            self.sleep(POLL_S if not sender.clients.start_s else sender.retry_s / 3)
+            answer = sender.send_to(op, node.name)
+        return answer
+
+    # -- faults and steps --------------------------------------------------------------------------------------------
+    @contextlib.contextmanager
+    def cut(self, nodes: Nodes, others: Nodes = (), *, shape: str = "isolate") -> Generator[InjectedFault, None, None]:
+        """Cut `nodes` off from `others`, by default from all, during the block. It begins before the cut is probed.
+
+        What is under way is lost. With the shape "deaf" the nodes can still send, and with "mute" still receive.
+        """
+        __tracebackhide__ = True
+        partition = Partition(self.names_of(nodes), shape, sever=shape == "isolate", others=self.names_of(others))
+        with self.nemesis.healing(self.nemesis.begin(partition)) as injected:
+            yield injected
+            self.nemesis.confirm(injected)
+
+    def restart(self, nodes: Nodes) -> None:
+        """Kill nodes, and start them again."""
+        __tracebackhide__ = True
+        self.nemesis.heal(self.nemesis.strike("kill", on=self.names_of(nodes)))
+
+    def step(self, name: str, node: Node, **fields: Any) -> AbstractContextManager[Recording]:
+        """Record a block as a step on `node`."""
+        line: dict[str, Any] = {"id": self.run.nemesis.next_number(), "step": STEP_OF_SCENARIO, "targets": [node.name]}
+        if self._within is not None:
+            line["within"] = self._within
+        return Recording(self.run.recorder, name, {**line, "fault": {"fault": name, **fields}}).recorded()
+
+
+def progress_of(status: NodeStatus) -> int | None:
+    """Return how far a node has applied its log, as far as its status tells."""
+    return next((index for index in (status.applied_index, status.commit_index) if index is not None), None)
+
+
+def _has_reached(status: NodeStatus | None, goal: int | None) -> bool:
+    if status is None or status.role == "candidate":
+        return False
+    index = progress_of(status)
+    return goal is None or index is None or index >= goal

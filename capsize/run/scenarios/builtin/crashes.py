@@ -1,0 +1,87 @@
+"""Scenarios that kill a node between two file operations of a snapshot."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Sequence
+from itertools import pairwise
+
+from capsize.cluster.node import Node
+from capsize.nemesis.trigger import Failpoint
+from capsize.run.manual_nemesis import InjectedFault, NotLanded
+from capsize.run.scenarios.builtin.snapshots import leave_behind
+from capsize.run.scenarios.compaction import SWITCHES
+from capsize.run.scenarios.session import Session
+
+MAX_CRASHES = 4
+ARMING_S = 0.05
+IN_RECEIVED = ("before create **", "before rename **", "after rename **")
+"""The node has decided to take the snapshot; has written it; and has made it current."""
+RECEIVED_S = 2.0
+
+
+def points_between(operations: Sequence[str]) -> list[str]:
+    """Return one point for each gap in a sequence of file operations. Those between two files come first.
+
+    >>> points_between(["create a.tmp", "write a.tmp", "rename a.tmp", "create b.tmp", "rename b.tmp"])
+    ['after rename a.tmp', 'before rename a.tmp', 'before rename b.tmp', 'after create a.tmp', 'after rename b.tmp']
+    """
+    changes = [each for each in operations if not each.startswith("sync")]  # a kill cannot tell what was synced
+    ranks = {f"after {each}": 3 for each in changes[-1:]}
+    for earlier, later in pairwise(changes):
+        if earlier.startswith(SWITCHES):
+            ranks[f"after {earlier}"] = 0
+        elif later.startswith(SWITCHES):
+            ranks[f"before {later}"] = 1
+        else:
+            ranks[f"after {earlier}"] = 2
+    return sorted(ranks, key=ranks.__getitem__)
+
+
+def _arm(session: Session, node: Node, point: Failpoint) -> InjectedFault:
+    armed = session.nemesis.begin("kill", on=node, at=point)
+    session.sleep(ARMING_S)
+    return armed
+
+
+def crash_in_own_snapshot(session: Session) -> None:
+    """A first snapshot shows its file operations. In further ones, the node dies between them."""
+    objects = session.objects().fill()
+    node = session.follower()
+    crashed: list[str] = []
+    for point in points_between(session.snapshot(node))[:MAX_CRASHES]:
+        objects.change()
+        session.caught_up(node)
+        armed = _arm(session, node, Failpoint(place=point))
+        session.compaction.provoke(node, until=lambda: "intend" in armed.phases)  # noqa: B023 (it is called at once)
+        with contextlib.suppress(NotLanded):  # not every snapshot takes the same steps
+            session.nemesis.heal(session.nemesis.confirm(armed, RECEIVED_S if "intend" in armed.phases else 0))
+            crashed.append(point)
+            session.reached(node, f"crashed {point}", points=crashed)
+        session.caught_up(node)
+    session.require(crashed, f"{node.name} reached no file operation of a snapshot again")
+    session.examine(node, objects)
+
+
+def crash_in_received_snapshot(session: Session) -> None:
+    """A node dies at each stage of a snapshot that it receives. The leader then sends it again."""
+    objects = session.objects(8).fill()
+    node = session.follower()
+    crashed: list[str] = []
+    with session.cut(node):
+        leave_behind(session, node, objects)
+        armed = _arm(session, node, Failpoint(place=IN_RECEIVED[0]))
+    for point, following in pairwise((*IN_RECEIVED, None)):
+        try:
+            session.nemesis.confirm(armed, RECEIVED_S + session.run.plan.system.election_s)
+        except NotLanded:
+            break
+        crashed.append(point)
+        session.reached(node, "crashed while it received a snapshot", points=crashed)
+        with session.cut(node):
+            session.nemesis.heal(armed)
+            session.until(lambda: session.status(node).role, session.run.probes.limits.node_s, "the start of a node")
+            if following is not None:
+                armed = _arm(session, node, Failpoint(place=following))
+    session.require(crashed, f"{node.name} caught up from the log; let the leader keep fewer entries behind a snapshot")
+    session.examine(node, objects)

@@ -1,0 +1,29 @@
+"""The scenario in which a new, empty member joins."""
+
+from __future__ import annotations
+
+import contextlib
+
+from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.session import Session
+
+
+def join(session: Session) -> None:
+    """A node is replaced by an empty one. That finds no leader at its first start, and needs a snapshot without it."""
+    objects = session.objects(8).fill()
+    node = session.follower()
+    wiped = session.nemesis.strike("wipe-rejoin", on=node)
+    objects.change()
+    with contextlib.suppress(NotLanded):
+        if session.compaction.has_hook:
+            session.snapshot(session.leader(without=node))
+    with session.cut(node):
+        joined = session.beside(lambda: session.nemesis.heal(wiped))
+        if session.until(lambda: node.process().alive, session.run.probes.limits.usual_s, "the start of a node"):
+            session.until(lambda: session.status(node).role == "leader", session.run.plan.system.election_s)
+            answers = session.beside(lambda: objects.query(node))
+            session.until(answers.done, session.run.config.timeout_s / 2)
+    joined.result()
+    session.caught_up(node, within_s=session.run.probes.limits.silence_s)
+    session.reached(node, "joined with an empty disk")
+    session.examine(node, objects)

@@ -1,0 +1,98 @@
+"""Scenarios about what leaders answer when they are new, replaced, or lead a second time."""
+
+from __future__ import annotations
+
+from capsize.errors import Refused
+from capsize.nemesis.faults.scenarios.lost_replies import LoseReplies
+from capsize.run.scenarios.basics import progress_of
+from capsize.run.scenarios.session import Session
+
+REPLICATION_S = 0.15
+"""Enough for entries to reach the other nodes, and too short for an election."""
+ANSWER_S = 0.5
+"""How long a scenario waits for answers that may never come. Their clients go on waiting."""
+
+
+def new_leader(session: Session) -> None:
+    """A node has acknowledged entries, but has not heard of their commit when it is elected and asked."""
+    objects = session.objects().fill()
+    node = session.follower()
+    session.caught_up()
+    old, last = session.leader(), objects[:4]
+    acknowledged: list[int] = []
+    with session.delay(node), session.leadership.electing(node, lambda: acknowledged.append(last.change(old))) as new:
+        session.require(new is node and any(acknowledged), f"{node.name} did not follow {old.name} as the leader")
+        session.reached(node, "was elected before it knew that its last entries had committed")
+        last.query(node)
+    objects.examine(node)
+
+
+def second_term(session: Session) -> None:
+    """A node answers as the leader, follows while the objects change, and leads again with the same memory."""
+    node = session.subject_leader()
+    objects = session.objects(8).fill(node)
+    objects.query(node)
+    session.lead(session.others(node)[0])
+    session.caught_up(node)
+    objects.change(times=2)
+    objects.remove()
+    session.caught_up(node)
+    session.reached(node, "had led before, and followed while objects changed")
+    session.examine(node, objects)
+
+
+def deaf_leader(session: Session) -> None:
+    """A leader sends its last entries, but hears no reply. They commit without it while its clients wait."""
+    objects = session.objects().fill()
+    old = session.subject_leader()
+    with session.cut(old, shape="deaf"):
+        answers = objects[:6].submit(old)
+        session.sleep(REPLICATION_S)
+        with session.cut(old):
+            new = session.leader(without=old)
+            session.reached(old, f"led while its last entries committed without it, under {new.name}")
+            objects.query(new)
+            objects[3:].change(new)
+    session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)
+    objects.examine()
+
+
+def paused_leader(session: Session) -> None:
+    """A leader is paused and replaced. When it wakes up, it cannot know that, and requests are waiting for it."""
+    objects = session.objects().fill()
+    old = session.subject_leader()
+    objects.query(old)
+    paused = session.nemesis.strike("pause-process", on=old)
+    with session.cut(old):
+        new = session.leader(without=old)
+        objects.change(new)
+        objects.remove(new)
+        session.reached(old, f"was paused as the leader, and replaced by {new.name}")
+        answers = [session.beside(lambda: objects.query(old)), *objects[:4].submit(old)]
+        session.sleep(REPLICATION_S)
+        session.nemesis.heal(paused)
+        session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)
+    objects.examine(new)
+
+
+def lost_replies(session: Session) -> None:
+    """A follower forwards commands, and never hears that they committed; then it hears that only after a long time."""
+    objects = session.objects().fill()
+    node, leader = session.follower(), session.leader()
+    if not objects[:4].change(node):
+        raise Refused("followers do not forward commands, so there is nothing to lose")
+    with session.nemesis.healing(session.nemesis.begin(LoseReplies((node.name,), times=1))) as lost:
+        objects[:6].submit(node)
+        session.sleep(REPLICATION_S / 3)
+        objects[:3].change(leader)  # a command that is sent again would undo these
+        session.nemesis.confirm(lost)
+    objects.query()
+    objects[:4].query(node)
+    before = progress_of(session.status(leader))
+    with session.cut(node, shape="deaf"):
+        answers = objects[6:10].submit(node)
+        session.until(lambda: all(answer.done() for answer in answers), session.run.plan.system.election_s)
+        committed = progress_of(session.status(leader))
+    session.require(before is None or committed != before, f"no command that {node.name} forwarded committed")
+    session.reached(node, "lost the replies to the commands that it had forwarded")
+    objects.examine(node)

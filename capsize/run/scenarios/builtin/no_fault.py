@@ -1,0 +1,46 @@
+"""The scenario without any fault."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from capsize.checker.cases.aim import Aim
+from capsize.checker.cases.script import Event
+from capsize.run.scenarios.session import Session
+from capsize.run.scripts.races import collide, meet_deadlines
+from capsize.run.scripts.stock import Deck
+
+LOAD_S = 1.0
+COLLISIONS, COLLISIONS_S = 400, 2.5
+"""A narrow race needs hundreds of tries. They end after this number, or after this time."""
+
+
+def no_fault(session: Session) -> None:
+    """Long, varied sequences through every node; requests at the same instant; requests just when a timer is due."""
+    with session.load():
+        objects = session.objects().fill()
+        session.sleep(LOAD_S)
+    for node in session.run.cluster.client_nodes:
+        objects.query(node)
+        objects.change(node)
+    objects.change(times=5)
+    objects.collide()
+    objects.examine()
+    _race_with_scripts(session)
+    session.reached(None, "requests collided")
+
+
+def _race_with_scripts(session: Session) -> None:
+    """A class knows which pairs of its commands depend on their order, and which commands meet a timer."""
+    scripts = session.run.clients.player
+    if scripts is None or not scripts.workload.has_scripts:
+        return
+    player = replace(scripts, clients=session.sender.clients, waiter=session.waiter)
+    aim, exploration = Aim.parse(session.run.config.aim), player.workload.exploration
+    collisions, deadlines = (
+        Deck(aim.scripts(exploration, each), session.rng) for each in (Event.COLLISION, Event.DEADLINE)
+    )
+    until_s = session.waiter.now_s() + COLLISIONS_S
+    timers = session.beside(lambda: meet_deadlines(deadlines, player, session.rng, until_s))
+    collide(collisions, player, session.rng, COLLISIONS, until_s)
+    timers.result()

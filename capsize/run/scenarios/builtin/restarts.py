@@ -1,0 +1,88 @@
+"""Scenarios in which nodes must rebuild their state from their disks."""
+
+from __future__ import annotations
+
+import contextlib
+from functools import partial
+
+from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.basics import progress_of
+from capsize.run.scenarios.session import Session
+
+WRITES_S = 0.3
+"""How long clients write before the power fails, or while writes fail."""
+SNAPSHOT_BEGINS = ("before create **", "before truncate **")
+"""A snapshot's first file operation. By then the server has chosen its index, and may not have copied its state."""
+
+
+def restart(session: Session) -> None:
+    """A node replays the last changes from its log."""
+    objects = session.objects().fill()
+    node = session.follower()
+    first = progress_of(session.status(node))
+    objects.change(times=3 if session.tries == 1 else 1)
+    objects.remove()
+    session.caught_up(node)
+    last, base = progress_of(session.status(node)), session.status(node).base_index
+    if first is not None and last is not None and base is not None:
+        session.require(last - base >= len(objects), f"a snapshot had replaced the log of {node.name}")
+    session.restart(node)
+    session.reached(node, "restarted from its log", base_index=base, last_index=last)
+    session.examine(node, objects)
+
+
+def restart_from_snapshot(session: Session) -> None:
+    """A node is slow to write a snapshot while objects change, and then restarts from it."""
+    objects = session.objects().fill()
+    objects.remove()
+    node = session.follower()
+    if session.can("slow-disk:fsync"):
+        with session.hold(node, SNAPSHOT_BEGINS, seconds=5) as is_held:
+            taken = session.beside(lambda: session.snapshot(node))
+            session.until(lambda: is_held() or taken.done(), 10)
+            if is_held():
+                objects[:-1].change(times=2)
+                session.sleep(0.15)  # until the node has applied these changes; its status may wait for the snapshot
+    else:
+        taken = session.beside(lambda: session.snapshot(node))
+        objects[:-1].change(times=2)
+    taken.result()
+    session.restart(node)
+    session.reached(node, "restarted from a snapshot")
+    session.examine(node, objects)
+
+
+def power_loss(session: Session) -> None:
+    """All nodes lose their power during writes, soon after they have renamed files; and again after their recovery."""
+    objects = session.objects().fill()
+    for fault in ("power-loss:renames", "power-loss:all"):
+        if session.compaction.has_hook:
+            with contextlib.suppress(NotLanded):
+                for taken in [session.beside(partial(session.snapshot, node)) for node in session.voters()]:
+                    taken.result()
+        objects.change()
+        with session.load():
+            session.sleep(WRITES_S)
+            lost = session.nemesis.strike(fault if session.can(fault) else "power-loss", on="all")
+        session.nemesis.heal(lost)
+        session.reached(None, "all nodes lost their power")
+        if session.has("status"):
+            session.leader()
+        objects.query()
+    objects.examine()
+
+
+def failing_disk(session: Session) -> None:
+    """Writes fail on the leader and a bare majority, which then restarts. The other nodes cannot help it."""
+    objects = session.objects().fill()
+    leader = session.subject_leader()
+    majority = [leader, *session.others(leader)[: len(session.voters()) // 2]]
+    rest = session.others(*majority) if session.can("partition") else []
+    with session.cut(rest) if rest else contextlib.nullcontext():
+        with session.nemesis("dead-disk" if session.can("dead-disk") else "full-disk", on=session.names_of(majority)):
+            answers = session.beside(lambda: objects[:8].change(leader, times=2))
+            session.until(answers.done, WRITES_S)
+        if not session.can("dead-disk"):  # otherwise its heal has restarted them
+            session.restart(majority)
+        session.reached(leader, "restarted after its writes had failed")
+        objects.examine(session.leader(without=rest))

@@ -1,0 +1,86 @@
+"""Scenarios in which entries that never committed are overwritten."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Generator
+
+from capsize.cluster.node import Node
+from capsize.run.scenarios.objects import Objects
+from capsize.run.scenarios.session import Session
+
+APPEND_S = 0.1
+"""Enough for a leader to append what its clients have sent."""
+
+
+@contextlib.contextmanager
+def _with_lost_tail(session: Session, node: Node, objects: Objects) -> Generator[Node, None, None]:
+    """Cut the leader `node` off with commands in its log, and yield its successor. Afterwards `node` has caught up."""
+    with session.cut(node):
+        before = session.status(node).last_index
+        objects.submit(node)
+        session.sleep(APPEND_S)
+        yield session.leader(without=node)
+        tail = session.status(node).last_index
+    session.require(
+        before is None or tail is None or tail > before, f"{node.name} appended nothing while it was cut off"
+    )
+    session.caught_up(node)
+    base = session.status(node).base_index
+    session.require(
+        None in (base, before) or (base or 0) <= (before or 0), f"a snapshot replaced the log of {node.name}"
+    )
+
+
+def cut_off_leader(session: Session) -> None:
+    """A leader is cut off while its clients wait. Other entries take the place of theirs, and then it leads again."""
+    objects = session.objects().fill()
+    node = session.subject_leader()
+    with _with_lost_tail(session, node, objects[:4]) as new:
+        objects[2:8].change(new)
+        stale = session.beside(lambda: objects[2:8].query(node))
+        session.until(stale.done, APPEND_S)
+    session.reached(node, "was cut off as the leader, and its last entries were overwritten")
+    session.examine(node, objects)
+
+
+def lost_tail(session: Session) -> None:
+    """A few entries replace a longer tail of a node's log, and then the node restarts."""
+    objects = session.objects().fill()
+    node = session.subject_leader()
+    with _with_lost_tail(session, node, objects[:8]) as new:
+        objects[6:9].change(new)
+    objects.query(new)
+    session.restart(node)
+    session.reached(node, "restarted after its last entries had been overwritten")
+    session.examine(node, objects)
+
+
+def figure_8(session: Session) -> None:
+    """An entry of an old term reaches a majority, while another node has a newer entry at its index."""
+    objects = session.objects(8).fill()
+    first = session.subject_leader()
+    second = session.others(first)[0]
+    voters, away = session.leadership.sides(second)
+    with session.delay(voters), contextlib.ExitStack() as cuts:
+        if away[1:]:
+            cuts.enter_context(session.cut(away[1:]))
+        with session.cut(first, voters):
+            objects[:1].submit(first)  # only `second` gets this entry, so only it can follow `first`
+            session.sleep(APPEND_S)
+            with session.cut(first):
+                objects[1:5].submit(first)
+                second = session.leader(without=away)
+                cut_off = cuts.enter_context(session.cut(second))  # its first entries are still on their way
+        objects[1:5].submit(second)
+        third = session.leader(without=[second, *away[1:]])
+        session.require(third is first, f"{third.name} was elected in place of {first.name}")
+        answers = session.beside(lambda: objects[:5].query(first))
+        session.until(answers.done, 4 * APPEND_S)
+        with session.cut(first):
+            session.nemesis.heal(cut_off)
+            session.reached(
+                first, f"led again, and replicated entries of its old term while {second.name} had newer ones"
+            )
+            objects.query(session.leader(without=away))
+    objects.examine()

@@ -1,0 +1,114 @@
+"""The step `snapshot`: makes a node take one, by its hook or by filling the log."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from typing import Any
+
+from capsize.cluster.node import Node
+from capsize.errors import Refused, in_words
+from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.basics import Basics
+
+HOOK_S = 2.0
+"""How long a snapshot may take to show after its request."""
+LATE_S = 0.3
+"""How long a server may go on with a snapshot after it has answered the request."""
+MAX_ENTRIES, FILL_S = 1500, 6.0
+"""The log is filled with at most this many commands, for at most this time."""
+BATCH = 16
+ENTRIES_PER_RARE_OPERATION = 8
+"""A file operation that comes more often than once for this many commands belongs to the log, not to a snapshot."""
+SWITCHES = ("rename", "delete", "truncate")
+
+
+class SnapshotWatch:
+    """Tells whether a node has written a snapshot since now: by its status, or else by capsize's own disk."""
+
+    def __init__(self, session: Basics, node: Node) -> None:
+        self._session, self._node = session, node
+        self._base = session.status(node).base_index
+        self._has_disk = "fuse" in session.run.cluster.backend.capabilities()
+        self._counts = self._count()
+
+    @property
+    def can_tell(self) -> bool:
+        """Whether a snapshot would show."""
+        return self._base is not None or self._has_disk
+
+    def _count(self) -> Counter[str]:
+        return Counter(self._node.disk.counts() if self._has_disk else {})
+
+    def rare_operations(self, entries: int) -> list[str]:
+        """Return the file operations that were too rare to belong to `entries` commands, in their first order."""
+        most = max(2, entries // ENTRIES_PER_RARE_OPERATION)
+        return [operation for operation, count in (self._count() - self._counts).items() if count <= most]
+
+    def evidence(self, entries: int) -> dict[str, Any] | None:
+        """Return what shows a snapshot; None if nothing does."""
+        if self._base is not None:
+            base = self._session.status(self._node).base_index
+            return {"base_before": self._base, "base_after": base} if (base or 0) > self._base else None
+        switches = [each for each in self.rare_operations(entries) if each.startswith(SWITCHES)]
+        return {"operations": switches} if switches else None
+
+
+class Compaction:
+    """`fill` sends a number of commands. Remembers if the system takes no snapshots, so that no time is spent twice."""
+
+    def __init__(self, session: Basics, fill: Callable[[int], int]) -> None:
+        self._session, self._fill = session, fill
+        self._never: str | None = None
+
+    @property
+    def has_hook(self) -> bool:
+        """Whether a snapshot can be requested."""
+        return self._session.can("snapshot")
+
+    def snapshot(self, node: Node) -> list[str]:
+        """Make `node` take a snapshot; return the file operations that it took, if the disk knows them."""
+        __tracebackhide__ = True
+        session = self._session
+        with session.step("take-snapshot", node) as step:
+            if self._never is not None:
+                raise Refused(self._never)
+            watch, entries, refusal = SnapshotWatch(session, node), 0, None
+            if self.has_hook:
+                try:
+                    session.run.active.admin.snapshot(node.name)
+                except Exception as error:  # a client call; there may be nothing new to save
+                    refusal = in_words(error)
+                if not watch.can_tell and refusal is None:
+                    step.seen = {"by": "hook", "verified": False}
+                    return []
+                if refusal is None:
+                    session.until(lambda: watch.evidence(0), HOOK_S, "a snapshot")
+            elif not watch.can_tell:
+                raise Refused("no snapshot would show: add base_index to the status, or use --disk fuse")
+            end_s = session.waiter.now_s() + FILL_S
+            while not (evidence := watch.evidence(entries)):
+                if entries >= MAX_ENTRIES or session.waiter.now_s() > end_s:
+                    raise NotLanded(self._explain(node, entries, refusal))
+                entries += self._fill(BATCH)
+            step.seen = {"by": "log" if entries else "hook", "entries": entries, **evidence}
+            return watch.rare_operations(entries)
+
+    def provoke(self, node: Node, until: Callable[[], object]) -> None:
+        """Do what leads to a snapshot of `node`, until a condition holds. The node may die meanwhile."""
+        session = self._session
+        if self.has_hook:
+            request = session.beside(lambda: session.run.active.admin.snapshot(node.name))
+            session.until(lambda: until() or request.done(), HOOK_S, "a snapshot")
+            session.until(until, LATE_S, "a snapshot")
+            return
+        entries, end_s = 0, session.waiter.now_s() + FILL_S / 2
+        while not until() and entries < MAX_ENTRIES and session.waiter.now_s() < end_s:
+            entries += self._fill(BATCH)
+
+    def _explain(self, node: Node, entries: int, refusal: str | None) -> str:
+        reason = f"{node.name} took no snapshot during {entries:,} commands"
+        if refusal is not None:
+            return f"{reason}, and refused the request: {refusal}"
+        self._never = f"{reason}; let it take them more often" + ("" if self.has_hook else ", or add the hook snapshot")
+        return self._never

@@ -1,0 +1,133 @@
+"""The step `lead`: makes a chosen voter the leader.
+
+Raft elects no node whose log is behind. So the leader is cut off from the largest possible group that is no majority,
+and gets one more entry, which the chosen node receives. Then all other voters are cut off, too. Every majority that is
+left needs the chosen node, and that node votes for no other.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Generator
+from typing import NamedTuple
+
+from capsize.checker.liveness.duty import Duty
+from capsize.cluster.node import Node
+from capsize.errors import Refused
+from capsize.nemesis.faults.admin_requests import TransferLeadership
+from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.basics import Basics
+
+TRIES = 3
+TRANSFER_S = 1.5
+ENTRY_S = 0.4
+"""How long the last entry may take. With an even number of voters it cannot commit, so no answer comes."""
+
+
+class Sides(NamedTuple):
+    """The voters beside the chosen node. With it, `behind` is a bare majority. `away` begins with the old leader."""
+
+    behind: list[Node]
+    away: list[Node]
+
+
+class Leadership:
+    """Remembers whether transfers work in this cluster."""
+
+    def __init__(self, session: Basics) -> None:
+        self._session = session
+        self._failed_transfers = 0
+
+    def lead(self, node: Node, *, election: bool = False) -> None:
+        """Make `node` the leader; with `election`, never by a transfer. Raises NotLanded with the reason."""
+        __tracebackhide__ = True
+        session = self._session
+        if session.leader() is node and not election:
+            return
+        with session.step("lead", node) as step:
+            session.require(node in session.voters(), f"{node.name} has no vote")
+            winners: list[str] = []
+            for tries in range(1, TRIES + 1):
+                by = self._try(node, election=election)
+                if (leader := session.leader()) is node:
+                    step.seen = {"by": by, "tries": tries, "term": session.status(node).term}
+                    return
+                winners.append(leader.name)
+            led = ", ".join(dict.fromkeys(winners))
+            raise NotLanded(f"{node.name} did not become the leader in {TRIES} tries; the system preferred {led}")
+
+    def _try(self, node: Node, *, election: bool) -> str:
+        session = self._session
+        if session.leader() is node:  # it must lose its leadership before it can win an election
+            session.require(session.others(node), f"{node.name} is the only voter")
+            self._try(session.others(node)[0], election=False)
+        session.caught_up(node)
+        if not election and self._transfer(node):
+            return "transfer"
+        if not session.can("partition"):
+            raise Refused(f"no transfer made {node.name} the leader, and {session.why_not('partition')}")
+        session.caught_up()
+        if session.leader() is not node:
+            with self.electing(node):
+                pass
+            self._await_deposition(node)
+        return "election"
+
+    def _transfer(self, node: Node) -> bool:
+        session = self._session
+        is_main_group = session.group in (None, session.run.cluster.main_group)
+        if not is_main_group or not session.can(TransferLeadership.word):
+            return False
+        if self._failed_transfers >= TRIES and session.can("partition"):
+            return False
+        with contextlib.suppress(NotLanded):
+            session.nemesis.heal(session.nemesis.strike(TransferLeadership((node.name,))))
+            if session.until(lambda: session.leader() is node, TRANSFER_S, "a leader"):
+                self._failed_transfers = 0
+                return True
+        self._failed_transfers += 1
+        return False
+
+    def sides(self, node: Node) -> Sides:
+        """Return how the other voters are split so that only `node` can win."""
+        session, old = self._session, self._session.leader()
+        rest, needed = session.others(node, old), len(session.voters()) // 2
+        session.require(len(rest) >= needed, "an election without the old leader needs 3 voters; raise --nodes")
+        return Sides(rest[:needed], [old, *rest[needed:]])
+
+    @contextlib.contextmanager
+    def electing(self, node: Node, last_entries: Callable[[], object] | None = None) -> Generator[Node, None, None]:
+        """Hold an election that only `node` can win, and yield the winner while the old leader is still cut off.
+
+        `last_entries` sends the commands that only the old leader's side and `node` receive; by default a probe's.
+        """
+        __tracebackhide__ = True
+        session, (behind, away) = self._session, self.sides(node)
+        with session.cut(behind, away):
+            if last_entries is None:
+                self._append_entry(away[0])
+            else:
+                last_entries()
+            with session.cut(node, away):
+                yield session.leader(without=away)
+
+    def _append_entry(self, leader: Node) -> None:
+        session = self._session
+        group, groups = session.group or session.run.cluster.main_group, session.run.groups
+        probes = next((each for each in groups.current() if each.group == group), groups.whole)
+        through = (probes.limits.with_clients([leader.name]) or probes.limits.with_clients(probes.nodes))[0]
+        written = session.beside(lambda: probes.probe(Duty(), through))
+        session.until(written.done, ENTRY_S + session.sender.clients.start_s, "a write")
+
+    def _await_deposition(self, node: Node) -> None:
+        """Wait until the nodes that were away follow. One of them may return with a later term, and end this one."""
+        session = self._session
+
+        def have_followed() -> bool:
+            statuses = [session.status(each) for each in session.others(node)]
+            term = session.status(node).term
+            return all(
+                each.role not in ("leader", "candidate") and (each.term == term or each.term_lags) for each in statuses
+            )
+
+        session.until(have_followed, session.run.probes.limits.suspect_s, "a node to catch up")

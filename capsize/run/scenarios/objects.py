@@ -1,0 +1,106 @@
+"""A group of new objects or keys. Each gets its requests one after the other, so that their check stays cheap."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import Future
+from functools import partial
+
+from capsize.cluster.client import in_background
+from capsize.cluster.node import Node
+from capsize.history.operation import Invocation
+from capsize.run.clients.lanes import Answer
+from capsize.run.scenarios.basics import Basics
+from capsize.workloads.framework.objects import ObjectSource
+
+Via = Node | str | None
+"""The node that gets the requests; None for the leader, or any node that serves."""
+AT_ONCE = 4
+"""How many objects get requests at the same time."""
+
+
+class Objects:
+    """`objects[:4]` are the first four. Methods that send requests return the number of those that succeeded."""
+
+    def __init__(self, session: Basics, source: ObjectSource, keys: Sequence[int]) -> None:
+        self.keys = list(keys)
+        self._session, self._source = session, source
+
+    def __len__(self) -> int:
+        return len(self.keys)
+
+    def __getitem__(self, part: slice) -> Objects:
+        return Objects(self._session, self._source, self.keys[part] or self.keys[:1])
+
+    def fill(self, via: Via = None) -> Objects:
+        """Send 5 to 30 varied commands to each object, and return the objects."""
+        self._session.require(self._each(self._source.filling, via, is_new=True), "no command succeeded")
+        return self
+
+    def change(self, via: Via = None, *, times: int = 1) -> int:
+        """Change each object. Every kind of command is as likely as any other."""
+        return self._each(lambda key: (op for _ in range(times) for op in self._source.change(key)), via)
+
+    def remove(self, via: Via = None) -> int:
+        """Remove every second object, or parts of it. The last one is then used and emptied: it had the newest ids."""
+        removed = self[::2]._each(self._source.removal, via)
+        return removed + self[-1:]._each(self._source.use_and_empty, via)
+
+    def query(self, via: Via = None) -> int:
+        """Send every kind of query about each object."""
+        return self._each(self._source.queries, via)
+
+    def drain(self, via: Via = None) -> int:
+        """Repeat earlier commands, and then empty each object, the last one first. Hidden state shows only so."""
+        drained = self[-1:]._each(self._source.draining, via)
+        return drained + (self[:-1]._each(self._source.draining, via) if len(self) > 1 else 0)
+
+    def examine(self, via: Via = None) -> None:
+        """Query the objects, drain them, and query them again. Raises NotLanded if no request succeeded."""
+        __tracebackhide__ = True
+        answered = self.query(via) + self.drain(via) + self.query(via)
+        self._session.require(answered, "no request succeeded afterwards")
+
+    def submit(self, via: Via = None) -> list[Future[Answer]]:
+        """Send one command to each object at the same time, and return without waiting for the answers."""
+        commands = [op for key in self.keys if (op := self._source.command(key)) is not None]
+        return [self._session.beside(partial(self._send, op, via)) for op in commands]
+
+    def collide(self) -> None:
+        """Send two commands to each object at the same instant, and then query it."""
+        sender = self._session.sender
+        for key in self.keys:
+            if (rivals := self._source.rivals(key)) is None or not (nodes := sender.routing.serving()):
+                continue
+            together = threading.Barrier(2)
+            other = in_background("collision", partial(sender.send_to, rivals[0], nodes[0], together))
+            sender.send_to(rivals[1], nodes[key % len(nodes)], together)
+            other.result()
+        self.query()
+
+    def _send(self, op: Invocation, via: Via) -> Answer:
+        answer = self._session.send(op, via)
+        self._source.note(op, answer.outcome, answer.result)
+        return answer
+
+    def _each(self, requests: Callable[[int], Iterable[Invocation]], via: Via, *, is_new: bool = False) -> int:
+        """Send each object its requests, until one of them has an unknown outcome or the node does not serve."""
+        keys, sender = iter(self.keys), self._session.sender  # the threads share the iterator
+
+        def work() -> int:
+            succeeded = 0
+            for key in keys:
+                if is_new and (pause_s := sender.cost.reserve(self._session.waiter.now_s())):
+                    self._session.sleep(pause_s)
+                for op in requests(key):
+                    answer = self._send(op, via)
+                    succeeded += answer.outcome == "ok"
+                    if answer.outcome == "info":
+                        break
+                    if not sender.is_final(op, answer):
+                        return succeeded
+            return succeeded
+
+        helpers = [in_background("objects", work) for _ in range(min(AT_ONCE, len(self)) - 1)]
+        return work() + sum(helper.result() for helper in helpers)

@@ -1,0 +1,162 @@
+"""Plays the scenarios of a schedule, one after the other, in a thread of its own."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+
+from capsize.errors import Refused, StoreError, in_words, line_of
+from capsize.history.cluster.scenarios import EVERY_NODE
+from capsize.history.cluster.timeline import SCENARIO
+from capsize.nemesis.scenario import MAX_PLAY_S, Scenario
+from capsize.nemesis.step import Step
+from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.builtin import FUNCTIONS
+from capsize.run.scenarios.every_node import look_at_every_node
+from capsize.run.scenarios.recording import Recording
+from capsize.run.scenarios.session import Session
+from capsize.run.session import ClusterSession
+from capsize.seed import stream
+from capsize.supervisor import SupervisedThread
+from capsize.text.progress_lines import warning
+from capsize.waiter import Waiter
+
+log = logging.getLogger(__name__)
+
+TRIES = 2
+NO_TIME, ENDED = "no time was left", "the run ended first"
+END_S = 10.0
+"""How long a scenario may take to notice that the run ends."""
+
+
+class ScenarioPlayer:
+    """Call `start_scenarios`, watch `is_playing`, and call `stop`. `look_at_every_node` belongs to the run's end."""
+
+    def __init__(self, run: ClusterSession) -> None:
+        self._current: str | None = None
+        self._left = 0
+        self.problem: str | None = None
+        """Why the load should end: the cluster did not recover from a scenario, or a user's scenario broke."""
+        self._run = run
+        self._steps = [
+            each for each in enumerate(run.plan.schedule.steps, start=1) if isinstance(each[1].fault, Scenario)
+        ]
+        self._session = Session(run)
+        self._session.connect()
+        self._waiter = run.waiter.child()
+        self._thread: SupervisedThread | None = None
+        self._last_subject: str | None = None
+
+    @property
+    def has_scenarios(self) -> bool:
+        """Whether the schedule has any."""
+        return bool(self._steps)
+
+    @property
+    def is_playing(self) -> bool:
+        """Whether what was started is still under way."""
+        return self._thread is not None and self._thread.is_alive()
+
+    @property
+    def progress(self) -> tuple[str, int] | None:
+        """The name of the scenario that is being played, and how many are left."""
+        return None if self._current is None else (self._current, self._left)
+
+    def start_scenarios(self, seconds: float) -> None:
+        """Pause the random load, and play the scenarios. No optional one begins after `seconds`."""
+        load = self._session.paused_load = self._run.clients.loads[0]
+        load.pause(self._session.passing)
+        self._thread = SupervisedThread("scenarios", self._play_all, self._waiter.now_s() + seconds)
+        self._thread.start()
+
+    def look_at_every_node(self) -> None:
+        """Let each voter lead and answer, after the load has ended."""
+        number, self._waiter = self._run.nemesis.next_number(), self._run.waiter.child()
+        recording = Recording(self._run.recorder, EVERY_NODE, {"id": number, "step": SCENARIO})
+        self._play(recording, number, look_at_every_node, MAX_PLAY_S, tries=1)
+
+    def stop(self) -> None:
+        """End the scenario that is under way, and begin no other."""
+        self._waiter.cancel()
+        if self._thread is not None:
+            self._waiter.detached().join([self._thread], END_S, "the end of a scenario")
+
+    def _play_all(self, until_s: float) -> None:
+        steps = self._steps
+        for index, (number, step) in enumerate(steps):
+            assert isinstance(step.fault, Scenario)
+            line = {"id": number, "step": SCENARIO, "fault": step.fault.to_json()}
+            recording = Recording(self._run.recorder, step.kind, line)
+            self._left = sum(later.nth == step.nth for _, later in steps[index + 1 :])
+            is_over = self._waiter.is_cancelled or self.problem is not None
+            if is_over or (step.optional and self._waiter.now_s() >= until_s):
+                if step.nth == 0:
+                    recording.skip(self.problem or (ENDED if self._waiter.is_cancelled else NO_TIME))
+                continue
+            function = type(step.fault).function or FUNCTIONS[step.fault.word]
+            self._session.rng = stream(self._run.plan.schedule.seed, "scenario", step.kind, step.nth)
+            self._choose_subject(step)
+            self._play(recording, number, function, step.duration_s or MAX_PLAY_S, tries=TRIES)
+
+    def _choose_subject(self, step: Step) -> None:
+        session, target = self._session, step.fault.target
+        name = self._last_subject if target == "recovered" else target if isinstance(target, str) else target[0]
+        session.subject = session.node(name) if name in session.names else None
+
+    def _play(
+        self, recording: Recording, number: int, function: Callable[[Session], object], within_s: float, *, tries: int
+    ) -> None:
+        """Record one scenario. An exception other than NotLanded or Refused makes the run unknown."""
+        name, waiter = recording.name, self._waiter.child()
+        self._current = name
+        SupervisedThread("scenario-limit", self._limit, waiter, within_s).start()
+        try:
+            with self._waiter.measure(f"the scenario {name}"), recording.recorded():
+                self._try(function, recording, number, waiter, tries)
+        except (NotLanded, Refused, StoreError):
+            pass
+        except (Exception, SystemExit) as error:
+            log.exception("the scenario %s broke", name)
+            where = line_of(error, function.__code__.co_filename)
+            self.problem = f"the scenario {name} raised {in_words(error)}{where}"
+            recording.write("error", landed=False, detail={"error": self.problem})
+            self._run.log(warning(self.problem))
+        finally:
+            waiter.cancel()
+            self._last_subject = next(iter(recording.targets), self._last_subject)
+
+    def _limit(self, waiter: Waiter, seconds: float) -> None:
+        """End a scenario after `seconds`, without the time in liveness mode."""
+        self._run.nemesis.clock.sleep(seconds, waiter)
+        waiter.cancel()
+
+    def _try(
+        self, function: Callable[[Session], object], recording: Recording, number: int, waiter: Waiter, tries: int
+    ) -> None:
+        """Call the function, and again after NotLanded. Each try begins with a cluster that is whole."""
+        session = self._session
+        for attempt in range(1, tries + 1):
+            session.tries = attempt
+            try:
+                with session.playing(recording, number, waiter):
+                    self._await_whole_cluster()
+                    function(session)
+                return
+            except NotLanded as reason:
+                log.info("%s, try %d: %s", self._current, attempt, reason)
+                if waiter.is_cancelled and not self._waiter.is_cancelled:
+                    raise NotLanded("it did not end within its duration_s") from None
+                if attempt == tries or waiter.is_cancelled or self.problem is not None:
+                    raise
+
+    def _await_whole_cluster(self) -> None:
+        """If a node stays behind, the load ends: the checks at the end must see it before an election repairs it."""
+        session = self._session
+        if not session.has("status"):
+            return
+        try:
+            session.caught_up(within_s=self._run.probes.limits.silence_s)
+        except NotLanded as reason:
+            if not session.waiter.is_cancelled:
+                self.problem = f"the cluster had not recovered: {reason}"
+            raise

@@ -1,0 +1,45 @@
+"""Writes scenarios and their steps into the history, with the phases of a fault (docs/reference/history-format.md)."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Generator, Mapping
+from typing import Any
+
+from capsize.errors import Refused, StoreError
+from capsize.history.recorder import Recorder
+from capsize.run.manual_nemesis import NotLanded
+
+
+class Recording:
+    """One scenario or step. `line` has the fields that all its lines share."""
+
+    def __init__(self, recorder: Recorder, name: str, line: Mapping[str, Any]) -> None:
+        self.targets: list[str] = list(line.get("targets", ()))
+        self.seen: dict[str, Any] = {}
+        """What shows that it has reached its state; the detail of its probe."""
+        self._recorder, self.name = recorder, name
+        self._line = {"kind": name, "fault": {"fault": name}, "does": [], **line}
+
+    def write(self, phase: str, **more: Any) -> None:
+        """Record a phase."""
+        with contextlib.suppress(StoreError):  # the recorder keeps the error, and faults must still heal
+            self._recorder.nemesis(self.name, {**self._line, "targets": self.targets, "phase": phase, **more})
+
+    def skip(self, reason: str) -> None:
+        """Record why the state was not reached."""
+        self.write("skip", landed=False, detail={"reason": reason})
+
+    @contextlib.contextmanager
+    def recorded(self) -> Generator[Recording, None, None]:
+        """Record the block. It has landed unless it raises; after NotLanded or Refused it is skipped."""
+        __tracebackhide__ = True
+        self.write("intend", detail={})
+        try:
+            yield self
+        except (NotLanded, Refused) as reason:
+            self.skip(str(reason))
+            raise
+        self.write("probe", landed=True, detail=self.seen)
+        self.write("heal", detail={})
+        self.write("heal-probe", landed=True, detail={})

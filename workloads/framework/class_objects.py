@@ -1,0 +1,128 @@
+"""The objects of a user's class, for scenarios."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from random import Random
+from typing import Any
+
+from capsize.checker.cases.script import Event, Script, Send
+from capsize.history.operation import Invocation, Outcome
+from capsize.seed import stream
+from capsize.workloads.framework.spec_objects import MAX_UNKNOWN, ServerObject
+from capsize.workloads.framework.spec_workload import SpecWorkload
+
+MIN_FILL, MAX_FILL = 5, 30
+GROWTH = 3
+"""While an object is filled, commands that add to it are this many times as likely as in the random load."""
+CASE_SHARE = 0.4
+"""The share of objects that are then led to one of the class's cases."""
+REPEATS, MAX_DRAIN = 2, 8
+CYCLES = 3
+
+
+@dataclass
+class _Object:
+    target: ServerObject
+    rng: Random
+    commands: list[Invocation] = field(default_factory=list[Invocation])
+    """Those that succeeded."""
+    script: Script | None = None
+    """Its setup has been sent, and its action comes first when the object is drained."""
+
+
+class ClassObjects:
+    """An `ObjectSource`."""
+
+    def __init__(self, workload: SpecWorkload) -> None:
+        self._workload = workload
+        self._objects: dict[Any, _Object] = {}
+        self._weights = {name: each.weight for name, each in workload.definition.methods.items() if not each.is_query}
+        self.has_own_keys = not workload.definition.one_state
+
+    @cached_property
+    def _scripts(self) -> list[Script]:
+        """The scripts that wait for no timer."""
+        scripts = self._workload.exploration.scripts(Event.RESTART).values() if self._workload.has_scripts else ()
+        return [each for each in scripts if all(isinstance(action, Send) for action in each.setup)]
+
+    def new_keys(self, count: int) -> list[int]:
+        targets = self._workload.script_objects(count if self.has_own_keys else 1)
+        for target in targets:
+            self._objects.setdefault(target.key, _Object(target, stream(self._workload.seed, "objects", target.key)))
+        return [target.key for target in targets]
+
+    def filling(self, key: int) -> Iterator[Invocation]:
+        each, growing = self._objects[key], self._workload.growing_commands
+        weights = {name: weight * (GROWTH if name in growing else 1) for name, weight in self._weights.items()}
+        longest = MAX_FILL if self.has_own_keys and growing else 2 * MIN_FILL
+        yield from self._commands(key, weights, MIN_FILL + int((longest - MIN_FILL + 1) * each.rng.random() ** 3))
+        if self._scripts and each.rng.random() < CASE_SHARE:
+            case = each.rng.choice(list(dict.fromkeys(script.case for script in self._scripts)))
+            each.script = each.rng.choice([script for script in self._scripts if script.case == case])
+            yield from self._requests(key, each.script.setup)
+
+    def command(self, key: int) -> Invocation | None:
+        return next(self._commands(key, self._weights, 1), None)
+
+    def change(self, key: int) -> Iterator[Invocation]:
+        return self._commands(key, {name: 1 for name, weight in self._weights.items() if weight}, 1)
+
+    def removal(self, key: int) -> Iterator[Invocation]:
+        removing = self._workload.removing_commands or self._consuming
+        return self._commands(key, dict.fromkeys(removing, 1), 2)
+
+    def use_and_empty(self, key: int) -> Iterator[Invocation]:
+        if emptying := [each for each in self._scripts if each.is_emptied]:
+            yield from self.removal(key)
+            for _ in range(CYCLES):
+                yield from self._requests(key, self._objects[key].rng.choice(emptying).setup)
+
+    def rivals(self, key: int) -> tuple[Invocation, Invocation] | None:
+        first = self.command(key)
+        if first is None:
+            return None
+        is_same = self._objects[key].rng.random() < 0.5
+        second = self._workload.recordable_repetition(first) if is_same else self.command(key)
+        return None if second is None else (first, second)
+
+    def queries(self, key: int) -> list[Invocation]:
+        return self._workload.final_reads([key])
+
+    def draining(self, key: int) -> Iterator[Invocation]:
+        each = self._objects[key]
+        if each.script is not None:
+            yield from self._requests(key, [each.script.action])
+        earlier = list(each.commands)
+        for op in [*earlier[-1:], *each.rng.sample(earlier, min(REPEATS, len(earlier)))]:
+            if op.f not in self._workload.timer_commands or each.target.takes_timer(op.f):
+                yield self._workload.recordable_repetition(op)
+        held = each.target.accumulated if self.has_own_keys else 0
+        yield from self._commands(key, self._consuming, min(MAX_DRAIN, 2 + held))
+
+    def note(self, op: Invocation, outcome: Outcome, result: Any) -> None:
+        if outcome == "ok" and op.f in self._weights:
+            self._objects[op.key].commands.append(op)
+
+    @property
+    def _consuming(self) -> Mapping[str, float]:
+        growing = self._workload.growing_commands
+        return {name: weight for name, weight in self._weights.items() if name not in growing} or self._weights
+
+    def _commands(self, key: int, weights: Mapping[str, float], count: int) -> Iterator[Invocation]:
+        target = self._objects[key].target
+        for _ in range(count):
+            if self.has_own_keys and target.unknown >= MAX_UNKNOWN:
+                return
+            if (op := self._workload.random_command(target, weights)) is not None:
+                yield op
+
+    def _requests(self, key: int, actions: Iterable[object]) -> Iterator[Invocation]:
+        for action in actions:
+            if not isinstance(action, Send):
+                return
+            if (op := self._workload.script_request(self._objects[key].target, action)) is None:
+                return
+            yield op

@@ -1,0 +1,131 @@
+"""The keys of the built-in workloads, for scenarios."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from random import Random
+from typing import Any
+
+from capsize.history.operation import Invocation, Outcome, Value
+from capsize.seed import stream
+from capsize.workloads.framework.workload import Workload
+
+FIRST_KEY, FIRST_VALUE = 2_000_000, 600_000_000
+"""The random load uses smaller ones."""
+_REGISTER = (("write", "cas", "delete"),)
+COMMANDS: Mapping[str, tuple[tuple[str, ...], ...]] = {
+    "register": _REGISTER,
+    "large": _REGISTER,
+    "kv": (("put", "cas", "delete"), ("put", "cas", "delete"), ("append",), ("incr",)),
+    "append": (("append",),),
+    "set": (("add",),),
+    "counter": (("incr",),),
+    "queue": (("enqueue", "enqueue", "dequeue"),),
+}
+"""By workload, the commands of its kinds of keys. Consecutive keys take the kinds in turn."""
+FILL = 5
+DRAIN = 8
+WEIGHTS = {"cas": 4, "write": 2, "put": 2}
+"""A cas shows in its answer what the key held, and whether it was applied twice. Other commands have the weight 1."""
+EARLY_CAS_SHARE = 0.5
+
+
+@dataclass
+class _Key:
+    commands: list[str]
+    rng: Random
+    value: Value = None
+    """What a register held at its last answer."""
+
+
+class KeyObjects:
+    """An `ObjectSource`."""
+
+    has_own_keys = True
+
+    def __init__(self, workload: Workload) -> None:
+        self._workload = workload
+        self._keys: dict[Any, _Key] = {}
+        self._numbers = itertools.count(FIRST_VALUE)
+        self._lock = threading.Lock()
+
+    def new_keys(self, count: int) -> list[int]:
+        workload = self._workload
+        lacking = workload.lacks | workload.skipped_operations | (workload.optional - workload.confirmed)
+        kinds = [[f for f in commands if f not in lacking] for commands in COMMANDS[workload.name]]
+        kinds = [commands for commands in kinds if commands] or [[]]
+        with self._lock:
+            keys = list(range(FIRST_KEY + len(self._keys), FIRST_KEY + len(self._keys) + count))
+            for key in keys:
+                self._keys[key] = _Key(kinds[key % len(kinds)], stream(workload.seed, "objects", key))
+        return keys
+
+    def filling(self, key: int) -> Iterator[Invocation]:
+        for _ in range(FILL - 1):
+            yield from self._one(key, self._choose(key))
+        yield from self._one(key, next(iter(self._keys[key].commands), None))
+
+    def command(self, key: int) -> Invocation | None:
+        return next(self._one(key, self._choose(key, without="delete")), None)
+
+    def change(self, key: int) -> Iterator[Invocation]:
+        each, f = self._keys[key], self._choose(key)
+        if f != "cas" or each.value is None or each.rng.random() >= EARLY_CAS_SHARE:
+            yield from self._one(key, f)
+            return
+        # The first one fails. Applied again, or in another order, it would succeed.
+        following = next(self._numbers)
+        yield Invocation("cas", key, (following, next(self._numbers)))
+        yield Invocation("cas", key, (each.value, following))
+
+    def removal(self, key: int) -> Iterator[Invocation]:
+        for f in ("delete", "dequeue"):
+            if f in self._keys[key].commands:
+                yield Invocation(f, key)
+
+    def use_and_empty(self, key: int) -> Iterator[Invocation]:
+        return self.removal(key)
+
+    def rivals(self, key: int) -> tuple[Invocation, Invocation] | None:
+        f = "cas" if "cas" in self._keys[key].commands else self._choose(key)
+        first, second = next(self._one(key, f), None), next(self._one(key, f), None)
+        return None if first is None or second is None else (first, second)
+
+    def queries(self, key: int) -> list[Invocation]:
+        return self._workload.final_reads([key])
+
+    def draining(self, key: int) -> Iterator[Invocation]:
+        if "dequeue" in self._keys[key].commands:
+            yield from [Invocation("dequeue", key)] * DRAIN
+        else:
+            yield from self._one(key, self._choose(key, without="delete"))
+
+    def note(self, op: Invocation, outcome: Outcome, result: Any) -> None:
+        if outcome != "ok":
+            return
+        if op.f in ("write", "put", "delete"):
+            self._keys[op.key].value = op.value
+        elif op.f == "cas" and result and isinstance(op.value, tuple):
+            self._keys[op.key].value = op.value[1]
+
+    def _choose(self, key: int, without: str | None = None) -> str | None:
+        commands = [f for f in self._keys[key].commands if f != without]
+        return self._keys[key].rng.choices(commands, [WEIGHTS.get(f, 1) for f in commands])[0] if commands else None
+
+    def _one(self, key: int, f: str | None) -> Iterator[Invocation]:
+        """Yield the command `f`. A cas of an empty register is a write, unless the clients can create keys."""
+        each, number = self._keys[key], next(self._numbers)
+        if f == "cas" and each.value is None and not getattr(self._workload, "creates", False):
+            f = each.commands[0] if each.commands[0] != "cas" else None
+        values: dict[str, Value] = {
+            "cas": (each.value, number),
+            "append": f"{number};",
+            "incr": each.rng.randint(1, 9),
+            "delete": None,
+            "dequeue": None,
+        }
+        if f is not None:
+            yield Invocation(f, key, values.get(f, number))

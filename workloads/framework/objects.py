@@ -1,0 +1,75 @@
+"""What the scenarios need of a workload: new objects, and requests that fill, change, query and drain them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Protocol
+
+from capsize.history.operation import Invocation, Outcome
+from capsize.workloads.framework.class_objects import ClassObjects
+from capsize.workloads.framework.key_objects import COMMANDS, KeyObjects
+from capsize.workloads.framework.spec_workload import SpecWorkload
+from capsize.workloads.framework.workload import Workload
+
+
+class ObjectSource(Protocol):
+    """Safe from any thread. Requests are generated one by one, so each can use the answers to those before it."""
+
+    @property
+    def has_own_keys(self) -> bool:
+        """Whether its objects are new ones. A class with one state shares its only object with the random load."""
+        ...
+
+    def new_keys(self, count: int) -> list[int]:
+        """Return consecutive keys that no request has used."""
+        ...
+
+    def filling(self, key: int) -> Iterable[Invocation]:
+        """Yield 5 to 30 varied commands."""
+        ...
+
+    def command(self, key: int) -> Invocation | None:
+        """Return one command, which most likely changes the object."""
+        ...
+
+    def change(self, key: int) -> Iterable[Invocation]:
+        """Yield a command of any kind, or two that belong together."""
+        ...
+
+    def removal(self, key: int) -> Iterable[Invocation]:
+        """Yield commands that remove the object, or parts of it."""
+        ...
+
+    def use_and_empty(self, key: int) -> Iterable[Invocation]:
+        """Yield commands that add to the object, and leave it empty."""
+        ...
+
+    def rivals(self, key: int) -> tuple[Invocation, Invocation] | None:
+        """Return two commands whose outcome may depend on their order."""
+        ...
+
+    def queries(self, key: int) -> Iterable[Invocation]:
+        """Yield each kind of query."""
+        ...
+
+    def draining(self, key: int) -> Iterable[Invocation]:
+        """Yield earlier commands again, and then commands that take out what the object holds."""
+        ...
+
+    def note(self, op: Invocation, outcome: Outcome, result: Any) -> None:
+        """Take the outcome of a request."""
+        ...
+
+
+def has_objects(workload: Workload) -> bool:
+    """Return whether scenarios can use this workload. A user's subclass may have other values or checkers."""
+    if isinstance(workload, SpecWorkload):
+        return workload.definition.has_model
+    return workload.name in COMMANDS and type(workload).__module__.startswith("capsize.workloads.")
+
+
+def source_of(workload: Workload) -> ObjectSource | None:
+    """Return a new source of objects; None if the workload has none."""
+    if isinstance(workload, SpecWorkload):
+        return ClassObjects(workload)
+    return KeyObjects(workload) if has_objects(workload) else None
