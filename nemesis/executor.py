@@ -82,7 +82,6 @@ class Nemesis:
         self._by_hand: list[Waiter] = []
         self._numbers = itertools.count(len(schedule.steps) + 1)
         """For faults by hand. The number of a step is its position in the schedule."""
-        self._steps = [each for each in enumerate(schedule.steps, start=1) if not isinstance(each[1].fault, Scenario)]
         self._first_steps = sum(not (step.queue or step.optional or step.nth) for _, step in self._steps)
         """The number of timed steps that are the first of their kind, and have not begun."""
         self._began_ns = 0
@@ -107,6 +106,11 @@ class Nemesis:
             self._threads[thread] = steps[0][1]
             thread.start()
         self._timeline.start()
+
+    @property
+    def _steps(self) -> list[tuple[int, Step]]:
+        """The steps that are no scenarios, with their numbers."""
+        return [each for each in enumerate(self.schedule.steps, start=1) if not isinstance(each[1].fault, Scenario)]
 
     @property
     def late(self) -> bool:
