@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from types import FunctionType
 from typing import Any
@@ -38,7 +38,16 @@ def _held_by(outer: object) -> list[object]:
         for cell in outer.__closure__ or ():
             with suppress(ValueError):  # the variable has no value yet
                 held.append(cell.cell_contents)
-    return held
+        if not _names_its_parameters(outer):  # it may look the method up in a table of its module
+            variables = (outer.__globals__.get(name) for name in outer.__code__.co_names)
+            held += [each for each in variables if isinstance(each, dict | list)]
+    return [item for each in held for item in _items_of(each)]
+
+
+def _items_of(value: Any) -> Iterable[object]:
+    if isinstance(value, dict):
+        return filter(callable, value.values())
+    return filter(callable, value) if isinstance(value, list | tuple) else [value]
 
 
 def as_function(member: Any, name: str) -> Callable[..., Any]:
@@ -47,7 +56,8 @@ def as_function(member: Any, name: str) -> Callable[..., Any]:
     Raises TypeError.
     """
     functions = functions_in(member)
-    own = [each for each in functions if each is member or each.__name__ == name or hasattr(each, "__operation__")]
+    own = [each for each in functions if each is member or each.__name__ == name]
+    own += [each for each in functions if hasattr(each, "__operation__")]
     if not own:
         raise TypeError(f"it is a {type(member).__name__}; expected a method")
     written = next(filter(_names_its_parameters, own), own[0])

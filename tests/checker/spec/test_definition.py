@@ -123,6 +123,27 @@ def test_a_helper_that_wraps_a_command_is_no_further_command():
     assert list(Definition.of(Wrapped).methods) == ["change", "read", "stop"]
 
 
+HANDLERS = {}
+
+
+def registered(method):
+    HANDLERS[name := method.__name__] = method
+    return lambda self, **keywords: HANDLERS[name](self, **keywords)
+
+
+def test_each_command_in_a_table_keeps_its_own_parameters():
+    class Table(Plain):
+        @registered
+        @command(a=[1])
+        def first(self, a): ...
+
+        @registered
+        @command(b=[1])
+        def second(self, b): ...
+
+    assert [list(Definition.of(Table).methods[name].arguments) for name in HANDLERS] == [["a"], ["b"]]
+
+
 def test_a_command_may_be_inside_a_callable_object():
     stop = functools.partial(command(lambda self: self))
     assert Definition.of(type("Odd", (Plain,), {"stop": stop})).methods["stop"].function("instance") == "instance"

@@ -51,12 +51,17 @@ def guarded(check):
     return decorator
 def partly(method):
     return functools.partialmethod(lambda self, method, **keywords: attempt(method, self, **keywords), method)
+HANDLERS = []
+def registered(method):
+    HANDLERS.append(method)
+    number = len(HANDLERS) - 1
+    return lambda self, **keywords: attempt(HANDLERS[number], self, **keywords)
 class Descriptor:
     def __init__(self, method): self.method = method
     def __call__(self, *all, **keywords): return attempt(self.method, *all, **keywords)
     def __get__(self, instance, owner=None): return self if instance is None else types.MethodType(self, instance)
 """
-ABOVE = ["bare", "wrapping", "guarded(lambda self: True)", "partly", "Descriptor"]
+ABOVE = ["bare", "wrapping", "guarded(lambda self: True)", "partly", "Descriptor", "registered"]
 BELOW = ["bare", "wrapping", "guarded(lambda self: True)"]
 REFUSAL = 'if len(self.$state) > 3:\n    self.$state.clear()\n    raise Refused("full")\n'
 
