@@ -28,6 +28,7 @@ from capsize.run.stacks import collect_at_end
 from capsize.run.teardown import compare_replicas, detect_starvation, recover, unreachable
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,10 +148,11 @@ class Ending:
         """Read every key on every node."""
         session, last, probes = self._session, self._last, self._session.probes
         one_refusal = probes.reads.only_leaders_serve and not probes.limits.spans_groups
-        self._recorder.phase("final", one_refusal=one_refusal)
+        keys, workload = list(self._recorder.keys.values()), session.plan.workload
+        unreadable = workload.without_query(keys) if isinstance(workload, SpecWorkload) else []
+        self._recorder.phase("final", one_refusal=one_refusal, **({"without_query": unreadable} if unreadable else {}))
         session.show("final reads")
         readers = session.clients.loads[-1] if session.clients.loads else session.clients.new_load()
-        keys = list(self._recorder.keys.values())
         answered = self._recorder.outcomes["ok"]
         least_s = probes.limits.usual_s if last.has_failed else session.config.recovery_timeout_s
         left = readers.read_finally(

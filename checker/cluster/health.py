@@ -31,6 +31,7 @@ from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import SCENARIO, Line, RecordedFault, Timeline, names
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
+from capsize.history.operation import freeze
 from capsize.history.unknown_replies import may_be_answer
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.text.joining import joined
@@ -249,6 +250,9 @@ def final_reads(history: History, nodes: Sequence[str]) -> FinalReads:
     everything = set(map(typed, _before_survival(history).keys())) - set(
         map(typed, scripted_objects(Timeline.of(history)))
     )
+    if began is not None:
+        unreadable = JsonObject(Timeline.of(history).phases["final"].value).array("without_query")
+        everything -= {typed(freeze(key)) for key in unreadable}
     if "txn" in history.words:  # a transaction has no key of its own; its final reads name their keys
         everything.discard(None)
     asked: set[tuple[str, Any]] = set()

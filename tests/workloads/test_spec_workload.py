@@ -266,3 +266,18 @@ def test_one_kind_of_timer_does_not_crowd_out_another():
     target = ServerObject(0)
     target.timers["publish"] = 50
     assert (target.takes_timer("publish"), target.takes_timer("subscribe")) == (False, True)
+
+
+def test_an_object_without_ids_has_no_query_if_each_needs_one():
+    class Jobs(Spec):
+        @command
+        def submit(self):
+            return self.new_id("job")
+
+        @query(job=seen("job"))
+        def state(self, job):
+            return "waiting"
+
+    workload = workload_of(Jobs)(1, 1)
+    workload.on_answer(0, Invocation("submit", 1, {}), "ok", "job-1")
+    assert workload.without_query([0, 1]) == [0]

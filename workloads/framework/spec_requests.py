@@ -159,6 +159,10 @@ class SpecRequests(Workload):
             for op in self._examples(method, key, MAX_STATE_QUERIES if key == 0 else MAX_FINAL_READS)
         ]
 
+    def without_query(self, keys: Iterable[Value]) -> list[Value]:
+        """Return the objects that cannot be queried: each query needs a `seen` value that their answers lacked."""
+        return [key for key in keys if not self.final_reads([key])]
+
     def state_queries(self, keys: Iterable[Value]) -> list[Invocation]:
         keys = [0] if self.definition.one_state else keys
         queries = self._unless_skipped(self._queries)

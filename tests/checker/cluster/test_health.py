@@ -193,6 +193,13 @@ def test_every_key_must_be_read_on_every_node_in_the_end() -> None:
     assert "there were no final reads" in coverage(LOAD, LANDED, [phase("recover", 5)], DONE)
 
 
+def test_an_object_that_no_query_fits_needs_no_final_read() -> None:
+    load = [*LOAD, *op(1, "write", 2.5, "ok", key=2, value=5)]
+    assert "1 of 2 keys were not read" in coverage(load, LANDED, FINAL, DONE)
+    named = [FINAL[0], phase("final", 6, without_query=[2]), *FINAL[2:]]
+    assert judged(load, LANDED, named, DONE).axes[Axis.COVERAGE].valid is True
+
+
 def test_an_interrupted_run_says_so() -> None:
     assert "interrupted (SIGINT)" in coverage(LOAD, LANDED, [phase("interrupted", 5, by="SIGINT")], DONE)
 
