@@ -166,6 +166,7 @@ class Nemesis:
 
     def _follow_queue(self, steps: Sequence[tuple[int, Step]], optional_until_s: float) -> None:
         thread = threading.current_thread()
+        assert isinstance(thread, SupervisedThread)
         waiting = list(steps)
         outage_ends_s = math.inf
         while waiting:
