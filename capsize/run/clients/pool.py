@@ -13,6 +13,7 @@ from capsize.errors import DefiniteError, StoreError
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply, thaw
 from capsize.history.recorder import Recorder
+from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.lanes import Lanes
 from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.request_streams import RequestStreams
@@ -85,7 +86,9 @@ class ClientPool:
         """Return a new load, not yet started; it continues the requests of the one before."""
         plan = self._plan
         rate = rate or plan.config.rate
-        aimed = None if self._load_player is None else AimedLoad(self._load_player, plan.config, self._clock, rate)
+        has_scenarios = any(isinstance(step.fault, Scenario) for step in plan.schedule.steps)
+        player = None if has_scenarios else self._load_player
+        aimed = None if player is None else AimedLoad(player, plan.config, self._clock, rate)
         load = Load(
             plan.workload,
             [node.name for node in self._cluster.client_nodes],
