@@ -22,8 +22,8 @@ BACKENDS = ("auto", "docker", "local", "ssh")
 DISKS = ("auto", "ext4", "fuse", "plain")
 """plain: a folder of the host, on which disk faults are impossible."""
 DEFAULT = "default"
-"""The name for those of `DEFAULT_FAULTS` that are possible; like "none", it cannot be combined with others."""
-USUAL = "kills, pauses, partitions, crashes between file operations, power losses, slow disks and more"
+"""The name for all scenarios and default faults that are possible; like "none", it cannot be combined with others."""
+USUAL = "all scenarios; then partitions, kills, slow disks, transfers, snapshots and crash points, where possible"
 """What the help says about "default"."""
 
 USUAL_RATE = 300.0
@@ -226,15 +226,9 @@ class FaultProfile(tuple[tuple[str, ...], ...]):
         return profile
 
 
-ESSENTIAL_FAULTS = frozenset({"hand-over:late", "hand-over", "kill-leader", "partition", "pause-disk", "remove-member"})
-"""A default run that has these injects them early, so that even a slow cluster gets them."""
-SPARE_FAULTS = (("kill-again",), ("lead-after-restart",), ("kill-catching-up", "lose-replies"))
-"""A brisk default run injects one of these groups last, and only if time is left; consecutive seeds take them in turn.
-Each makes room for the `brisk_extras` of its seed, which restart nodes in much the same way."""
 OUTAGE_SHARE = 1 / 3
-OUTAGES = (("partition:long", "kill:long"), ("kill:long", "partition:long"), ("partition:long", "kill:long"))
-"""Each default run has one of these groups; consecutive seeds take them in turn. A node that is cut off comes more
-often, because its timers run and its clients wait."""
+OUTAGES = ("partition:long", "kill:long")
+"""A node that is cut off is preferred, because its timers run and its clients wait."""
 DEFAULT_FAULTS = FaultProfile(
     [
         ("hand-over:late", "hand-over", "kill-leader", "kill-all"),
@@ -248,7 +242,7 @@ DEFAULT_FAULTS = FaultProfile(
 )
 """Faults for elections, network, disks, logs and restarts; the last ones of a group need fewer nodes, or no leader."""
 INFREQUENT_FAULTS = FaultProfile(
-    [("kill-leader", "kill-all"), ("partition",), ("pause-disk",), OUTAGES[0]], SchedulePattern(fault_interval=14.0)
+    [("kill-leader", "kill-all"), ("partition",), ("pause-disk",), OUTAGES], SchedulePattern(fault_interval=14.0)
 )
 """For systems whose elections take many seconds: one whose elections take 8 s still serves half of the time."""
 SLOW_FAULTS = FaultProfile(
@@ -278,13 +272,13 @@ class DefaultRun:
     """Replaces `pattern` if elections are quick, and the run is long enough to give each fault the time it needs."""
     brisk_faults: Sequence[tuple[str, ...]] = ()
     """Further groups for the mix `brisk`, which has time for more."""
-    brisk_extras: Sequence[Sequence[tuple[str, ...]]] = ()
-    """Yet more groups, too many for one run: consecutive seeds take these lists in turn."""
-
-    def brisk_groups(self, seed: int) -> list[tuple[str, ...]]:
-        """Return the groups that the mix `brisk` adds to `faults` in the run with this seed."""
-        extras = self.brisk_extras[seed % len(self.brisk_extras)] if self.brisk_extras else ()
-        return [*self.brisk_faults, *extras]
+    after_scenarios: Sequence[tuple[str, ...]] = ()
+    """Replaces both lists after the scenarios, if the mix is `brisk`: the faults that these do not cover."""
+    outages: Sequence[tuple[str, ...]] = (OUTAGES,)
+    """The first of these groups; all of them if there are no scenarios, and the run has the time."""
+    usual_sizes: bool = False
+    """Whether the options that force rare states keep their defaults, because they hide the usual states: with a
+    snapshot every 20 entries, no follower ever repairs its log."""
 
 
 DEFAULT_RUNS: Mapping[str, DefaultRun] = {
@@ -298,12 +292,24 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
             ("slow-disk:followers",),
             ("lead-after-restart",),
             ("transfer-leader",),
+            ("power-loss:renames", "power-loss:all", "kill-leader"),
+            ("wipe-rejoin", "kill-leader"),
+            ("transfer-leader:failing",),
+            ("power-loss:all",),
         ),
-        brisk_extras=(
-            (("transfer-leader:failing",), ("power-loss:all",)),
-            (("power-loss:renames", "power-loss:all", "kill-leader"),),
-            (("wipe-rejoin", "kill-leader"),),
+        after_scenarios=(
+            ("partition",),
+            ("kill-leader", "kill-all"),
+            ("pause-disk",),
+            ("slow-disk:followers",),
+            ("transfer-leader:failing",),
+            ("transfer-leader:late",),
+            ("kill-again", "kill-all"),
+            ("snapshot",),
+            ("transfer-leader",),
+            ("crash-point",),
         ),
+        outages=(OUTAGES, OUTAGES[::-1]),
     ),
     "default-2": DefaultRun(
         (
@@ -322,11 +328,13 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
             ("transfer-leader:late",),
             ("transfer-leader",),
         ),
+        outages=(OUTAGES[::-1],),
     ),
     "default-3": DefaultRun(
         (("pause-disk", "pause-process"), ("partition",), ("kill-leader", "kill")),
         SchedulePattern(),
         {"workload": ("lock",), "concurrency": 4},
+        usual_sizes=True,
     ),
     "default-4": DefaultRun(
         (("remove-member", "lead-after-restart", "pause-process"), ("kill-leader", "kill"), ("snapshot",)),
@@ -338,12 +346,14 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         (("kill-catching-up", "kill"), ("clock-jump", "loss"), ("partition",), ("skip-time",)),
         SchedulePattern(),
         {"workload": ("watch", "large"), "concurrency": 2},
+        outages=(OUTAGES[::-1],),
     ),
     "default-6": DefaultRun(
         (("kill",), ("partition",), ("pause-process",), ("pause-disk",), ("one-way",)),
         load={"workload": ("kv",)},
         brisk=SchedulePattern(mix="brisk", fault_duration="3.5-4.5"),
         brisk_faults=(("transfer-leader:failing",),),
+        usual_sizes=True,
     ),
     "default-7": DefaultRun(
         (
@@ -383,11 +393,11 @@ class RunConfig:
     )
     faults: tuple[str, ...] = option(
         (DEFAULT,),
-        "Comma-separated names from `capsize list faults`, or module:Class; or none.",
+        "Comma-separated faults and scenarios from `capsize list faults`, module:Class or module:function; or none.",
         short="-f",
         left_out=USUAL,
     )
-    skip_faults: str = option("", "Comma-separated default faults to skip.", metavar="NAMES")
+    skip_faults: str = option("", "Comma-separated default faults and scenarios to skip.", metavar="NAMES")
     skip_operations: str = option("", "Comma-separated operations that clients do not send.", metavar="NAMES")
     aim: str = option(
         "",

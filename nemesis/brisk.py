@@ -7,7 +7,7 @@ and skips of time cost little, so each of them has a queue of its own beside the
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from capsize.checker.liveness.limits import elections_s
@@ -40,14 +40,17 @@ def generate_queues(
     interval_s: float,
     durations_s: tuple[float, float],
     every_s: Mapping[str, float],
+    *,
+    ranked: bool = False,
 ) -> list[Step]:
     """Return the queued steps for the interval `span_s`: more than even the fastest system can complete.
 
     `interval_s` lies between the earliest starts of two faults. Only the first step of each kind is required.
-    `every_s` replaces the `beside_s` of the kinds that it names.
+    `every_s` replaces the `beside_s` of the kinds that it names. With `ranked`, the first half of `kinds` gets its
+    first turn before the second half: a slow cluster may not get to the end of a round.
     """
     faults = [kind for kind in kinds if not kind.beside_s]
-    steps = _generate_queue(seed, QUEUE, faults, span_s, interval_s, durations_s)
+    steps = _generate_queue(seed, QUEUE, faults, span_s, interval_s, durations_s, ranked=ranked)
     for kind in kinds:
         if kind.beside_s:
             steps += _generate_queue(seed, kind.word, [kind], span_s, every_s.get(kind.word, kind.beside_s), (0.0, 0.0))
@@ -61,6 +64,8 @@ def _generate_queue(
     span_s: tuple[float, float],
     interval_s: float,
     durations_s: tuple[float, float],
+    *,
+    ranked: bool = False,
 ) -> list[Step]:
     """Return rounds of steps; each round has every kind once, in random order."""
     order = stream(seed, "nemesis", "brisk", queue)
@@ -70,7 +75,8 @@ def _generate_queue(
     steps: list[Step] = []
     nth = 0
     while kinds and (nth == 0 or at_s < end_s):
-        for kind in sorted(order.sample(list(kinds), len(kinds)), key=lambda kind: kind.last):
+        later = kinds[(len(kinds) + 1) // 2 :] if ranked and nth == 0 else ()
+        for kind in sorted(order.sample(list(kinds), len(kinds)), key=lambda kind: (kind.last, kind in later)):
             rng = streams[kind.word]
             fault, duration_s = kind.draw(rng, nth).shortened(), rng.uniform(*durations_s)
             if kind is PauseDisk and nth == 0:  # often the only one of a run
@@ -81,24 +87,6 @@ def _generate_queue(
             at_s += interval_s
         nth += 1
     return steps
-
-
-def bring_forward(steps: Sequence[Step], kinds: Collection[str]) -> list[Step]:
-    """Return the steps with these kinds in the first half of the first round: a slow cluster may not get to its end."""
-    first_round = [step for step in steps if step.queue == QUEUE and step.nth == 0]
-    others = [step for step in first_round if step.kind not in kinds]
-    second_half = others[max(0, len(others) - len(first_round) // 2) :]
-    order = [step for step in first_round if step not in second_half] + second_half
-    moved = iter(order)
-    return [replace(next(moved), at_s=step.at_s) if step in first_round else step for step in steps]
-
-
-def put_last(steps: Sequence[Step], kinds: Collection[str]) -> list[Step]:
-    """Return the steps with these kinds at the end of the first round, and optional: they do not lengthen the load."""
-    first_round = [step for step in steps if step.queue == QUEUE and step.nth == 0]
-    spare = [replace(step, optional=True) for step in first_round if step.kind in kinds]
-    moved = iter([step for step in first_round if step.kind not in kinds] + spare)
-    return [replace(next(moved), at_s=step.at_s) if step in first_round else step for step in steps]
 
 
 def hold_s(election_s: float) -> float:

@@ -58,9 +58,12 @@ def _add_queued(steps: Sequence[Step], outage: Step, nodes: int) -> list[Step]:
     """Begin the outage before the first fault that fits, and after two faults at the latest.
 
     So the faults that fit have their first turn meanwhile, the outage adds little to the run, and the node serves long
-    afterwards.
+    afterwards. A second outage waits for the second half of the first round, so that no fault waits through both.
     """
-    queued = [step for step in steps if step.queue == brisk.QUEUE][:3]
+    queued = [step for step in steps if step.queue == brisk.QUEUE]
+    if any(step.fault.is_outage for step in queued):
+        queued = queued[sum(step.nth == 0 for step in queued) // 2 :]
+    queued = queued[:3]
     following = next((step for step in queued if fits_outage(step.fault, nodes)), queued[-1])
     place = steps.index(following)
     return [*steps[:place], replace(outage, at_s=following.at_s, queue=brisk.QUEUE), *steps[place:]]

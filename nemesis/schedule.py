@@ -17,12 +17,13 @@ from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.store import SCHEDULE, VERSION
 from capsize.history.versions import check_version
-from capsize.nemesis import brisk
+from capsize.nemesis import brisk, scenario
 from capsize.nemesis.crash_points.steps import generate_crashes
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import fault_from_json
 from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.partition import ONE_WAY, Partition
+from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.step import Step as Step
 from capsize.nemesis.step import step_of as step_of
 from capsize.nemesis.target import check_target
@@ -91,11 +92,12 @@ def generate_schedule(
     *,
     pattern: SchedulePattern = USUAL,
     every_s: Mapping[str, float] | None = None,
+    ranked: bool = False,
 ) -> Schedule:
     """Return a random schedule for a load of `time_limit_s`. Every fault ends before the load does.
 
-    Each kind occurs at least once, except in a swarm; usually about three times in 30 s. `every_s` has the
-    intervals of the requests that the mix `brisk` sends beside the other faults.
+    Each kind occurs at least once, except in a swarm; usually about three times in 30 s. `every_s` and `ranked` are
+    those of `brisk.generate_queues`.
     """
     interval_s = pattern.fault_interval or INTERVAL_S[pattern.mix]
     rounds = _Rounds(interval_s, pattern.quiet_period, time_limit_s)
@@ -105,7 +107,7 @@ def generate_schedule(
         "storm": _storm,
         "bursts": _bursts,
         "swarm": _swarm,
-        "brisk": partial(_brisk, every_s=every_s or {}),
+        "brisk": partial(_brisk, every_s=every_s or {}, ranked=ranked),
     }
     crashes = [kind for kind in kinds if issubclass(kind, AtCrashPoint)]
     others = [kind for kind in kinds if kind not in crashes]
@@ -122,8 +124,13 @@ def generate_schedule(
 
 
 def by_time(steps: Sequence[Step]) -> tuple[Step, ...]:
-    """Return the steps in the order of a schedule. Steps of a queue with the same time keep their order."""
-    return tuple(sorted(steps, key=lambda step: (step.at_s, step.queue or step.kind)))
+    """Return the steps in the order of a schedule. Scenarios come first, and keep their order.
+
+    So do the steps of a queue that have the same time.
+    """
+    scenarios = [step for step in steps if isinstance(step.fault, Scenario)]
+    faults = [step for step in steps if not isinstance(step.fault, Scenario)]
+    return (*scenarios, *sorted(faults, key=lambda step: (step.at_s, step.queue or step.kind)))
 
 
 def sever_connections(step: Step, seed: int) -> Step:
@@ -236,11 +243,12 @@ def _brisk(
     interval_s: float,
     pattern: SchedulePattern,
     every_s: Mapping[str, float],
+    ranked: bool,
 ) -> list[Step]:
     """Put the faults into queues; see `brisk`."""
     _, start_s, end_s = _bounds(time_limit_s, pattern)
     durations_s = pattern.durations() if is_given(pattern, "fault_duration") else brisk.DURATIONS_S
-    return brisk.generate_queues(seed, kinds, (start_s, end_s), interval_s, durations_s, every_s)
+    return brisk.generate_queues(seed, kinds, (start_s, end_s), interval_s, durations_s, every_s, ranked=ranked)
 
 
 def _bursts(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, pattern: SchedulePattern) -> list[Step]:
@@ -288,8 +296,8 @@ def _swarm(seed: int, kinds: Kinds, time_limit_s: float, interval_s: float, patt
 def parse(text: str, *, where: str, nodes: Sequence[str] = ()) -> Schedule:
     """Return the schedule in a JSON text. `where` names the text in errors.
 
-    `nth` and `kind` are optional, and with `when` or `queue` also `at_s`. If `nodes` are given, all targets must be
-    among them.
+    `nth` and `kind` are optional, and with `when` or `queue` also `at_s`. A scenario needs only `fault`. If `nodes`
+    are given, all targets must be among them.
     """
     try:
         data = json.loads(text)
@@ -363,12 +371,16 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
         until = trigger_from_json(item["until"]) if "until" in item else None
         if isinstance(until, Failpoint):
             raise UsageError("until is a failpoint, which only `when` accepts: the node would wait at it")
-        at_s = _seconds(item, "at_s", 0.0 if when is not None or "queue" in item else None)
-        duration_s = _seconds(item, "duration_s", None)
         data = item.get("fault")
         if isinstance(data, Mapping) and isinstance(when, Failpoint) and "target" not in data:
             data = {**data, "target": when.node}
         fault = fault_from_json(data)
+        if isinstance(fault, Scenario):
+            if when is not None or until is not None:
+                raise UsageError(f"{fault.word} is a scenario, so it takes no trigger: it follows the one before it")
+            item = {"duration_s": scenario.MAX_PLAY_S, **item, "queue": scenario.QUEUE}
+        at_s = _seconds(item, "at_s", 0.0 if when is not None or "queue" in item else None)
+        duration_s = _seconds(item, "duration_s", None)
         if isinstance(fault, AtCrashPoint):
             when = _crash_point_of(fault, when)
         if fault.target == "same" and not isinstance(when, LogMatches):

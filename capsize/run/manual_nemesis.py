@@ -14,12 +14,14 @@ from capsize.errors import CapsizeError, Refused
 from capsize.nemesis.crash_points.steps import at_known_failpoint
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose, find
-from capsize.nemesis.rollout import add_rollout, other_kinds
 from capsize.nemesis.scenario import Scenario
-from capsize.nemesis.schedule import Schedule, Step, generate_schedule, step_of
+from capsize.nemesis.schedule import Schedule, Step, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import Failpoint
 from capsize.run.plan import requirements
+from capsize.run.plan.recipe import build_schedule
+from capsize.run.plan.run_recipes import fault_recipe
+from capsize.run.plan.scenarios import split_kinds
 from capsize.run.plan.upgrade import check_upgrades
 from capsize.run.session import ClusterSession
 from capsize.seed import stream
@@ -172,17 +174,19 @@ class ManualNemesis:
         """
         __tracebackhide__ = True
         words = faults.split(",") if isinstance(faults, str) else list(faults) or list(self._session.plan.fault_names)
-        kinds = choose(words or ["none"])
-        schedule = generate_schedule(self._seed, other_kinds(kinds), seconds)
-        schedule = add_rollout(schedule, kinds, len(self._session.cluster.nodes), seconds)
-        schedule = schedule.only([at_known_failpoint(step, self._session.plan.system) for step in schedule.steps])
+        scenarios, kinds = split_kinds(choose(words or ["none"]))
+        if scenarios:
+            raise Refused(f"follow: {scenarios[0].word} is a scenario; only faults can come at random times")
+        plan = self._session.plan
+        recipe = fault_recipe(plan.config, plan.system, kinds, seconds)
+        schedule = build_schedule(recipe, plan.config, plan.system, plan.workload)
         for step in schedule.steps:
             self._refuse(step)
         began = time.monotonic()
         running: list[InjectedFault] = []
         for step in schedule.steps:
             self._session.waiter.sleep(began + step.at_s - time.monotonic(), "the time of the next fault")
-            if not step.optional:
+            if not (step.optional and step.queue):  # spare steps of a queue have no time of their own
                 running.append(self._begin(step))
         self._session.waiter.sleep(began + seconds - time.monotonic(), "the load")
         for injected in running:
@@ -191,7 +195,7 @@ class ManualNemesis:
         for injected in running:
             injected.waiter.cancel()
         for injected in running:
-            if injected.ends(HEALS_WITHIN_S) and "skip" in injected.phases:
+            if injected.ends(HEALS_WITHIN_S) and ("skip" in injected.phases or not injected.phases):
                 continue  # the verdict names faults that never landed
             self._confirm_healed(injected)
 

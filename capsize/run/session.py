@@ -68,7 +68,7 @@ from capsize.run.teardown import (
 )
 from capsize.run.voter_watch import VoterWatch
 from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
-from capsize.text.progress_lines import backend_line, left_out_line, warning
+from capsize.text.progress_lines import backend_line, left_out_line, options_line, warning
 from capsize.waiter import IDLE
 
 logger = logging.getLogger(__name__)
@@ -163,6 +163,8 @@ class ClusterSession:
         if backend.relayed:
             why += "; clients connect through a relay"
         self.log(backend_line(why))
+        if self.plan.chosen_options:
+            self.log(options_line(self.plan.chosen_options))
         self._advance_plan(plan_for_backend(self.plan, backend))
         self.record.add_backend(self.plan, self.cluster, why)
         if self.plan.needs & {"network", "shape"} and (problem := open_ports(self.plan.system, backend.name)):

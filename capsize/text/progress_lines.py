@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 
 class WarningLine(str):
     """A line that is printed even with --quiet."""
@@ -23,6 +25,12 @@ def warning(text: str) -> WarningLine:
 def backend_line(text: str) -> SharedLine:
     """Return the line that says where the nodes run."""
     return SharedLine(f"backend   {text}")
+
+
+def options_line(options: Mapping[str, str]) -> SharedLine:
+    """Return the line with the options of the system that capsize chose."""
+    values = " ".join(f"{name}={value}" for name, value in options.items())
+    return SharedLine(f"options   {values}, to reach rare states sooner; --opt overrides them")
 
 
 def left_out_line(text: str) -> SharedLine:

@@ -21,7 +21,8 @@ from capsize.history import store
 from capsize.nemesis.families import family_of
 from capsize.nemesis.schedule import Schedule
 from capsize.run.interrupts import EndedEarly
-from capsize.run.plan.planner import explain_unfair, plan_for_backend, plan_run
+from capsize.run.plan.planner import plan_for_backend, plan_run
+from capsize.run.plan.requirements import explain_unfair
 
 
 def focus_of(system: str = "raft", **given: object) -> Focus:

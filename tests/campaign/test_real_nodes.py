@@ -19,7 +19,8 @@ from capsize.cluster.loading.find import installed_systems
 from capsize.config import RunConfig
 from capsize.errors import Refused, UsageError
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
-from capsize.run.plan.planner import explain_unfair, plan_for_backend, plan_run
+from capsize.run.plan.planner import plan_for_backend, plan_run
+from capsize.run.plan.requirements import explain_unfair
 
 
 def fault(at_s: float, phase: str, kind: str = "kill", number: int = 1, **more: object) -> dict[str, object]:

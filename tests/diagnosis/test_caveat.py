@@ -37,7 +37,7 @@ def test_capsize_chooses_no_marked_fault():
     assert {"power-loss:all", "full-disk"} <= set(hunted)
     groups = [hunted, *INFREQUENT_FAULTS, *SLOW_FAULTS]
     for run in DEFAULT_RUNS.values():
-        groups += [*run.faults, *(group for seed in range(3) for group in run.brisk_groups(seed))]
+        groups += [*run.faults, *run.brisk_faults, *run.after_scenarios, *run.outages]
     assert set(MARKED).isdisjoint(name for group in groups for name in group)
 
 

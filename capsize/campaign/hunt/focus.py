@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
 from capsize.campaign.hunt.crash_runs import CRASH_RUN_EVERY, CRASHES, crash_rhythm, crash_run_faults
-from capsize.campaign.hunt.rhythm import RHYTHMS, generate_focused, time_needed_s
+from capsize.campaign.hunt.rhythm import RHYTHMS, focused_recipe, time_needed_s
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.trial import Trial
@@ -24,8 +24,7 @@ from capsize.nemesis.families import TYPICAL_FAULTS, family_of
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.skip_time import SkipTime
-from capsize.run.plan.crash_points import fit_crashes
-from capsize.run.plan.planner import explain_left_out, explain_unfair, plan_run, takes_rollbacks
+from capsize.run.plan.planner import explain_left_out, plan_run, takes_rollbacks
 from capsize.run.plan.time_faults import timer_lengths_s
 from capsize.seed import stream
 
@@ -49,7 +48,7 @@ RETRY_EVERY = 4
 PROVEN = frozenset(
     group[0]
     for run in DEFAULT_RUNS.values()
-    for groups in (run.faults, run.brisk_faults, *run.brisk_extras, OUTAGES)
+    for groups in (run.faults, run.brisk_faults, run.outages)
     for group in groups
 )
 """The faults of default runs. They come twice as often as their variants."""
@@ -69,7 +68,7 @@ def list_outages(nodes: RealNodes, backend: Backend) -> tuple[str, ...]:
     """Return the long outages that are possible in all runs of a hunt, and fair to its system."""
     fewest = min(nodes.choices.get("nodes", (nodes.base.nodes,)))
     plan = plan_run(replace(nodes.base, faults=(DEFAULT,), nodes=fewest))
-    return tuple(name for name in OUTAGES[0] if not explain_left_out(name, plan, backend))
+    return tuple(name for name in OUTAGES if not explain_left_out(name, plan, backend))
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,11 +80,10 @@ class Focus:
 
     def refine(self, trial: Trial, position: int, seed: int, tried: Tried) -> Trial:
         """Return what runs in place of a generated trial, at this `position` of the hunt with this `seed`."""
-        trial, base = self._choose(trial, position, seed, tried), self.nodes.base
+        trial = self._choose(trial, position, seed, tried)
         if not any(map(chooses_point, trial.schedule.steps)):
             return trial
-        schedule = fit_crashes(trial.schedule, base, make(base.system, base.options), optional=False)
-        return replace(trial, schedule=replace(schedule, crash_points=tried.crash_points))
+        return replace(trial, schedule=replace(trial.schedule, crash_points=tried.crash_points))
 
     def _choose(self, trial: Trial, position: int, seed: int, tried: Tried) -> Trial:
         known = tried.crash_points
@@ -121,7 +119,7 @@ class Focus:
         dealt["workload"] = (_deal_workload(workloads, position, seed),)
         if SkipTime.word in faults and SkipTime not in kinds and _has_timers(base, *dealt["workload"], kinds):
             kinds.append(SkipTime)
-        options = dict(replace(nodes, choices={**nodes.choices, **dealt}).generate(trial.seed).options)
+        options = replace(nodes, choices={**nodes.choices, **dealt}).sample_options(trial.seed)
         if gap_run is not None:
             options["aim"] = gap_run.aim
         settings = {**options.get("options", {}), **base.options}
@@ -129,10 +127,8 @@ class Focus:
         if "time_limit_s" in options:
             options["time_limit_s"] = max(options["time_limit_s"], time_needed_s(kinds, system)) + rhythm.calm_s
         config = replace(base, **{**options, "seed": trial.seed, "options": settings})
-        schedule = generate_focused(config, system, kinds, rhythm)
-        if nodes.left_out:  # the user named no faults, and some are unfair in one variant only
-            schedule = schedule.only([step for step in schedule.steps if not explain_unfair(step.fault, system)])
-        return nodes.fit_time_faults(Trial(trial.seed, options, schedule, trial.generation))
+        focused = nodes.build_trial(trial.seed, options, focused_recipe(config, system, kinds, rhythm))
+        return replace(focused, generation=trial.generation)
 
 
 def _without(names: Sequence[str], left_out: Collection[str]) -> tuple[str, ...]:

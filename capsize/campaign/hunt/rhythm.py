@@ -7,17 +7,11 @@ from dataclasses import dataclass, replace
 
 from capsize.cluster.system import System
 from capsize.config import RunConfig, SchedulePattern
-from capsize.nemesis.brisk import QUEUE, paced
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.skip_time import SkipTime
-from capsize.nemesis.outage import add_outages
-from capsize.nemesis.schedule import Schedule, Step, by_time, generate_schedule
-from capsize.nemesis.trigger import Serving
 from capsize.run.plan.defaults import profile_of
-from capsize.run.plan.membership_overlaps import add_membership_overlaps, aim_at_founder
-from capsize.run.plan.planner import aim_schedule
-from capsize.run.plan.triggered_faults import add_triggered_faults
+from capsize.run.plan.recipe import Recipe
 from capsize.seed import stream
 
 MIN_ELECTIONS = 5
@@ -57,51 +51,37 @@ def time_needed_s(kinds: Sequence[type[Fault]], system: System) -> float:
     return max(elections_s, 2 * _outage_s(system)) if any(kind.is_outage for kind in kinds) else elections_s
 
 
-def generate_focused(config: RunConfig, system: System, kinds: Sequence[type[Fault]], rhythm: Rhythm) -> Schedule:
-    """Return a schedule of these kinds. Only its first fault must land: a later run repeats a kind that had no luck."""
-    seed, limit_s = config.seed, config.time_limit_s
+def focused_recipe(config: RunConfig, system: System, kinds: Sequence[type[Fault]], rhythm: Rhythm) -> Recipe:
+    """Return the recipe for these kinds. Only its first fault must land: a later run repeats a kind without luck."""
+    limit_s = config.time_limit_s
     short = [kind for kind in kinds if not kind.is_outage]
+    recipe = Recipe(
+        tuple(kinds),
+        limit_s,
+        SchedulePattern(mix="brisk", fault_duration=rhythm.linger_s, quiet_start=QUIET_START_S),
+        outage_s=min(_outage_s(system), limit_s / 2),
+        at_rare_states=rhythm.overlaps,
+        overlaps_members=True,
+        gap_s=rhythm.gap_s,
+        calm_s=min(rhythm.calm_s, limit_s / 2),
+        needs_one=True,
+    )
     own_pattern = profile_of(system).pattern
     is_quick = limit_s >= MIN_ELECTIONS * system.election_s > 0 and (own_pattern is None or own_pattern.mix == "brisk")
     if not is_quick and not (rhythm.gap_s and system.election_s):
         interval_s = max(3.0, system.election_s) * (len(short) if rhythm.overlaps else 1)
         pattern = SchedulePattern(mix="storm" if rhythm.overlaps else "turns", fault_interval=min(interval_s, 3600))
-        schedule = generate_schedule(seed, short, limit_s, pattern=pattern)
-    else:
-        free = [kind for kind in short if not (kind.beside_s or kind.claims or kind.exclusive)]
-        striking = free[:1] if rhythm.overlaps else []
-        storm = SchedulePattern(mix="storm", fault_interval=3.0, fault_duration="0.3-2")
-        steps = [
-            *_generate_queued(config, system, [kind for kind in short if kind not in striking], rhythm),
-            *generate_schedule(seed, striking, limit_s, pattern=storm).steps,
-        ]
-        schedule = Schedule(by_time(steps), seed)
-    schedule = add_outages(schedule, kinds, config.nodes, limit_s, min(_outage_s(system), limit_s / 2))
-    first = min(schedule.steps, key=lambda step: bool(step.fault.beside_s or step.when), default=None)
-    schedule = replace(schedule, steps=tuple(replace(step, optional=step is not first) for step in schedule.steps))
-    if rhythm.overlaps:
-        schedule = add_triggered_faults(schedule, system)
-    steps = [paced(step, system, config.timeout_s) if step.queue else step for step in schedule.steps]
-    steps = [_after_gap(step, rhythm.gap_s) for step in steps]
-    calm_s = min(rhythm.calm_s, limit_s / 2)
-    steps = [replace(step, at_s=max(step.at_s, calm_s)) if step.queue == QUEUE else step for step in steps]
-    schedule = aim_schedule(Schedule(by_time(steps), seed), kinds, system)
-    return add_membership_overlaps(aim_at_founder(schedule), system)
+        return replace(recipe, pattern=pattern)
+    free = [kind for kind in short if not (kind.beside_s or kind.claims or kind.exclusive)]
+    storm = tuple(free[:1]) if rhythm.overlaps else ()
+    return replace(recipe, storm=storm, every_s=_intervals_s(config.seed, system, short, rhythm))
 
 
-def _after_gap(step: Step, gap_s: float) -> Step:
-    if step.queue == QUEUE and step.optional and isinstance(step.when, Serving):
-        return replace(step, when=replace(step.when, for_s=gap_s))
-    return step
-
-
-def _generate_queued(config: RunConfig, system: System, kinds: Sequence[type[Fault]], rhythm: Rhythm) -> Sequence[Step]:
-    pattern = SchedulePattern(mix="brisk", fault_duration=rhythm.linger_s, quiet_start=QUIET_START_S)
-    every_s = {kind.word: stream(config.seed, "every", kind.word).choice(REQUEST_INTERVALS_S) for kind in kinds}
+def _intervals_s(seed: int, system: System, kinds: Sequence[type[Fault]], rhythm: Rhythm) -> dict[str, float]:
+    every_s = {kind.word: stream(seed, "every", kind.word).choice(REQUEST_INTERVALS_S) for kind in kinds}
     every_s.update({kind.word: kind.beside_s / 2 for kind in kinds if issubclass(kind, AtCrashPoint) and rhythm.gap_s})
     every_s.pop(SkipTime.word, None)  # each skip times all open requests out
-    every_s.update(profile_of(system).every_s)
-    return generate_schedule(config.seed, kinds, config.time_limit_s, pattern=pattern, every_s=every_s).steps
+    return every_s | dict(profile_of(system).every_s)
 
 
 def _outage_s(system: System) -> float:

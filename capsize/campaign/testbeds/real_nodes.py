@@ -16,29 +16,28 @@ from capsize.campaign.trial import Trial, TrialResult
 from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.loading.find import make
 from capsize.cluster.system import System
-from capsize.config import DEFAULT, RunConfig, SchedulePattern
+from capsize.config import DEFAULT, OUTAGE_SHARE, RunConfig, SchedulePattern
 from capsize.errors import NotReady, Refused, UsageError
 from capsize.history import store
 from capsize.history.cluster import rollbacks
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
-from capsize.nemesis.rollout import Stages, add_rollout, generate_stages, lasting_changes, other_kinds
-from capsize.nemesis.schedule import Schedule, by_time, generate_schedule
+from capsize.nemesis.rollout import Stages, generate_stages, lasting_changes, other_kinds
 from capsize.run.interrupts import EndedEarly
+from capsize.run.load_time import random_share_s
 from capsize.run.plan.planner import (
-    aim_schedule,
     explain_impossible,
-    explain_unfair,
     list_default_faults,
     list_default_workloads,
     plan_run,
     supports_workload,
     takes_rollbacks,
 )
+from capsize.run.plan.recipe import Recipe, build_schedule
+from capsize.run.plan.requirements import explain_unfair
+from capsize.run.plan.scenarios import split_kinds, steps_in_rounds
 from capsize.run.plan.settings import generate_settings
-from capsize.run.plan.time_faults import fit_skips, only_allowed
-from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.runner import run
 from capsize.seed import stream
@@ -52,6 +51,7 @@ CHOICES: Mapping[str, tuple[Any, ...]] = {
     "timeout_s": (0.3, 1.0, 2.0),
 }
 """Fields of a run's config that each trial samples unless the user chose them, with their possible values."""
+SWARM = SchedulePattern(mix="swarm")
 DOWNGRADED = 1 / 3
 """The share of trials in which upgraded nodes go back, if they may."""
 STAGED = 3 / 4
@@ -86,14 +86,19 @@ class RealNodes(Testbed):
         words = [self.base.system, *(f"{key}={value}" for key, value in chosen.items() if value)]
         return " ".join([*words, *(f"then {key}={value}" for key, value in self.base.then.items())])
 
-    def generate(self, seed: int) -> Trial:
-        """Generate a trial: it samples all free fields, and leaves some faults out."""
+    def sample_options(self, seed: int) -> dict[str, Any]:
+        """Return values for all free fields of a trial's config, and for the system's settings."""
         options: dict[str, Any] = {name: stream(seed, name).choice(values) for name, values in self.choices.items()}
-        system = make(self.base.system, self.base.options)
         settings = generate_settings(self._config_for(seed, options), supports_workload).options
         if sampled := {name: value for name, value in settings.items() if name not in self.base.options}:
             options["options"] = sampled
-        kinds = list(choose(self.base.faults or ("none",)))
+        return options
+
+    def generate(self, seed: int) -> Trial:
+        """Generate a trial: it samples all free fields, and leaves some faults out."""
+        options, system = self.sample_options(seed), make(self.base.system, self.base.options)
+        scenarios, faults = split_kinds(choose(self.base.faults or ("none",)))
+        kinds = list(faults)
         if any(map(_rolls_back, kinds)) and not takes_rollbacks(self._config_for(seed, options)):
             kinds = [kind for kind in kinds if not _rolls_back(kind)] or list(choose(("none",)))
         if any("monotonic" in kind.needs for kind in kinds) and stream(seed, "clocks").random() < 0.5:
@@ -103,35 +108,23 @@ class RealNodes(Testbed):
         if Upgrade in kinds and stream(seed, "downgrade").random() >= DOWNGRADED:
             kinds = [kind for kind in kinds if kind is not Downgrade]
         nodes = options.get("nodes", self.base.nodes)
-        limit_s = options.get("time_limit_s", self.base.time_limit_s)
         stages = self._stages(seed, kinds, nodes, system)
-        if stages is None:
-            schedule = add_rollout(self._swarm(seed, kinds, limit_s, system), kinds, nodes, limit_s, anywhere=True)
-            return self.fit_time_faults(Trial(seed, options, schedule))
-        if "time_limit_s" in options:
-            options["time_limit_s"] = limit_s = max(limit_s, stages.time_limit_s)
-        beside = self._swarm(seed, [kind for kind in kinds if kind.claims != "members"], limit_s, system)
-        queue = aim_schedule(Schedule(stages.steps, seed), kinds, system)
-        return self.fit_time_faults(Trial(seed, options, Schedule(by_time([*beside.steps, *queue.steps]), seed)))
+        fixed = steps_in_rounds(scenarios)
+        if stages is not None:
+            if "time_limit_s" in options:
+                options["time_limit_s"] = max(options["time_limit_s"], stages.time_limit_s)
+            kinds, fixed = [kind for kind in other_kinds(kinds) if kind.claims != "members"], (*fixed, *stages.steps)
+        span_s = random_share_s(self._config_for(seed, options), bool(scenarios))
+        recipe = Recipe(
+            tuple(kinds), span_s, SWARM, OUTAGE_SHARE * span_s, fixed=fixed, at_rare_states=True, upgrades_anywhere=True
+        )
+        return self.build_trial(seed, options, recipe)
 
-    def fit_time_faults(self, trial: Trial) -> Trial:
-        """Return a generated trial with those faults of time that suit its workload and its options."""
-        if not any(step.fault.needs & {"clock", "skip"} for step in trial.schedule.steps):
-            return trial
-        plan = plan_run(replace(self._config_for(trial.seed, trial.options), faults=()))
-        schedule = fit_skips(trial.schedule, plan.workload, plan.system)
-        if self.left_out:
-            schedule = only_allowed(schedule, plan.config, plan.system, plan.workload)
-        return replace(trial, schedule=schedule)
-
-    def _swarm(self, seed: int, kinds: Sequence[type[Fault]], limit_s: float, system: System) -> Schedule:
-        """Return the faults of a trial that come at random times, or at rare states."""
-        schedule = generate_schedule(seed, other_kinds(kinds), limit_s, pattern=SchedulePattern(mix="swarm"))
-        schedule = add_triggered_faults(aim_schedule(schedule, kinds, system), system)
-        if not self.left_out:
-            return schedule
-        # Some faults are unfair in one variant only.
-        return replace(schedule, steps=tuple(step for step in schedule.steps if not explain_unfair(step.fault, system)))
+    def build_trial(self, seed: int, options: Mapping[str, Any], recipe: Recipe) -> Trial:
+        """Return the trial with the schedule for a recipe. Unless the user named the faults, it has only fair ones."""
+        plan = plan_run(replace(self._config_for(seed, options), faults=()))
+        recipe = replace(recipe, only_fair=bool(self.left_out))
+        return Trial(seed, options, build_schedule(recipe, plan.config, plan.system, plan.workload))
 
     def _stages(self, seed: int, kinds: Sequence[type[Fault]], nodes: int, system: System) -> Stages | None:
         """Return the stages of a trial's upgrade; None if it has none, or the user's time limit is too short."""

@@ -55,6 +55,7 @@ def _overview(backend: str | None) -> Iterator[str]:
     from capsize.cluster.loading.find import installed_systems
     from capsize.nemesis.families import TYPICAL_FAULTS, family_of
     from capsize.nemesis.faults import FAULTS
+    from capsize.nemesis.scenario import SCENARIOS
     from capsize.workloads.registry import SYSTEM_SPECS, WORKLOADS
 
     yield from ("systems", *_wrapped("  ", installed_systems()), "")
@@ -63,6 +64,7 @@ def _overview(backend: str | None) -> Iterator[str]:
     width = max(map(len, TYPICAL_FAULTS))
     for family in (*TYPICAL_FAULTS, None):
         yield from _wrapped(f"  {family or 'others':{width}}  ", (name for name in FAULTS if family_of(name) == family))
+    yield from _wrapped(f"  {'scenarios':{width}}  ", SCENARIOS)
     if backend is not None:
         yield from (f"  {line}" for line in _impossible(_faults(backend)))
     yield from ("", "models", *_wrapped("  ", MODELS), "")
@@ -145,13 +147,14 @@ def _workloads() -> list[dict[str, Any]]:
 
 
 def _faults(backend: str | None) -> list[dict[str, Any]]:
-    """Return the faults, each with the backends that cannot inject it here: `backend`, or all."""
+    """Return the faults and scenarios, each with the backends that cannot inject it here: `backend`, or all."""
     from capsize.cluster.backends.choose import missing_here
     from capsize.nemesis.faults import FAULTS
+    from capsize.nemesis.scenario import SCENARIOS
 
     backends = missing_here(backend)
     rows: list[dict[str, Any]] = []
-    for word, fault in FAULTS.items():
+    for word, fault in {**FAULTS, **SCENARIOS}.items():
         needs = fault.needs or {"processes"}  # every fault needs nodes
         whys = {
             backend_name: [lacks[need] for need in sorted(needs & lacks.keys())]
@@ -160,7 +163,7 @@ def _faults(backend: str | None) -> list[dict[str, Any]]:
         rows.append(
             {
                 "name": word,
-                "says": fault.says(),
+                "says": f"Scenario: {fault.says()}" if word in SCENARIOS else fault.says(),
                 "more": _needed(fault.needs, fault.hooks - {"status"}),
                 "needs": sorted(fault.needs),
                 "refused": {backend_name: why[0] for backend_name, why in whys.items() if why},

@@ -16,7 +16,6 @@ from capsize.config import (
     DEFAULT_RUNS,
     MAX_DEFAULT_LOAD_S,
     OUTAGE_SHARE,
-    OUTAGES,
     DefaultRun,
     FaultProfile,
     RunConfig,
@@ -39,6 +38,8 @@ class DefaultFaults:
     """The faults that capsize chooses from. Of each group, a run gets the first one that its backend can inject."""
 
     groups: Sequence[tuple[str, ...]]
+    after_scenarios: Sequence[tuple[str, ...]]
+    """Replaces `groups` in a run that plays most scenarios."""
     fallback: Sequence[tuple[str, ...]]
     """The system's own groups, if nothing of `groups` but a long outage is possible."""
 
@@ -53,21 +54,30 @@ def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, 
     if not config.has_default_faults:
         return config, None
     name = config.faults[0]
-    config = generate_default_settings(config, possible)
+    config = generate_default_settings(config, DEFAULT_RUNS[name], possible)
     system = make(config.system, config.options)
     profile, run = profile_of(system), DEFAULT_RUNS[name]
     _check_profile(profile)
     available_s = MAX_DEFAULT_LOAD_S if config.is_open_ended else config.time_limit_s
     pattern = _fill_in(config.pattern, _usual_pattern(run, system, available_s))
+    config = replace(config, pattern=pattern)
     own = tuple(profile or DEFAULT_FAULTS)
-    groups = list(own if name == DEFAULT else run.faults)
+    groups = after_scenarios = own if name == DEFAULT else tuple(run.faults)
     is_complete = bool(profile) and profile.pattern is not None  # the adapter names all faults of its first run
     if pattern.mix == "brisk" and not is_complete:
-        groups += run.brisk_groups(config.seed)
+        after_scenarios = (*(() if own == DEFAULT_FAULTS else own), *run.after_scenarios)
+        groups = (*groups, *run.brisk_faults)
     has_outage = any(FAULTS[each].is_outage for group in groups for each in group if each in FAULTS)
     if not has_outage and not (is_complete and name == DEFAULT):
-        groups.append(OUTAGES[config.seed % len(OUTAGES)])
-    return replace(config, pattern=pattern), DefaultFaults(tuple(groups), own)
+        after_scenarios = (*after_scenarios, run.outages[0])
+        groups = (*groups, *(run.outages if _has_time_for_two_outages(config, profile) else run.outages[:1]))
+    return config, DefaultFaults(groups, after_scenarios, own)
+
+
+def _has_time_for_two_outages(config: RunConfig, profile: FaultProfile) -> bool:
+    if config.is_open_ended:
+        return config.pattern.mix == "brisk"
+    return profile.outage_s is None and OUTAGE_SHARE * config.time_limit_s >= 2 * MIN_OUTAGE_S
 
 
 def profile_of(system: System) -> FaultProfile:
@@ -90,11 +100,6 @@ def _check_profile(profile: FaultProfile) -> None:
         check_between(f"default_faults.every_s.{name}", seconds, 0.1, 3600, "seconds")
     if profile.outage_s is not None:
         check_between("default_faults.outage_s", profile.outage_s, 0, None, "seconds")
-
-
-def outage_length_s(config: RunConfig, system: System) -> float:
-    """Return how long the node of a long outage is away."""
-    return profile_of(system).outage_s or OUTAGE_SHARE * config.time_limit_s
 
 
 def explain_no_outage(config: RunConfig, system: System) -> str:

@@ -5,15 +5,15 @@ A plan is completed in three steps, as more becomes known:
     plan_run                 the system and the workload; the faults, if the user named them
     plan_for_backend         otherwise the default faults that are possible on the backend
     plan_for_ready_cluster   the faults' targets, because some systems show only now whether they have a leader;
-                             before it, `plan_for_running_servers` drops faults of time that their programs rule out
+                             before it, `plan_for_running_servers` drops what the running servers rule out
 
-The schedule is generated once, by the step that knows the faults.
+The step that knows the faults writes the `Recipe`. Each later one builds the schedule from it again.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
 
@@ -26,36 +26,25 @@ from capsize.cluster.loading.find import make
 from capsize.cluster.node import names_of
 from capsize.cluster.roles import client_names
 from capsize.cluster.system import System, why_without
-from capsize.config import DEFAULT, ESSENTIAL_FAULTS, SPARE_FAULTS, RunConfig, is_given
+from capsize.config import DEFAULT, RunConfig, is_given
 from capsize.errors import BackendError, Refused, UsageError
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.store import read_given
-from capsize.nemesis.brisk import bring_forward, paced, put_last
-from capsize.nemesis.crash_points.steps import at_known_failpoint
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, choose, find
 from capsize.nemesis.faults.crash_point import AtCrashPoint
-from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.faults.upgrade import Upgrade
-from capsize.nemesis.outage import add_outages
-from capsize.nemesis.rollout import add_rollout, other_kinds
-from capsize.nemesis.schedule import Schedule, Step, generate_schedule, parse, step_of
-from capsize.nemesis.target import asks_for_status, check_target
+from capsize.nemesis.scenario import SCENARIOS, Scenario
+from capsize.nemesis.schedule import Schedule, parse, step_of
+from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import BecomesLeader
-from capsize.run.plan import requirements, time_faults
-from capsize.run.plan.crash_points import default_intervals_s, fit_crashes
-from capsize.run.plan.defaults import (
-    BRISK_ELECTIONS,
-    DefaultFaults,
-    explain_no_outage,
-    outage_length_s,
-    profile_of,
-    resolve_defaults,
-)
-from capsize.run.plan.membership_overlaps import add_membership_overlaps, aim_at_founder
-from capsize.run.plan.triggered_faults import add_triggered_faults
+from capsize.run.load_time import random_share_s
+from capsize.run.plan import requirements, scenarios, time_faults
+from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults
+from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
+from capsize.run.plan.run_recipes import default_recipe, named_recipe, scenarios_replace_faults
 from capsize.run.plan.upgrade import blaming_then, check_upgrades, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
@@ -63,8 +52,7 @@ from capsize.workloads.framework.spec_workload import SpecWorkload
 from capsize.workloads.register import Registers
 from capsize.workloads.register_scripts import RegisterScripts
 
-DEPOSED = ("leader", "leader-minority")
-"""Targets that leave a majority without its leader. It elects another one."""
+SEVERAL_GROUPS = "the cluster has several Raft groups"
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,10 +66,9 @@ class RunPlan:
     schedule: Schedule
     """The schedule for the nemesis; empty until the faults are known."""
     fault_names: tuple[str, ...] = ()
-    """The faults of the config, or the default faults once they are chosen."""
-    faults: tuple[type[Fault], ...] = ()
-    generated: Schedule | None = None
-    """The schedule as the seed gave it, before it was adapted to the system; None if the user gave a file."""
+    """The faults and scenarios of the config, or the default faults once they are chosen, without their scenarios."""
+    recipe: Recipe | None = None
+    """What the schedule is built from; None if the user gave a file, or the faults are not known yet."""
     left_out: tuple[str, ...] = ()
     """The default faults that are impossible here, each with the reason."""
     upgraded: System | None = None
@@ -91,6 +78,23 @@ class RunPlan:
     those faults to land for which a slow cluster left time."""
     no_skips: str | None = None
     """Why the run leaves out its skips of time, after a trial on an earlier cluster."""
+    unplayable: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The scenarios that `--faults default` does not play here, each with the reason."""
+    chosen_options: Mapping[str, str] = field(default_factory=dict[str, str])
+    """Those of `config.options` that capsize chose instead of the adapter's defaults."""
+
+    @property
+    def faults(self) -> tuple[type[Fault], ...]:
+        """The kinds of the random faults."""
+        return () if self.recipe is None else self.recipe.kinds
+
+    @property
+    def random_share_s(self) -> float:
+        """How long the load goes on after the scenarios."""
+        if self.recipe is not None:
+            return self.recipe.span_s
+        are_scenarios = {isinstance(step.fault, Scenario) for step in self.schedule.steps}
+        return 0.0 if are_scenarios == {True} else random_share_s(self.config, True in are_scenarios)
 
     @property
     def resolved_config(self) -> RunConfig:
@@ -109,6 +113,7 @@ def plan_run(config: RunConfig) -> RunPlan:
 
     Default faults are chosen later, by `plan_for_backend`: they depend on the backend.
     """
+    given_options = config.options
     config, default_faults = resolve_defaults(config, supports_workload)
     system = make(config.system, config.options)
     upgraded = make_upgraded(config, system)
@@ -127,13 +132,14 @@ def plan_run(config: RunConfig) -> RunPlan:
         raise UsageError(f"--aim: needs a Spec class or the workload register, but the workload is {config.workload}")
     requirements.check_system(config, system, workload)
     plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
-    plan = replace(plan, upgraded=upgraded, default_faults=default_faults)
+    chosen_options = {name: value for name, value in config.options.items() if name not in given_options}
+    plan = replace(plan, upgraded=upgraded, default_faults=default_faults, chosen_options=chosen_options)
     if config.schedule:
         text = read_given(Path(config.schedule), "--schedule")
         given = parse(text, where=config.schedule, nodes=_node_names(plan))
-        plan = _validate(replace(plan, schedule=_at_known_failpoints(given, plan.system)))
+        plan = _validate(replace(plan, schedule=at_known_failpoints(given, plan.system)))
     elif default_faults is None:
-        plan = _generate_schedule(plan, config.faults)
+        plan = _build(plan, named_recipe(config, plan.system, choose(config.faults or ("none",))))
     if config.disk == "auto" and "fuse" in plan.needs:  # only capsize's own file system can do these faults
         return replace(plan, config=replace(plan.config, disk="fuse"))
     return plan
@@ -147,24 +153,55 @@ def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
     if plan.default_faults is None:
         check_backend(plan, backend)
         return plan
-    names, left_out = _choose_default_faults(plan.default_faults, plan, backend)
-    return replace(_generate_schedule(plan, names), left_out=left_out)
+    return _plan_defaults(plan, backend)
 
 
 def check_backend(plan: RunPlan, backend: Backend) -> None:
-    """Raise as `plan_for_backend`, before the system is downloaded or a host is made. Generates no schedule."""
+    """Raise as `plan_for_backend`, before the system is downloaded or a host is made. Builds no schedule."""
     if plan.default_faults is None:
         requirements.check_backend(plan.config, plan.system, plan.schedule, backend)
     else:
-        names, _ = _choose_default_faults(plan.default_faults, plan, backend)
+        names, _ = _choose_default_faults(plan, backend, _list_unplayable(plan, backend))
         requirements.check_pattern(plan.config, choose(names))
 
 
+def _plan_defaults(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> RunPlan:
+    """Return the plan with the scenarios and the faults of its default run."""
+    unplayable = _list_unplayable(plan, backend, has_groups=has_groups)
+    names, left_out = _choose_default_faults(plan, backend, unplayable)
+    recipe = default_recipe(plan.config, plan.system, plan.workload, _playable(plan, unplayable), choose(names))
+    return _build(replace(plan, fault_names=names, left_out=left_out, unplayable=unplayable), recipe)
+
+
+def _list_unplayable(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> dict[str, str]:
+    if plan.config.faults != (DEFAULT,):
+        return {}
+    reasons = {name: SEVERAL_GROUPS if has_groups else explain_unplayable(name, plan, backend) for name in SCENARIOS}
+    return {name: reason for name, reason in reasons.items() if reason}
+
+
+def _playable(plan: RunPlan, unplayable: Mapping[str, str]) -> list[type[Scenario]]:
+    return [kind for name, kind in SCENARIOS.items() if name not in unplayable and plan.config.faults == (DEFAULT,)]
+
+
+def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
+    """Return why capsize does not choose one of its scenarios here; "" if it may."""
+    kind, config = SCENARIOS[name], plan.config
+    return (
+        scenarios.explain_no_objects(config, plan.workload)
+        or scenarios.explain_impossible_scenario(kind, config, plan.system, backend)
+        or scenarios.explain_unwanted_scenario(kind, config, plan.system)
+    )
+
+
 def _choose_default_faults(
-    faults: DefaultFaults, plan: RunPlan, backend: Backend
+    plan: RunPlan, backend: Backend, unplayable: Mapping[str, str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the default faults for this backend, and why others are left out. Raises Refused if there is none."""
-    chosen, left_out = _choose_possible(faults.groups, plan, backend)
+    faults = plan.default_faults
+    assert faults is not None
+    groups = faults.after_scenarios if scenarios_replace_faults(_playable(plan, unplayable)) else faults.groups
+    chosen, left_out = _choose_possible(groups, plan, backend)
     if all(find(name).is_outage or issubclass(find(name), AtCrashPoint) for name in chosen):
         outages = [(name,) for name in chosen]
         chosen, left_out = _choose_possible([*faults.fallback, *outages], plan, backend)
@@ -260,14 +297,6 @@ def explain_impossible(name: str, plan: RunPlan, backend: Backend, *, is_default
     return ""
 
 
-def explain_unfair(fault: Fault, system: System) -> str:
-    """Return why this fault is injected only if the user names it; "" if it is fair to the system."""
-    for what, why in system.unfair.items():
-        if what in fault.needs | fault.hooks or what in (fault.does or ()) or getattr(fault, what, None):
-            return why
-    return ""
-
-
 def supports_workload(config: RunConfig) -> bool:
     """Return whether, according to its adapter, the system has the operations of the workload."""
     try:
@@ -314,7 +343,7 @@ def list_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...
 def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
     """Return why a fault is no default fault here: it is impossible or unfair; "" if it can be one."""
     (kind,) = choose((name,))
-    reasons = [explain_unfair(fault, plan.system) for fault in kind.examples()]
+    reasons = [requirements.explain_unfair(fault, plan.system) for fault in kind.examples()]
     if requirements.contradicts_quorum(plan.config.pattern, kind):
         return f"{name}: it always takes the quorum, and --quorum is keep"
     if name in profile_of(plan.system).without:
@@ -330,110 +359,35 @@ def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
     return reason and f"{name}: {reason}"
 
 
-def _generate_schedule(plan: RunPlan, names: tuple[str, ...]) -> RunPlan:
-    """Return the plan with a schedule of these faults, generated from its seed."""
-    config, faults = plan.config, choose(names or ("none",))
-    requirements.check_pattern(config, faults)
-    short = [kind for kind in other_kinds(faults) if not kind.is_outage]
-    every_s = profile_of(plan.system).every_s
-    if plan.default_faults is not None:
-        every_s = {**default_intervals_s(plan.system), **every_s}
-    generated = generate_schedule(config.seed, short, config.time_limit_s, pattern=config.pattern, every_s=every_s)
-    if plan.default_faults is not None:
-        steps = bring_forward(generated.steps, ESSENTIAL_FAULTS)
-        # The load of a slow system outlasts the time limit anyway, so no time would ever be left for a spare fault.
-        is_slow = config.is_open_ended and BRISK_ELECTIONS * plan.system.election_s > config.time_limit_s
-        if config.faults == (DEFAULT,) and profile_of(plan.system).pattern is None and not is_slow:
-            steps = put_last(steps, SPARE_FAULTS[config.seed % len(SPARE_FAULTS)])
-        generated = replace(generated, steps=tuple(steps))
-    generated = time_faults.fit_skips(generated, plan.workload, plan.system)
-    generated = add_outages(generated, faults, config.nodes, config.time_limit_s, outage_length_s(config, plan.system))
-    return _adapt_schedule(replace(plan, fault_names=names, faults=faults, generated=generated), generated)
-
-
-def _adapt_schedule(plan: RunPlan, schedule: Schedule) -> RunPlan:
-    """Return the plan with a generated schedule, its pace, targets and triggers adapted to the system as it is now."""
-    config, system = plan.config, plan.system
-    if config.pattern.mix == "brisk":
-        schedule = replace(schedule, steps=tuple(paced(step, system, config.timeout_s) for step in schedule.steps))
-    schedule = aim_schedule(schedule, plan.faults, system)
-    schedule = fit_crashes(schedule, config, system, optional=plan.default_faults is not None)
-    # Triggered faults would fall into the times without faults that these patterns promise.
-    if config.pattern.mix not in ("turns", "brisk") and not config.pattern.quiet_period:
-        schedule = add_triggered_faults(schedule, system)
-    if plan.default_faults is not None:
-        schedule = time_faults.with_few_skips(schedule, plan.workload, system, config.time_limit_s)
-        schedule = add_membership_overlaps(aim_at_founder(schedule), system)
-    schedule = add_rollout(schedule, plan.faults, config.nodes, config.time_limit_s)
-    return _validate(replace(plan, schedule=schedule))
-
-
-def aim_schedule(schedule: Schedule, faults: Sequence[type[Fault]], system: System) -> Schedule:
-    """Return the schedule for a system that may not tell who leads: then faults that need not hit the leader hit any.
-
-    Faults that make sense on the leader only keep their target. Random failpoints become ones that the system has.
-    """
-    schedule = _at_known_failpoints(schedule, system)
-    if "status" in system.capabilities():
-        return _extend_past_elections(schedule, system.election_s)
-    free = {fault.word for fault in faults if not fault.needs_status()}
-    return replace(
-        schedule,
-        steps=tuple(
-            replace(step, fault=replace(step.fault, target="one"))
-            if step.kind in free and asks_for_status(step.fault.target)
-            else step
-            for step in schedule.steps
-        ),
-    )
-
-
-def _at_known_failpoints(schedule: Schedule, system: System) -> Schedule:
-    return replace(schedule, steps=tuple(at_known_failpoint(step, system) for step in schedule.steps))
-
-
-def _extend_past_elections(schedule: Schedule, election_s: float) -> Schedule:
-    """Let each leader that is cut off stay so until another one has led for at least half of the planned duration.
-
-    Such a cut usually lasts about as long as planned. Longer ones would leave little time with a quorum.
-    """
-
-    def extend(step: Step) -> Step:
-        cut_off = isinstance(step.fault, Partition) and step.fault.shape == "isolate" and step.fault.target in DEPOSED
-        if not election_s or not cut_off or step.until is not None or step.fault.is_outage:
-            return step
-        led_s = max(step.duration_s / 2, step.duration_s - election_s)
-        until = BecomesLeader(delay_ms=round(led_s * 1000))
-        return replace(step, duration_s=round(max(step.duration_s, led_s + election_s), 3), until=until)
-
-    return replace(schedule, steps=tuple(map(extend, schedule.steps)))
+def _build(plan: RunPlan, recipe: Recipe) -> RunPlan:
+    """Return the plan with the schedule for this recipe, and for the system as it is now."""
+    requirements.check_pattern(plan.config, recipe.kinds)
+    schedule = build_schedule(recipe, plan.config, plan.system, plan.workload)
+    return _validate(replace(plan, recipe=recipe, schedule=schedule))
 
 
 def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
-    """Return the plan without the default faults of time that do not suit the programs which now run.
+    """Return the plan without the scenarios and the default faults of time that do not suit the running servers.
 
     Raises Refused if the user named such a fault. In a given schedule, its steps are skipped with the reason.
     """
+    if plan.default_faults is not None:
+        has_groups = len(cluster.groups.names) > 1
+        if _list_unplayable(plan, cluster.backend, has_groups=has_groups).keys() != plan.unplayable.keys():
+            plan = _plan_defaults(plan, cluster.backend, has_groups=has_groups)
     plan = _without_unwanted_skips(plan)
     kinds = [kind for kind in plan.faults if kind.needs & {"clock", "skip"}]
-    if not kinds or plan.generated is None:
+    if not kinds:
         return plan
     refused = requirements.refused_while_running(cluster)
     not_allowed = time_faults.why_not_allowed(plan.config, plan.system, plan.workload)
     if plan.default_faults is not None and "monotonic" in refused and not_allowed:
         refused.setdefault("clock", not_allowed)
     reasons = {kind.word: refused[need] for kind in kinds for need in kind.needs & refused.keys()}
-    left_out = tuple(f"{name}: {why}" for name, why in reasons.items())
-    if left_out and plan.default_faults is None:
-        raise Refused(f"--faults: {left_out[0]}")
-    return replace(
-        plan,
-        fault_names=tuple(name for name in plan.fault_names if name not in reasons),
-        faults=tuple(kind for kind in plan.faults if kind.word not in reasons),
-        generated=plan.generated.only([step for step in plan.generated.steps if step.kind not in reasons]),
-        schedule=plan.schedule.only([step for step in plan.schedule.steps if step.kind not in reasons]),
-        left_out=(*plan.left_out, *left_out),
-    )
+    if reasons and plan.default_faults is None:
+        name, why = next(iter(reasons.items()))
+        raise Refused(f"--faults: {name}: {why}")
+    return _leave_out(plan, reasons)
 
 
 def _without_unwanted_skips(plan: RunPlan) -> RunPlan:
@@ -441,13 +395,17 @@ def _without_unwanted_skips(plan: RunPlan) -> RunPlan:
     why = "--skip-faults names it" if SkipTime.word in plan.config.skipped_faults else plan.no_skips
     if why is None or "skip" not in plan.needs:
         return plan
+    return _leave_out(replace(plan, schedule=time_faults.without_skips(plan.schedule)), {SkipTime.word: why})
+
+
+def _leave_out(plan: RunPlan, reasons: Mapping[str, str]) -> RunPlan:
+    """Return the plan without these kinds of faults."""
     return replace(
         plan,
-        fault_names=tuple(name for name in plan.fault_names if name != SkipTime.word),
-        faults=tuple(kind for kind in plan.faults if kind.word != SkipTime.word),
-        generated=None if plan.generated is None else time_faults.without_skips(plan.generated),
-        schedule=time_faults.without_skips(plan.schedule),
-        left_out=(*plan.left_out, f"{SkipTime.word}: {why}"),
+        fault_names=tuple(name for name in plan.fault_names if name not in reasons),
+        recipe=None if plan.recipe is None else plan.recipe.without(reasons),
+        schedule=plan.schedule.only([step for step in plan.schedule.steps if step.kind not in reasons]),
+        left_out=(*plan.left_out, *(f"{name}: {why}" for name, why in reasons.items())),
     )
 
 
@@ -457,8 +415,8 @@ def plan_for_ready_cluster(plan: RunPlan) -> RunPlan:
     Raises Refused if a fault that was named needs one, or each step of a schedule that was given.
     """
     if not plan.config.schedule:
-        assert plan.generated is not None, "plan_for_backend chooses the default faults first"
-        return _adapt_schedule(plan, plan.generated)
+        assert plan.recipe is not None, "plan_for_backend chooses the default faults first"
+        return _build(plan, plan.recipe)
     return _validate(plan if "status" in plan.system.capabilities() else _drop_leader_faults(plan))
 
 
@@ -466,6 +424,7 @@ def _drop_leader_faults(plan: RunPlan) -> RunPlan:
     """Return the plan for a system without `status`: drop the steps that need the leader, aim others at any node."""
     kinds = {step.kind: FAULTS.get(step.kind, type(step.fault)) for step in plan.schedule.steps}
     free = {name for name, kind in kinds.items() if not kind.needs_status()}
+    free -= {name for name, kind in kinds.items() if issubclass(kind, Scenario) and "status" in kind.hooks}
     steps = tuple(
         replace(step, until=None) if isinstance(step.until, BecomesLeader) else step
         for step in plan.schedule.steps
@@ -494,6 +453,7 @@ def _validate(plan: RunPlan) -> RunPlan:
     check_upgrades(plan.config, plan.system, plan.upgraded, plan.schedule)
     requirements.check_rollbacks(plan.config, plan.workload, plan.schedule)
     requirements.check_clocks(plan.schedule)
+    scenarios.check_objects(plan.config, plan.workload, plan.schedule)
     return plan
 
 

@@ -73,6 +73,14 @@ def _takes_quorum(fault: Fault) -> bool:
     return fault.impairs and fault.target in TARGETS_WITHOUT_QUORUM and "network" not in fault.needs
 
 
+def explain_unfair(fault: Fault, system: System) -> str:
+    """Return why this fault is injected only if the user names it; "" if it is fair to the system."""
+    for what, why in system.unfair.items():
+        if what in fault.needs | fault.hooks or what in (fault.does or ()) or getattr(fault, what, None):
+            return why
+    return ""
+
+
 def check_hooks(config: RunConfig, system: System, schedule: Schedule) -> None:
     """Raise Refused for the first fault that needs a hook which the adapter does not have."""
     hooks = system.capabilities()

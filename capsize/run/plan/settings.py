@@ -6,18 +6,17 @@ An adapter lists them in `drawn`, such as the number of log entries between two 
 from __future__ import annotations
 
 import contextlib
+import math
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
 from capsize.cluster.loading.find import load
-from capsize.config import RunConfig
+from capsize.config import DEFAULT, DefaultRun, RunConfig
 from capsize.errors import UsageError
 from capsize.seed import stream
 
 Possible = Callable[[RunConfig], bool]
-USUAL_SIZES_EVERY = 3
-"""Every third seed keeps the defaults of the settings that force rare states, because these hide the usual states: with
-a snapshot every 20 entries, no follower ever repairs its log."""
 
 
 def generate_settings(config: RunConfig, possible: Possible) -> RunConfig:
@@ -31,20 +30,45 @@ def generate_settings(config: RunConfig, possible: Possible) -> RunConfig:
     return config
 
 
-def generate_default_settings(config: RunConfig, possible: Possible) -> RunConfig:
+def generate_default_settings(config: RunConfig, run: DefaultRun, possible: Possible) -> RunConfig:
     """Return `config` with the system's settings for a run whose faults the user did not name.
 
-    Sizes and times differ from their defaults, with which a short run reaches no snapshot and few elections. Only hunts
-    change switches: they find bugs that many releases have. A second call changes nothing.
+    Sizes and times differ from their defaults, with which a short run reaches no snapshot and few elections. The first
+    default run takes the values that reach most states, whatever its seed; the later ones of a campaign vary them.
+    Only hunts change switches: they find bugs that many releases have. A second call changes nothing.
     """
     system = load(config.system)
-    kept = {*config.options, *config.then}
-    if config.seed % USUAL_SIZES_EVERY == 0:
-        kept.update(name for state in system.states.values() for name in state.options)
+    forcing: dict[str, str] = {}
+    for state in reversed(list(system.states.values())):  # the rarest comes first, and decides
+        if state.workload in ("", config.workload):
+            forcing.update(state.options)
+    kept = {*config.options, *config.then, *(forcing if run.usual_sizes else ())}
     for name, values in system.drawn.items():
-        if name not in kept and len(values) > 1 and _is_size_or_time(values):
-            config = _try_option(config, name, stream(config.seed, "option", name).choice(values[1:]), possible)
+        if name in kept or len(values) < 2 or not _is_size_or_time(values):
+            continue
+        if config.faults == (DEFAULT,):
+            value = forcing.get(name, _smallest(values[1:]))
+        else:
+            value = stream(config.seed, "option", name).choice(values[1:])
+        config = _try_option(config, name, value, possible)
     return config
+
+
+def _smallest(values: Sequence[str]) -> str:
+    """Return the value with the smallest number: with short logs and timeouts, rare events come soonest.
+
+    Numbers in different units cannot be compared. The unit of the last one counts, as lists end with their extreme.
+
+    >>> _smallest(("20", "100")), _smallest(("10s", "always")), _smallest(("1s", "500ms")), _smallest(("always",))
+    ('20', '10s', '500ms', 'always')
+    """
+    numbers = {value: match for value in values if (match := re.search(r"\d+(\.\d+)?", value))}
+    if not numbers:
+        return values[-1]
+    units = {value: value.replace(match[0], "", 1) for value, match in numbers.items()}
+    comparable = [value for value, unit in units.items() if unit == list(units.values())[-1]]
+    # Zero usually switches a feature off.
+    return min(comparable, key=lambda value: float(numbers[value][0]) or math.inf)
 
 
 def _is_size_or_time(values: Sequence[str]) -> bool:

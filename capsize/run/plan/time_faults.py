@@ -11,18 +11,16 @@ from dataclasses import replace
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import LIBFAKETIME, System
 from capsize.config import RunConfig
-from capsize.nemesis.brisk import QUEUE, hold_s
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.clock import ClockFault
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.schedule import Schedule, Step
-from capsize.nemesis.trigger import Serving
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.seed import stream
 from capsize.workloads import Workload
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
-LOAD_PER_SKIP_S, FAULTS_PER_SKIP = 10.0, 4
+LOAD_PER_SKIP_S = 10.0
 NO_DISK_TIMES = "new files would look old, except on capsize's own disk (--disk fuse)"
 
 
@@ -86,19 +84,11 @@ def fit_skips(schedule: Schedule, workload: Workload, system: System) -> Schedul
     return replace(schedule, steps=tuple(map(fit, schedule.steps)))
 
 
-def with_few_skips(schedule: Schedule, workload: Workload, system: System, time_limit_s: float) -> Schedule:
-    """Return the brisk schedule of a default run, in which a few skips take turns with the other faults.
+def default_interval_s(workload: Workload, span_s: float) -> dict[str, float]:
+    """Return the time between two skips in a default run, if it differs from the usual one.
 
-    This is for classes with scripts: each skip expires the objects that they have prepared, and may depose the leader.
+    A class with scripts gets few: each skip expires the objects that they have prepared, and may depose the leader.
     """
-    faults = [step for step in schedule.steps if step.queue == QUEUE]
-    skips = [step for step in schedule.steps if isinstance(step.fault, SkipTime)]
-    if not (faults and skips and isinstance(workload, SpecWorkload) and workload.has_scripts):
-        return schedule
-    skips = skips[: max(1, round(time_limit_s / LOAD_PER_SKIP_S))]
-    places = faults[FAULTS_PER_SKIP - 1 :: FAULTS_PER_SKIP] or faults[-1:]
-    steps = list(without_skips(schedule).steps)
-    for before, skip in zip(places, skips, strict=False):
-        when = Serving(at_most_s=hold_s(system.election_s))
-        steps.insert(steps.index(before) + 1, replace(skip, at_s=before.at_s, queue=QUEUE, when=when))
-    return replace(schedule, steps=tuple(steps))
+    if not (isinstance(workload, SpecWorkload) and workload.has_scripts):
+        return {}
+    return {SkipTime.word: min(LOAD_PER_SKIP_S, max(SkipTime.beside_s, span_s / 3))}

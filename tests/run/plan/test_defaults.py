@@ -19,7 +19,6 @@ from capsize.config import (
     DEFAULT_RUNS,
     INFREQUENT_FAULTS,
     SLOW_FAULTS,
-    SPARE_FAULTS,
     RunConfig,
     SchedulePattern,
 )
@@ -38,7 +37,8 @@ def parse(words: str) -> RunConfig:
 
 
 def planned(words: str) -> RunPlan:
-    plan = plan_run(parse(f"--system etcd --seed 1 {words}"))
+    """Return the plan of a run whose workload gets no scenarios."""
+    plan = plan_run(parse(f"--system etcd --workload lock --seed 1 {words}"))
     able = ("processes", "network")
     return plan_for_backend(plan, cluster_of(World(), plan.system, able).backend)
 
@@ -70,7 +70,7 @@ def test_an_option_changes_only_its_own_field_and_is_repeated(words: str, expect
 def test_given_times_that_equal_the_defaults_are_not_shortened_in_a_short_run() -> None:
     def steps(words: str) -> list[tuple[float, float]]:
         plan = planned(f"--faults kill --time-limit 8 {words}")
-        return [(step.at_s, step.duration_s) for step in plan.generated.steps]
+        return [(step.at_s, step.duration_s) for step in plan.schedule.steps]
 
     assert steps("--quiet-start 1.5 --fault-duration 2-4") == steps("--quiet-start 1.5000001 --fault-duration 2.0-4")
     assert steps("--quiet-start 1.5 --fault-duration 2-4") != steps("")
@@ -110,16 +110,23 @@ def test_default_faults_bring_their_own_pattern() -> None:
 @pytest.mark.parametrize("name", DEFAULT_RUNS)
 def test_every_default_run_has_one_node_away_for_a_third_of_it(name: str) -> None:
     schedule = planned(f"--faults {name} --seed 2").schedule
-    (outage,) = (step for step in schedule.steps if step.fault.is_outage)
-    assert (outage.duration_s, outage.until, outage.optional) == (10, None, False)
+    outages = [step for step in schedule.steps if step.fault.is_outage]
+    assert len(outages) == (2 if name == DEFAULT else 1)
+    assert {(outage.duration_s, outage.until, outage.optional) for outage in outages} == {(10, None, False)}
     assert parse_schedule(schedule.to_text(), where="schedule.json") == schedule
+
+
+@pytest.mark.parametrize(("limit_s", "outages"), [(30, [10]), (36, [6, 6])])
+def test_a_time_limit_has_room_for_the_second_outage_only_if_both_are_long(limit_s: int, outages: list[int]) -> None:
+    steps = planned(f"--time-limit {limit_s}").schedule.steps
+    assert [step.duration_s for step in steps if step.fault.is_outage] == outages
 
 
 @pytest.mark.parametrize("words", ["--time-limit 10", "--nodes 2", "--quiet-period 5", "--quorum lose"])
 def test_a_run_without_a_long_outage_names_the_option_that_prevents_it(words: str) -> None:
     plan = planned(words)
     assert not any(step.fault.is_outage for step in plan.schedule.steps)
-    assert any(reason.startswith("kill:long") and words.split()[0] in reason for reason in plan.left_out)
+    assert any(reason.startswith("partition:long") and words.split()[0] in reason for reason in plan.left_out)
 
 
 def test_the_founder_returns_empty_while_nodes_take_snapshots_and_the_leader_restarts() -> None:
@@ -140,22 +147,21 @@ def test_the_founder_returns_empty_while_nodes_take_snapshots_and_the_leader_res
 def test_a_slow_cluster_still_gets_the_kill_of_its_leader_and_a_partition(seed: int) -> None:
     plan = planned(f"--seed {seed}")
     required = [step for step in plan.schedule.steps if not step.optional]
-    assert sorted(step.kind for step in required) == sorted(set(plan.fault_names) - set(SPARE_FAULTS[seed]))
+    assert sorted(step.kind for step in required) == sorted(set(plan.fault_names))
     first_round = [step for step in plan.schedule.steps if step.queue == "faults" and step.nth == 0]
     queue = [step.kind for step in first_round if not step.fault.is_outage]
     assert {"hand-over", "partition"} <= set(queue[: (len(queue) + 1) // 2])
 
 
-@pytest.mark.parametrize("seed", range(3))
-def test_spare_faults_come_last_in_the_first_round_and_do_not_lengthen_the_load(seed: int) -> None:
-    plan, spare = planned(f"--seed {seed}"), SPARE_FAULTS[seed]
-    first_round = [step for step in plan.schedule.steps if step.queue == "faults" and step.nth == 0]
-    assert {(step.kind, step.optional) for step in first_round[-len(spare) :]} == {(kind, True) for kind in spare}
+@pytest.mark.slow
+@pytest.mark.parametrize("name", DEFAULT_RUNS)
+def test_no_seed_decides_which_faults_a_default_run_has(name: str) -> None:
+    assert len({planned(f"--faults {name} --seed {seed}").fault_names for seed in range(3)}) == 1
 
 
-def test_a_slow_system_gets_a_turn_for_its_spare_faults_too() -> None:
-    plan = planned("--opt election_ms=5000")
-    assert {step.kind for step in plan.schedule.steps if not step.optional} >= set(SPARE_FAULTS[1])
+def test_a_run_without_scenarios_has_the_faults_that_they_would_cover() -> None:
+    covered = {"hand-over", "lead-after-restart", "wipe-rejoin", "kill-catching-up", "lose-replies", "kill:long"}
+    assert covered <= set(planned("").fault_names)
 
 
 def declare(monkeypatch: pytest.MonkeyPatch, toml: str) -> None:
@@ -176,7 +182,7 @@ def test_a_description_changes_single_defaults_and_keeps_the_rest(monkeypatch: p
     steps = plan.schedule.steps
     assert set(usual) ^ set(plan.fault_names) == {"lose-replies"}
     assert [step.at_s for step in steps if step.kind == "snapshot"] == [1, 11, 21]
-    assert [step.duration_s for step in steps if step.fault.is_outage] == [14]
+    assert [step.duration_s for step in steps if step.fault.is_outage] == [14, 14]
     assert sorted({step.at_s for step in steps if step.queue == "faults"})[:3] == [1, 3, 5]
 
 

@@ -100,7 +100,7 @@ def test_a_failed_trial_or_the_option_removes_even_named_skips():
     by_option = replace(plan, config=replace(plan.config, skip_faults="skip-time"))
     for each in (replace(plan, no_skips="it counts ticks"), by_option):
         final = plan_for_running_servers(each, cluster)
-        assert {step.kind for step in (*final.schedule.steps, *final.generated.steps)} == {"kill"}
+        assert {step.kind for step in final.schedule.steps} == {kind.word for kind in final.faults} == {"kill"}
         assert final.left_out[-1].startswith("skip-time: ")
 
 

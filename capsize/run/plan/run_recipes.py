@@ -1,0 +1,73 @@
+"""The recipes of single runs: for the faults that the user named, and for the default ones."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from capsize.cluster.system import System
+from capsize.config import OUTAGE_SHARE, RunConfig, is_given
+from capsize.nemesis.fault import Fault
+from capsize.nemesis.scenario import SCENARIOS, Scenario
+from capsize.run.load_time import random_share_s
+from capsize.run.plan import time_faults
+from capsize.run.plan.crash_points import default_intervals_s
+from capsize.run.plan.defaults import MIN_OUTAGE_S, profile_of
+from capsize.run.plan.recipe import Recipe
+from capsize.run.plan.scenarios import scenario_step, split_kinds, steps_in_rounds
+from capsize.workloads import Workload
+
+USUAL_PLAY_S = 4.0
+"""About how long a scenario takes."""
+
+
+def named_recipe(config: RunConfig, system: System, kinds: Sequence[type[Fault]]) -> Recipe:
+    """Return the recipe for these scenarios and faults. Scenarios alone are repeated until a given time limit."""
+    scenarios, faults = split_kinds(kinds)
+    fill_s = config.time_limit_s if not faults and is_given(config, "time_limit_s") else 0.0
+    recipe = fault_recipe(config, system, faults, random_share_s(config, bool(scenarios)))
+    return replace(recipe, fixed=steps_in_rounds(scenarios, fill_s))
+
+
+def scenarios_replace_faults(playable: Sequence[type[Scenario]]) -> bool:
+    """Return whether a default run has enough scenarios to do with few random faults. Without `status`, it has not."""
+    return 2 * len(playable) >= len(SCENARIOS)
+
+
+def default_recipe(
+    config: RunConfig,
+    system: System,
+    workload: Workload,
+    playable: Sequence[type[Scenario]],
+    faults: Sequence[type[Fault]],
+) -> Recipe:
+    """Return the recipe of a default run: the scenarios as far as time allows, and then the faults."""
+    span_s = random_share_s(config, bool(playable))
+    if not scenarios_replace_faults(playable):
+        span_s = max(span_s, config.time_limit_s - USUAL_PLAY_S * len(playable))
+    recipe = fault_recipe(config, system, faults, span_s)
+    outage_s = profile_of(system).outage_s or max(MIN_OUTAGE_S, recipe.outage_s)
+    if config.is_open_ended:  # the load waits for them, so they need not share their time
+        outage_s *= max(1, sum(kind.is_outage for kind in faults))
+    return replace(
+        recipe,
+        fixed=tuple(scenario_step(kind, optional=True) for kind in playable),
+        every_s={**default_intervals_s(system), **time_faults.default_interval_s(workload, span_s), **recipe.every_s},
+        outage_s=outage_s,
+        overlaps_members=True,
+        is_default=True,
+    )
+
+
+def fault_recipe(config: RunConfig, system: System, faults: Sequence[type[Fault]], span_s: float) -> Recipe:
+    """Return the recipe for these faults alone, in the pattern of `config`."""
+    profile, pattern = profile_of(system), config.pattern
+    return Recipe(
+        tuple(faults),
+        span_s,
+        pattern,
+        outage_s=profile.outage_s or OUTAGE_SHARE * span_s,
+        every_s=profile.every_s,
+        # Such faults would fall into the times without faults that these patterns promise.
+        at_rare_states=pattern.mix not in ("turns", "brisk") and not pattern.quiet_period,
+    )

@@ -1,0 +1,210 @@
+"""Which scenarios a run plays, in which order, and how much time the random faults get after them."""
+
+import json
+import shlex
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from fake_cluster import World, cluster_of
+
+from capsize.api.run_config import run_config
+from capsize.cli import options
+from capsize.cli.commands.run import run
+from capsize.cluster.backends.backend import CAPABILITIES
+from capsize.cluster.loading.find import load
+from capsize.cluster.system import GroupStatus, NodeStatus
+from capsize.config import FaultProfile
+from capsize.errors import Refused, UsageError
+from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario
+from capsize.nemesis.schedule import parse
+from capsize.run.plan.planner import (
+    RunPlan,
+    plan_for_backend,
+    plan_for_ready_cluster,
+    plan_for_running_servers,
+    plan_run,
+)
+from capsize.run.plan.scenarios import RESTS_ON, TAKE_QUORUM
+
+EVERYTHING = tuple(CAPABILITIES)
+
+
+def planned(words: str = "", able: tuple[str, ...] = EVERYTHING) -> RunPlan:
+    with run.make_context("run", shlex.split(f"--seed 1 {words}")) as context:
+        plan = plan_run(run_config(**options.only_given(context.params)))
+    return plan_for_ready_cluster(plan_for_backend(plan, cluster_of(World(), plan.system, able).backend))
+
+
+def played(plan: RunPlan) -> list[str]:
+    return [step.kind for step in plan.schedule.steps if isinstance(step.fault, Scenario)]
+
+
+def faults(plan: RunPlan) -> set[str]:
+    return {step.kind for step in plan.schedule.steps if not isinstance(step.fault, Scenario)}
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_default_run_plays_every_scenario_and_then_the_faults_that_they_do_not_cover(seed: int) -> None:
+    plan = planned(f"--seed {seed}")
+    first = plan.schedule.steps[: len(SCENARIOS)]
+    assert [step.kind for step in first] == played(plan) == list(SCENARIOS)
+    assert {(step.optional, step.queue, step.duration_s) for step in first} == {(True, QUEUE, MAX_PLAY_S)}
+    assert faults(plan) == {
+        "partition", "kill-leader", "pause-disk", "slow-disk:followers", "transfer-leader:failing", "crash-point",
+        "transfer-leader:late", "kill-again", "partition:long", "snapshot", "transfer-leader",
+    }  # fmt: skip
+    assert (plan.unplayable, plan.left_out) == ({}, ())
+    assert parse(plan.schedule.to_text(), where="schedule.json") == plan.schedule
+
+
+@pytest.mark.parametrize(
+    ("words", "share_s", "outage_s"),
+    [
+        ("", 10, 6),
+        ("--time-limit 20", 8, 6),
+        ("--time-limit 300", 240, 80),
+        ("--system zookeeper", 30, 10),
+        ("--system zookeeper --time-limit 30", 18, 6),
+        ("--workload bank --time-limit 30", 30, 10),
+    ],
+)
+def test_the_random_faults_get_a_share_of_the_time(words: str, share_s: float, outage_s: float) -> None:
+    plan = planned(words)
+    assert plan.random_share_s == share_s
+    assert share_s / 3 < max(step.at_s for step in plan.schedule.steps) < share_s
+    assert [step.duration_s for step in plan.schedule.steps if step.fault.is_outage] == [outage_s]
+
+
+def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
+    plan = planned("--system nats")
+    assert "installed-snapshot" in played(plan)
+    assert set(plan.fault_names) == {"hand-over:lost", "lead-after-restart", "kill-after-snapshot", "late-return"}
+
+
+@pytest.mark.parametrize(
+    ("words", "name", "reason"),
+    [
+        ("--nodes 1", "new-leader", "needs 3 nodes or more; --nodes is 1"),
+        ("--system zookeeper", "join", "needs members, add_member, remove_member, which the adapter of zookeeper"),
+        ("--skip-faults lost-tail", "lost-tail", "--skip-faults names it"),
+        ("--skip-faults kill", "restart", "--skip-faults names kill"),
+        ("--skip-faults partition", "lost-replies", "--skip-faults names partition"),
+        ("--skip-faults snapshot", "installed-snapshot", "--skip-faults names snapshot"),
+        ("--skip-faults power-loss:renames", "restart:power", "--skip-faults names power-loss:renames"),
+        ("--quorum keep", "failing-disk", "it takes the quorum"),
+        ("--workload bank", "no-fault", "the workload bank has no objects"),
+    ],
+)
+def test_a_scenario_that_is_not_played_has_a_reason_but_no_line(words: str, name: str, reason: str) -> None:
+    plan = planned(words)
+    assert plan.unplayable[name].startswith(reason)
+    assert played(plan) == [each for each in SCENARIOS if each not in plan.unplayable]
+    assert not [line for line in plan.left_out if line.startswith(name)]
+
+
+def test_the_backend_rules_out_scenarios() -> None:
+    plan = planned(able=("processes", "network"))
+    assert set(plan.unplayable) == {name for name, kind in SCENARIOS.items() if kind.needs - {"processes", "network"}}
+    assert plan.unplayable["restart:power"].startswith("needs power")
+
+
+def test_what_is_unfair_to_a_system_is_not_done_by_a_scenario_either(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(load("raft"), "unfair", {"restarts": "it keeps its state in memory"})
+    monkeypatch.setattr(load("raft"), "default_faults", FaultProfile(without=["pause-process", "second-term"]))
+    plan = planned()
+    assert not [name for name in played(plan) if SCENARIOS[name].needs & {"processes", "power"}]
+    assert plan.unplayable["restart:power"] == plan.unplayable["join"] == "it keeps its state in memory"
+    assert plan.unplayable["old-leader:paused"] == "default_faults.without names pause-process"
+    assert plan.unplayable["second-term"] == "default_faults.without names it"
+
+
+def test_the_tables_name_only_known_scenarios_and_faults() -> None:
+    assert {*RESTS_ON, *TAKE_QUORUM} <= set(SCENARIOS)
+    assert {name for names in RESTS_ON.values() for name in names} <= set(FAULTS)
+    assert {name for name, kind in SCENARIOS.items() if kind.needs - {"network"}} <= set(RESTS_ON)
+
+
+def test_a_system_without_status_keeps_all_its_faults(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(load("raft"), "capabilities", lambda self: frozenset())
+    plan = planned()
+    assert played(plan) == ["no-fault", "restart:power"]
+    assert {"kill-all", "kill-catching-up", "pause-process", "kill:long"} <= faults(plan)
+    assert plan.random_share_s > 20
+
+
+def test_a_cluster_that_shows_several_groups_gets_faults_instead() -> None:
+    plan = planned()
+    cluster = cluster_of(World(), plan.system, EVERYTHING)
+    assert plan_for_running_servers(plan, cluster) == plan
+    cluster.groups.hear("n1", NodeStatus("n1", groups={name: GroupStatus("n1") for name in ("a", "b")}))
+    plan = plan_for_ready_cluster(plan_for_running_servers(plan, cluster))
+    assert not played(plan)
+    assert set(plan.unplayable.values()) == {"the cluster has several Raft groups"}
+    assert plan.fault_names == planned("--workload bank").fault_names
+
+
+def test_the_later_runs_of_a_campaign_have_no_scenarios() -> None:
+    plan = planned("--faults default-2")
+    assert (played(plan), plan.unplayable, plan.random_share_s) == ([], {}, 30)
+
+
+def test_named_scenarios_are_played_once_in_their_order_before_the_faults() -> None:
+    plan = planned("--faults second-term,kill,lost-tail --time-limit 100")
+    assert [(step.kind, step.optional) for step in plan.schedule.steps[:3]] == [
+        ("second-term", False), ("lost-tail", False), ("kill", False),
+    ]  # fmt: skip
+    assert max(step.at_s + step.duration_s for step in plan.schedule.steps[2:]) <= plan.random_share_s == 40
+
+
+def test_scenarios_alone_are_repeated_only_until_a_given_time_limit() -> None:
+    assert played(planned("--faults restart,join")) == ["restart", "join"]
+    plan = planned("--faults restart,join --time-limit 6")
+    assert played(plan) == ["restart", "join"] * 3
+    assert [step.optional for step in plan.schedule.steps] == [False] * 2 + [True] * 4
+    assert plan.random_share_s == 0
+
+
+@pytest.mark.parametrize(
+    ("words", "reason"),
+    [
+        ("--faults new-leader --nodes 2", "new-leader needs 3 nodes"),
+        ("--faults join --system zookeeper", "join needs members"),
+        ("--faults restart:power", "restart:power needs power"),
+        ("--faults restart --workload bank", "bank has no objects"),
+    ],
+)
+def test_a_named_scenario_that_is_impossible_is_refused(words: str, reason: str) -> None:
+    with pytest.raises(Refused, match=reason):
+        planned(words, able=("processes", "network"))
+
+
+def test_a_users_function_is_a_scenario_with_any_workload(tmp_path: Path) -> None:
+    (tmp_path / "mine.py").write_text("def tour(session): ...\n")
+    name = f"{tmp_path}/mine.py:tour"
+    plan = planned(f"--faults {name},kill --workload bank")
+    assert played(plan) == [name]
+    again = parse(plan.schedule.to_text(), where="schedule.json")
+    assert type(again.steps[0].fault).function.__name__ == "tour"
+
+
+def test_a_file_keeps_the_order_of_its_scenarios_and_needs_only_their_names(tmp_path: Path) -> None:
+    steps = [
+        {"at_s": 0, "duration_s": 1, "fault": {"fault": "kill"}},
+        {"at_s": 5, "fault": {"fault": "second-term"}},
+        {"fault": {"fault": "restart", "target": "recovered"}},
+    ]
+    (tmp_path / "s.json").write_text(json.dumps({"steps": steps}))
+    plan = planned(f"--schedule {tmp_path}/s.json")
+    assert [(step.kind, step.queue) for step in plan.schedule.steps] == [
+        ("second-term", QUEUE), ("restart", QUEUE), ("kill", ""),
+    ]  # fmt: skip
+    assert plan.random_share_s == 18
+    assert replace(plan, schedule=plan.schedule.only(plan.schedule.steps[:2])).random_share_s == 0
+
+
+def test_a_scenario_takes_no_trigger() -> None:
+    text = json.dumps({"steps": [{"when": {"term": 2}, "fault": {"fault": "restart"}}]})
+    with pytest.raises(UsageError, match="step 1: restart is a scenario"):
+        parse(text, where="s.json")
