@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import json
+import pickle
 from collections import Counter
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from capsize.campaign.hunt.focus import RETRY_EVERY, Focus, list_outages
+from capsize.campaign.hunt.focus import RETRY_EVERY, Focus, list_outages, list_scenarios
+from capsize.campaign.hunt.scenario_pairs import nth_pair
 from capsize.campaign.hunt.search import as_stored
 from capsize.campaign.hunt.tried import MAX_MISSES, Tried
 from capsize.campaign.testbeds.real_nodes import real_nodes
@@ -17,8 +19,10 @@ from capsize.campaign.trial import Trial
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.loading.find import installed_systems
 from capsize.config import RunConfig
+from capsize.errors import Refused
 from capsize.history import store
 from capsize.nemesis.families import family_of
+from capsize.nemesis.scenario import SCENARIOS, Scenario
 from capsize.nemesis.schedule import Schedule
 from capsize.run.interrupts import EndedEarly
 from capsize.run.plan.planner import plan_for_backend, plan_run
@@ -28,7 +32,8 @@ from capsize.run.plan.requirements import explain_unfair
 def focus_of(system: str = "raft", **given: object) -> Focus:
     options = {"bin": "echo"} if system == "maelstrom" else {}
     nodes, _ = real_nodes(RunConfig(seed=1, system=system, backend="local", options=options, **given), given, Path())
-    return Focus(nodes, () if "faults" in given else list_outages(nodes, LocalBackend("test-focus")))
+    backend = LocalBackend("test-focus")
+    return Focus(nodes) if "faults" in given else Focus(nodes, list_outages(nodes, backend), list_scenarios(nodes, backend))
 
 
 def trials(focus: Focus, number: int, tried: Tried | None = None, generation: int = 0) -> list[Trial]:
@@ -40,10 +45,55 @@ def kinds_of(*trials: Trial) -> Counter[str]:
     return Counter(step.kind for trial in trials for step in trial.schedule.steps)
 
 
+def scenarios_of(trial: Trial) -> list[tuple[str, str]]:
+    return [(step.kind, step.fault.target) for step in trial.schedule.steps if isinstance(step.fault, Scenario)]
+
+
+def test_no_pair_of_scenarios_comes_again_before_all_have_come() -> None:
+    kinds = list(SCENARIOS.values())
+    pairs = [nth_pair(kinds, index, 7) for index in range(len(kinds) ** 2)]
+    assert len(set(pairs)) == len(pairs)
+    first_round = pairs[: len(kinds)]
+    assert {first for first, _ in first_round} == {second for _, second in first_round} == set(kinds)
+
+
 @pytest.mark.slow
-def test_nine_runs_meet_every_family_with_few_kinds_each() -> None:
+def test_every_fourth_run_plays_pairs_of_scenarios_on_one_node() -> None:
+    played = [trial for trial in trials(focus_of(workload="bank,kv"), 8) if scenarios_of(trial)]
+    assert [trial.seed for trial in played] == [1, 5]
+    for trial in played:
+        assert [target for _, target in scenarios_of(trial)] == ["one", "recovered"] * 3
+        assert all(step.optional and isinstance(step.fault, Scenario) for step in trial.schedule.steps)
+        assert trial.options["workload"] == "kv"
+    assert not any(map(scenarios_of, trials(focus_of(workload="bank"), 2)))
+
+
+@pytest.mark.slow
+def test_a_hunt_plays_only_the_scenarios_that_are_named_and_work() -> None:
+    focus = focus_of(faults=("restart", "second-term"))
+    assert {"register", "kv"} <= set(focus.nodes.choices["workload"]) - {"bank"} == set(focus.nodes.choices["workload"])
+    assert set(kinds_of(*trials(focus, 2))) == {"restart", "second-term"}
+    (trial,) = trials(focus, 1, Tried(left_out_faults={"restart": "why"}))
+    assert trial.schedule.steps[0].optional is False
+    assert len(trial.schedule.steps) == 2
+    mixed = trials(focus_of(faults=("restart", "kill"), workload="register"), 2)
+    assert [set(kinds_of(trial)) for trial in mixed] == [{"kill"}, {"restart"}]
+    with pytest.raises(Refused, match="bank has no objects"):
+        focus_of(faults=("restart",), workload="register,bank")
+
+
+def test_a_worker_loads_a_users_scenario_by_its_name(tmp_path: Path) -> None:
+    (tmp_path / "mine.py").write_text("def tour(session): ...\n")
+    (trial,) = trials(focus_of(faults=(f"{tmp_path}/mine.py:tour",), workload="bank"), 1)
+    steps = pickle.loads(pickle.dumps(trial)).schedule.steps
+    assert {type(step.fault).function.__name__ for step in steps} == {"tour"}
+
+
+@pytest.mark.slow
+def test_twelve_runs_meet_every_family_with_few_kinds_each() -> None:
     focus = focus_of()
-    first = trials(focus, 9)
+    first = [trial for trial in trials(focus, 12) if not scenarios_of(trial)]
+    assert len(first) == 9
     assert set(map(family_of, kinds_of(*first))) == {"long outages", *map(family_of, focus.nodes.faults)}
     for kinds in map(kinds_of, first):
         assert len(kinds) <= 6

@@ -12,19 +12,23 @@ from typing import Any, TypeVar
 
 from capsize.campaign.hunt.crash_runs import CRASH_RUN_EVERY, CRASHES, crash_rhythm, crash_run_faults
 from capsize.campaign.hunt.rhythm import RHYTHMS, focused_recipe, time_needed_s
+from capsize.campaign.hunt.scenario_pairs import PAIR_RUN_EVERY, PAIR_RUN_LIMIT_S, pair_steps
 from capsize.campaign.hunt.tried import Tried
-from capsize.campaign.testbeds.real_nodes import RealNodes
+from capsize.campaign.testbeds.real_nodes import RealNodes, with_objects
 from capsize.campaign.trial import Trial
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.loading.find import make
-from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES, RunConfig
+from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES, RunConfig, SchedulePattern
 from capsize.history.cluster import rollbacks
 from capsize.nemesis.crash_points.steps import chooses_point
 from capsize.nemesis.families import TYPICAL_FAULTS, family_of
 from capsize.nemesis.fault import Fault
-from capsize.nemesis.faults import choose
+from capsize.nemesis.faults import choose, find
 from capsize.nemesis.faults.skip_time import SkipTime
-from capsize.run.plan.planner import explain_left_out, plan_run, takes_rollbacks
+from capsize.nemesis.scenario import SCENARIOS, Scenario
+from capsize.run.plan.planner import explain_left_out, explain_unplayable, plan_run, takes_rollbacks
+from capsize.run.plan.recipe import Recipe
+from capsize.run.plan.scenarios import split_kinds
 from capsize.run.plan.time_faults import timer_lengths_s
 from capsize.seed import stream
 
@@ -71,23 +75,57 @@ def list_outages(nodes: RealNodes, backend: Backend) -> tuple[str, ...]:
     return tuple(name for name in OUTAGES if not explain_left_out(name, plan, backend))
 
 
+def list_scenarios(nodes: RealNodes, backend: Backend) -> tuple[str, ...]:
+    """Return the scenarios that happen to a node, are possible in all runs of a hunt, and are fair to its system."""
+    fewest = min(nodes.choices.get("nodes", (nodes.base.nodes,)))
+    for workload in with_objects(nodes.base, nodes.choices["workload"])[:1]:
+        plan = plan_run(replace(nodes.base, faults=(DEFAULT,), nodes=fewest, workload=workload))
+        harmful = [name for name, kind in SCENARIOS.items() if kind.needs or kind.hooks]
+        return tuple(name for name in harmful if not explain_unplayable(name, plan, backend))
+    return ()
+
+
 @dataclass(frozen=True, slots=True)
 class Focus:
-    """Chooses the trials for `nodes`; `outages` are faults beside those of that testbed."""
+    """Chooses the trials for `nodes`; `outages` and `scenarios` come beside the faults of that testbed."""
 
     nodes: RealNodes
     outages: tuple[str, ...] = ()
+    scenarios: tuple[str, ...] = ()
 
     def refine(self, trial: Trial, position: int, seed: int, tried: Tried) -> Trial:
         """Return what runs in place of a generated trial, at this `position` of the hunt with this `seed`."""
+        base = self.nodes.base
+        scenarios, faults = split_kinds(choose((*base.faults, *self.scenarios) or ("none",)))
+        if scenarios and not base.then:
+            pair_runs, rest = divmod(position, PAIR_RUN_EVERY)
+            if not faults or rest == 1:
+                return self._play_pairs(trial, scenarios, pair_runs if faults else position, seed, tried)
+            position -= pair_runs + (rest > 1)  # no card is lost to a run with pairs
         trial = self._choose(trial, position, seed, tried)
         if not any(map(chooses_point, trial.schedule.steps)):
             return trial
         return replace(trial, schedule=replace(trial.schedule, crash_points=tried.crash_points))
 
+    def _play_pairs(self, trial: Trial, kinds: Sequence[type[Scenario]], number: int, seed: int, tried: Tried) -> Trial:
+        nodes = self.nodes
+        workloads = nodes.choices["workload"]
+        if self.scenarios:
+            workloads = with_objects(nodes.base, workloads)
+        workload = _deal_workload(_without(workloads, tried.left_out_workloads), number, seed)
+        options = replace(nodes, choices={**nodes.choices, "workload": (workload,)}).sample_options(trial.seed)
+        if "time_limit_s" in options:
+            options["time_limit_s"] = PAIR_RUN_LIMIT_S
+        limit_s = options.get("time_limit_s", nodes.base.time_limit_s)
+        first, *later = pair_steps(kinds, number, seed, limit_s, () if _is_retry(trial) else tried.left_out_faults)
+        # A hunt whose named scenarios never reach their states has proved nothing.
+        steps = (replace(first, optional=bool(self.scenarios)), *later)
+        recipe = Recipe((), 0.0, SchedulePattern(), outage_s=0.0, fixed=steps)
+        return replace(nodes.build_trial(trial.seed, options, recipe), generation=trial.generation)
+
     def _choose(self, trial: Trial, position: int, seed: int, tried: Tried) -> Trial:
         known = tried.crash_points
-        if trial.generation % RETRY_EVERY == RETRY_EVERY - 1:
+        if _is_retry(trial):
             tried = Tried()
         base = self.nodes.base
         faults = _without(base.faults, tried.left_out_faults)
@@ -97,7 +135,8 @@ class Focus:
             swarm = replace(nodes, choices={**nodes.choices, "workload": workloads}).generate(trial.seed)
             return replace(swarm, generation=trial.generation)
 
-        names = _without((*faults, *self.outages), tried.left_out_faults)
+        plain = [name for name in base.faults if not issubclass(find(name), Scenario)]
+        names = _without((*plain, *self.outages), tried.left_out_faults)
         crash_runs, rest = divmod(position, CRASH_RUN_EVERY)
         has_crashes = not set(CRASHES).isdisjoint(faults)
         is_crash_run = has_crashes and rest == 0 and (not trial.generation or bool(known.untried))
@@ -129,6 +168,10 @@ class Focus:
         config = replace(base, **{**options, "seed": trial.seed, "options": settings})
         focused = nodes.build_trial(trial.seed, options, focused_recipe(config, system, kinds, rhythm))
         return replace(focused, generation=trial.generation)
+
+
+def _is_retry(trial: Trial) -> bool:
+    return trial.generation % RETRY_EVERY == RETRY_EVERY - 1
 
 
 def _without(names: Sequence[str], left_out: Collection[str]) -> tuple[str, ...]:

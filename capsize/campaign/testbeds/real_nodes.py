@@ -24,6 +24,7 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
 from capsize.nemesis.rollout import Stages, generate_stages, lasting_changes, other_kinds
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.interrupts import EndedEarly
 from capsize.run.load_time import random_share_s
 from capsize.run.plan.planner import (
@@ -41,6 +42,7 @@ from capsize.run.plan.settings import generate_settings
 from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.runner import run
 from capsize.seed import stream
+from capsize.workloads.framework.objects import has_objects
 
 CHOICES: Mapping[str, tuple[Any, ...]] = {
     "workload": (),
@@ -202,6 +204,9 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
     choices["workload"] = tuple(base.workload.split(",")) if "workload" in given else list_default_workloads(base)
     if base.ssh.nodes_file or make(base.system, base.options).node_count:
         choices.pop("nodes", None)
+    scenarios = tuple(name for name in base.faults if name in SCENARIOS)
+    if scenarios and "workload" not in given:
+        choices["workload"] = with_objects(base, choices["workload"]) or choices["workload"]
     sized = replace(base, nodes=min(choices.get("nodes", (base.nodes,))))
     for_rollbacks = tuple(name for name in choices["workload"] if takes_rollbacks(replace(sized, workload=name)))
     if (
@@ -213,7 +218,7 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
     base = replace(base, workload=(for_rollbacks or choices["workload"])[0])
     plan = plan_run(replace(base, faults=(DEFAULT,), nodes=min(choices.get("nodes", (base.nodes,)))))
     for word in choices["workload"]:
-        plan_run(replace(base, workload=word, faults=(DEFAULT,)))
+        plan_run(replace(base, workload=word, faults=scenarios or (DEFAULT,)))
     backend, why = backend_for_run(plan.config, "hunt")
     if base.faults != (DEFAULT,):
         for word in base.faults:
@@ -222,6 +227,11 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
         return RealNodes(base, choices, root), why
     faults, left_out = list_default_faults(plan, backend)
     return RealNodes(replace(base, faults=faults), choices, root, left_out), why
+
+
+def with_objects(base: RunConfig, workloads: Sequence[str]) -> tuple[str, ...]:
+    """Return those workloads with which capsize's own scenarios can be played."""
+    return tuple(name for name in workloads if has_objects(plan_run(replace(base, workload=name, faults=())).workload))
 
 
 def _rolls_back(kind: type[Fault]) -> bool:

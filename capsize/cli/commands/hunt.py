@@ -17,7 +17,7 @@ from typing import Any
 import click
 
 from capsize.api.run_config import run_config
-from capsize.campaign.hunt.focus import Focus, list_outages
+from capsize.campaign.hunt.focus import Focus, list_outages, list_scenarios
 from capsize.campaign.hunt.folder import claim_folder
 from capsize.campaign.hunt.issue import preemptions_of
 from capsize.campaign.hunt.loop import Hunt, Limits
@@ -200,7 +200,7 @@ def _focus(nodes: RealNodes, *, has_default_faults: bool) -> Focus:
     base = nodes.base
     name = backend_for(make(base.system, base.options), base.backend)
     backend, _ = backend_for_run(replace(base, backend=name), "hunt")
-    return Focus(nodes, list_outages(nodes, backend))
+    return Focus(nodes, list_outages(nodes, backend), list_scenarios(nodes, backend))
 
 
 def _simulator(

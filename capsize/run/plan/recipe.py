@@ -13,6 +13,7 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.outage import add_outages
 from capsize.nemesis.rollout import add_rollout, other_kinds
+from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Schedule, Step, by_time, generate_schedule
 from capsize.nemesis.target import asks_for_status
 from capsize.nemesis.trigger import BecomesLeader, Serving
@@ -20,6 +21,7 @@ from capsize.run.plan import time_faults
 from capsize.run.plan.crash_points import fit_crashes
 from capsize.run.plan.membership_overlaps import add_membership_overlaps, aim_at_founder
 from capsize.run.plan.requirements import explain_unfair
+from capsize.run.plan.scenarios import explain_unwanted_scenario
 from capsize.run.plan.triggered_faults import add_triggered_faults
 from capsize.workloads import Workload
 
@@ -81,7 +83,7 @@ def build_schedule(recipe: Recipe, config: RunConfig, system: System, workload: 
     if recipe.overlaps_members:
         schedule = add_membership_overlaps(aim_at_founder(schedule), system)
     if recipe.only_fair:
-        schedule = schedule.only([step for step in schedule.steps if not explain_unfair(step.fault, system)])
+        schedule = schedule.only([step for step in schedule.steps if _is_fair(step.fault, config, system)])
         schedule = time_faults.only_allowed(schedule, config, system, workload)
     return add_rollout(schedule, recipe.kinds, config.nodes, recipe.span_s, anywhere=recipe.upgrades_anywhere)
 
@@ -100,6 +102,12 @@ def _generate(recipe: Recipe, config: RunConfig) -> Schedule:
         return schedule
     first = min(schedule.steps, key=lambda step: bool(step.fault.beside_s or step.when), default=None)
     return replace(schedule, steps=tuple(replace(step, optional=step is not first) for step in schedule.steps))
+
+
+def _is_fair(fault: Fault, config: RunConfig, system: System) -> bool:
+    if isinstance(fault, Scenario):
+        return not explain_unwanted_scenario(type(fault), config, system)
+    return not explain_unfair(fault, system)
 
 
 def _pace(step: Step, recipe: Recipe, config: RunConfig, system: System) -> Step:

@@ -17,6 +17,7 @@ from capsize.nemesis.step import role_in
 from capsize.run.plan import requirements
 from capsize.run.plan.defaults import profile_of
 from capsize.workloads import Workload
+from capsize.workloads.framework.objects import has_objects
 
 SHORTEST_PLAY_S = 1.0
 """No scenario is faster than this, so more steps than that allows would never be played."""
@@ -52,11 +53,6 @@ def steps_in_rounds(kinds: Sequence[type[Scenario]], fill_s: float = 0.0) -> tup
     """Return a required step for each scenario, and as many optional rounds as could fit into `fill_s`."""
     rounds = max(1, math.ceil(fill_s / SHORTEST_PLAY_S / max(1, len(kinds))))
     return tuple(scenario_step(kind, nth, optional=nth > 0) for nth in range(rounds) for kind in kinds)
-
-
-def has_objects(workload: Workload) -> bool:
-    """Return whether scenarios can fill, change and query the objects of this workload."""
-    return workload.name in ("register", "large", "kv", "append", "set", "counter", "queue")
 
 
 def explain_no_objects(config: RunConfig, workload: Workload) -> str:
@@ -101,7 +97,7 @@ def explain_unwanted_scenario(kind: type[Scenario], config: RunConfig, system: S
             return f"--skip-faults names {named}"
     for name in plain:
         reasons = [requirements.explain_unfair(fault, system) for fault in FAULTS[name].examples()]
-        if all(reasons):
+        if all(reasons) and name != "snapshot":  # without the hook, a scenario fills the log instead
             return reasons[0]
     if config.pattern.quorum == "keep" and kind.word in TAKE_QUORUM:
         return "it takes the quorum, and --quorum is keep"

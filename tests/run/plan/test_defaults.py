@@ -181,7 +181,7 @@ def test_a_description_changes_single_defaults_and_keeps_the_rest(monkeypatch: p
     plan = planned("")
     steps = plan.schedule.steps
     assert set(usual) ^ set(plan.fault_names) == {"lose-replies"}
-    assert [step.at_s for step in steps if step.kind == "snapshot"] == [1, 11, 21]
+    assert [step.at_s for step in steps if step.queue == "snapshot"] == [1, 11, 21]
     assert [step.duration_s for step in steps if step.fault.is_outage] == [14, 14]
     assert sorted({step.at_s for step in steps if step.queue == "faults"})[:3] == [1, 3, 5]
 

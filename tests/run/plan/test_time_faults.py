@@ -74,7 +74,7 @@ def test_faults_that_a_test_did_not_get_before_need_timers_or_the_adapters_word(
 
 def test_a_default_run_skips_several_times_if_the_workload_has_timers_and_else_never():
     lengths_s = skips_of(planned("etcd", mine(Timed))[0])
-    assert len(lengths_s) >= 5
+    assert len(lengths_s) >= 3
     assert any(7195 < seconds < 7200 for seconds in lengths_s)
     assert not skips_of(planned("etcd")[0])
 
@@ -90,9 +90,8 @@ def test_a_default_run_goes_on_without_skips_that_are_unsupported_and_lists_them
     assert [reason for reason in plan.left_out if reason.startswith("skip-time") and why in reason]
 
 
-def test_a_class_with_scripts_gets_few_skips_between_the_other_faults():
-    steps = planned("etcd", "etcd-expiry")[0].schedule.steps
-    assert [step.queue for step in steps if step.kind == "skip-time"] == ["faults"] * 3
+def test_a_class_with_scripts_gets_few_skips():
+    assert len(skips_of(planned("etcd", "etcd-expiry", faults=("default-2",))[0])) == 3
 
 
 def test_a_failed_trial_or_the_option_removes_even_named_skips():

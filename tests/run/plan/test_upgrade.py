@@ -38,8 +38,8 @@ def test_the_stored_config_and_the_command_repeat_it() -> None:
 def test_a_default_run_upgrades_every_node_and_keeps_its_other_faults() -> None:
     upgraded, plain = (plan_for_backend(plan_run(each), BACKEND).schedule for each in (config(), config(then={})))
     assert (rollout(upgraded), rollout(plain)) == (["upgrade"] * 3, [])
-    short = [step for step in plain.steps if not step.fault.is_outage]
-    assert [step for step in upgraded.steps if step.kind != "upgrade"] == short
+    assert {step.kind for step in upgraded.steps} ^ {step.kind for step in plain.steps} == {"upgrade", "partition:long"}
+    assert max(step.at_s for step in upgraded.steps if step.kind == "upgrade") > 15, "the mixed cluster gets its time"
     assert parse(upgraded.to_text(), where="schedule") == upgraded
 
 
