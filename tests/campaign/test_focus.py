@@ -33,7 +33,11 @@ def focus_of(system: str = "raft", **given: object) -> Focus:
     options = {"bin": "echo"} if system == "maelstrom" else {}
     nodes, _ = real_nodes(RunConfig(seed=1, system=system, backend="local", options=options, **given), given, Path())
     backend = LocalBackend("test-focus")
-    return Focus(nodes) if "faults" in given else Focus(nodes, list_outages(nodes, backend), list_scenarios(nodes, backend))
+    return (
+        Focus(nodes)
+        if "faults" in given
+        else Focus(nodes, list_outages(nodes, backend), list_scenarios(nodes, backend))
+    )
 
 
 def trials(focus: Focus, number: int, tried: Tried | None = None, generation: int = 0) -> list[Trial]:

@@ -17,6 +17,7 @@ from retry import expect_exit
 
 from capsize.cluster.backends.run_manifest import run_manifests
 from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES
+from capsize.nemesis.scenario import SCENARIOS
 
 pytestmark = pytest.mark.realtime
 CAPSIZE = [sys.executable, "-m", "capsize"]
@@ -48,9 +49,10 @@ def test_the_clean_raft_is_valid_and_every_default_fault_lands_in_its_turn(backe
     faults, default = result["figures"]["health"]["faults"], DEFAULT_RUNS[DEFAULT]
     steps = json.loads((folder / "schedule.json").read_text())["steps"]
     required = {step["kind"] for step in steps if not step.get("optional")}
-    planned = {usual[0] for usual in (*default.faults, *default.brisk_groups(7), OUTAGES[7 % len(OUTAGES)])}
-    assert {step["kind"] for step in steps} == planned
-    assert required <= set(faults) <= planned
+    planned = {usual[0] for usual in (*default.after_scenarios, OUTAGES)}
+    assert {step["kind"] for step in steps} == planned | (SCENARIOS.keys() - record["unplayable"].keys())
+    assert required == planned - {"crash-point"} <= set(faults)
+    faults = {kind: count for kind, count in faults.items() if kind in planned}
     had_turn = record["kinds"]
     assert len(had_turn) >= len(faults) / 2
     for kind, count in faults.items():
