@@ -45,6 +45,12 @@ class Scenario(Fault):
     def least_nodes(self) -> int:
         return self.nodes
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Let another process find the kind by its name, and so load a user's function itself."""
+        from capsize.nemesis.faults import fault_from_json
+
+        return fault_from_json, (self.to_json(),)
+
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         raise NotImplementedError("a session plays a scenario")
 

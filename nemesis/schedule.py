@@ -378,7 +378,8 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
         if isinstance(fault, Scenario):
             if when is not None or until is not None:
                 raise UsageError(f"{fault.word} is a scenario, so it takes no trigger: it follows the one before it")
-            item = {"duration_s": scenario.MAX_PLAY_S, **item, "queue": scenario.QUEUE}
+            completed: dict[str, Any] = {"duration_s": scenario.MAX_PLAY_S, **item, "queue": scenario.QUEUE}
+            item = completed
         at_s = _seconds(item, "at_s", 0.0 if when is not None or "queue" in item else None)
         duration_s = _seconds(item, "duration_s", None)
         if isinstance(fault, AtCrashPoint):

@@ -26,6 +26,7 @@ from capsize.config import DEFAULT, RunConfig, is_given
 from capsize.errors import CapsizeError, StoreError, UsageError, in_words
 from capsize.history import store
 from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.interrupts import EndedEarly, interruptible
 from capsize.run.plan.defaults import choose_for_campaign
 from capsize.run.plan.planner import (
@@ -190,7 +191,7 @@ def execute(
             for number, planned in enumerate(configs, 1):
                 if interruption.is_set():
                     return
-                config = _without_futile_faults(planned, tried[planned.system])
+                config = _with_skipped_faults(planned, tried[planned.system])
                 listener.log(f"run {number}/{len(configs)}   {config.command()}")
                 yield config
 
@@ -222,12 +223,18 @@ def execute(
             yield replace(outcome, page=file.add(outcome))
 
 
-def _without_futile_faults(config: RunConfig, tried: Tried) -> RunConfig:
-    """Return the run without the default faults that never landed. Its command names them, so it repeats the run."""
-    futile = [name for name in tried.left_out_faults if name in FAULTS]
-    if not futile or not config.has_default_faults:
+def _with_skipped_faults(config: RunConfig, tried: Tried) -> RunConfig:
+    """Return the run without the default faults that never landed. Its command names them, so it repeats the run.
+
+    If an earlier run had no time for some scenarios, this one skips the others.
+    """
+    skipped = [name for name in tried.left_out_faults if name in FAULTS]
+    if config.faults == (DEFAULT,) and tried.unplayed:
+        played = tried.landed + tried.missed
+        skipped += [name for name in SCENARIOS if name in played and name not in tried.unplayed]
+    if not skipped or not config.has_default_faults:
         return config
-    return replace(config, skip_faults=",".join(dict.fromkeys((*config.skipped_faults, *futile))))
+    return replace(config, skip_faults=",".join(dict.fromkeys((*config.skipped_faults, *skipped))))
 
 
 class _OnlyWarnings:

@@ -1,5 +1,6 @@
 """A campaign learns from its runs which default faults do not work."""
 
+import json
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -10,6 +11,8 @@ from capsize.campaign.hunt.tried import MAX_MISSES
 from capsize.cluster.backends.local import LocalBackend
 from capsize.config import RunConfig
 from capsize.errors import UsageError
+from capsize.history import store
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.plan.planner import plan_for_backend, plan_run
 from capsize.run.runner import Finished
 
@@ -37,6 +40,38 @@ def test_a_default_fault_that_never_lands_is_named_once_and_left_out(tmp_path, m
     assert "--skip-faults snapshot" in second.command()
     assert named == configs[2]
     assert sum(line.startswith("left out  snapshot: it never landed") for line in lines) == 1
+
+
+def store_scenarios(folder, played, unplayed):
+    """Write a history in which each played scenario has a step, and a kill that does not land."""
+    values = []
+    for name in (*played, *unplayed):
+        scenario = {"id": len(values), "kind": name, "step": "scenario", "targets": []}
+        values += [{**scenario, "phase": phase} for phase in (("intend", "probe") if name in played else ("skip",))]
+        values[-1]["landed"] = name in played
+        for kind, more in (("kill", {}), ("lead", {"step": "step"})) if name in played else ():
+            inner = {"id": len(values), "kind": kind, "within": scenario["id"], "targets": ["n1"], **more}
+            values += [{**inner, "phase": "intend"}, {**inner, "phase": "probe", "landed": False}]
+    events = [{"time_ns": 1, "process": "nemesis", "type": "info", "f": each["kind"], "value": each} for each in values]
+    (folder / store.HISTORY).write_text("".join(json.dumps(event) + "\n" for event in events))
+
+
+def test_later_default_runs_continue_with_the_scenarios_that_had_no_time(tmp_path, monkeypatch):
+    folder = tmp_path / "register" / "run"
+    folder.mkdir(parents=True)
+    names, lines, played = list(SCENARIOS), [], []
+
+    def run(config, *_, **__):
+        wanted = [name for name in names if name not in config.skipped_faults]
+        played.append(wanted[:7])
+        store_scenarios(folder, wanted[:7], wanted[7:])
+        return Finished(config, folder, None, None, "")
+
+    monkeypatch.setattr(matrix, "run", run)
+    monkeypatch.setattr(matrix.CampaignFile, "add", lambda *_: None)
+    list(matrix.execute([RunConfig(seed=1)] * 4, tmp_path, argv=[], listener=SimpleNamespace(log=lines.append)))
+    assert played == [names[:7], names[7:14], names[14:], names[:7]]
+    assert not [line for line in lines if line.startswith("left out")], "a scenario answers for its own faults"
 
 
 def test_an_unknown_fault_cannot_be_skipped():

@@ -12,9 +12,12 @@ from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.hunt.gaps import Gaps
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
+from capsize.history.cluster.scenarios import EVERY_NODE
+from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.families import family_of
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.text.formatting import count
 
 MAX_MISSES = 5
@@ -49,6 +52,8 @@ class Tried:
     """By fault, the runs in which its heal failed."""
     crash_points: KnownPoints = field(default_factory=KnownPoints, kw_only=True)
     cases: Gaps = field(default_factory=Gaps, kw_only=True)
+    unplayed: set[str] = field(default_factory=set[str], kw_only=True)
+    """The scenarios that their latest run did not begin. Only campaigns use them, so they are not stored."""
 
     def add(self, run: Path, workload: str) -> list[str]:
         """Count a stored run; return a sentence for each thing that is left out from now on. Raises StoreError."""
@@ -79,7 +84,11 @@ class Tried:
         """Count only the faults of a stored run; return a sentence for each that turns out not to work."""
         reasons: dict[str, str] = {}
         timeline = read_timeline(run / store.HISTORY)
-        faults = timeline.faults.values()
+        faults = [fault for fault in timeline.faults.values() if fault.step is None and fault.within is None]
+        scenarios = [fault for fault in timeline.faults.values() if fault.step == SCENARIO and fault.name != EVERY_NODE]
+        played = [scenario for scenario in scenarios if "intend" in scenario.last]
+        self.unplayed = (self.unplayed | {each.name for each in scenarios}) - {each.name for each in played}
+        faults += played
         self.crash_points += KnownPoints.of(timeline)
         self.healed.update(fault.name for fault in faults if fault.landed and fault.healed)
         self.unhealed_runs.update({fault.name for fault in faults if fault.healed is False})
@@ -112,7 +121,7 @@ class Tried:
             return []
         families = Counter[str]()
         for name, landed in self.landed.items():
-            families[family_of(name) or name] += landed
+            families["scenarios" if name in SCENARIOS else family_of(name) or name] += landed
         rows = [("load", f"{count(self.operations, 'operation')}; runs: {_list_counts(self.runs)}")]
         if families:
             kinds = count(len(self.landed), "kind")

@@ -80,7 +80,7 @@ def test_the_random_faults_get_a_share_of_the_time(words: str, share_s: float, o
 def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
     plan = planned("--system nats")
     assert "installed-snapshot" in played(plan)
-    assert set(plan.fault_names) == {"hand-over:lost", "lead-after-restart", "kill-after-snapshot", "late-return"}
+    assert set(plan.fault_names) == {"hand-over:lost", "lead-after-restart", "kill-all", "late-return"}
 
 
 @pytest.mark.parametrize(
