@@ -51,6 +51,8 @@ class Recipe:
     """Whether further faults meet the changes of members."""
     is_default: bool = False
     """Whether these are default faults: the first half of `kinds` comes first, and no crash point has to be reached."""
+    max_required: int | None = None
+    """How many short faults of the queue the load waits for; None: the first of each kind."""
     # Only hunts use the rest.
     storm: tuple[type[Fault], ...] = ()
     """Those of `kinds` that strike at random times, whatever the mix."""
@@ -95,6 +97,10 @@ def _generate(recipe: Recipe, config: RunConfig) -> Schedule:
     schedule = generate_schedule(
         seed, mixed, span_s, pattern=recipe.pattern, every_s=recipe.every_s, ranked=recipe.is_default
     )
+    if recipe.max_required is not None:
+        spare = [step for step in schedule.steps if step.queue == QUEUE and not step.optional][recipe.max_required :]
+        steps = (replace(step, optional=True) if step in spare else step for step in schedule.steps)
+        schedule = replace(schedule, steps=tuple(steps))
     storm = generate_schedule(seed, recipe.storm, span_s, pattern=STORM)
     schedule = replace(schedule, steps=by_time([*schedule.steps, *storm.steps]))
     schedule = add_outages(schedule, recipe.kinds, config.nodes, span_s, recipe.outage_s)

@@ -19,6 +19,8 @@ from capsize.workloads import Workload
 
 USUAL_PLAY_S = 4.0
 """About how long a scenario takes."""
+USUAL_FAULT_S = 2.0
+"""About how long a queued fault takes, with the recovery from it."""
 
 
 def named_recipe(config: RunConfig, system: System, kinds: Sequence[type[Fault]]) -> Recipe:
@@ -43,8 +45,11 @@ def default_recipe(
 ) -> Recipe:
     """Return the recipe of a default run: the scenarios as far as time allows, and then the faults."""
     span_s = random_share_s(config, bool(playable))
+    max_required = None
     if not scenarios_replace_faults(playable):
         span_s = max(span_s, config.time_limit_s - USUAL_PLAY_S * len(playable))
+    elif not config.is_open_ended:  # a short share would otherwise outlast the time limit by far
+        max_required = max(1, int(span_s / USUAL_FAULT_S))
     recipe = fault_recipe(config, system, faults, span_s)
     outage_s = profile_of(system).outage_s or max(MIN_OUTAGE_S, recipe.outage_s)
     if config.is_open_ended:  # the load waits for them, so they need not share their time
@@ -56,6 +61,7 @@ def default_recipe(
         outage_s=outage_s,
         overlaps_members=True,
         is_default=True,
+        max_required=max_required,
     )
 
 

@@ -77,6 +77,15 @@ def test_the_random_faults_get_a_share_of_the_time(words: str, share_s: float, o
     assert [step.duration_s for step in plan.schedule.steps if step.fault.is_outage] == [outage_s]
 
 
+def test_a_given_time_limit_waits_only_for_the_faults_that_fit_into_their_share() -> None:
+    def required(words: str) -> set[str]:
+        return {step.kind for step in planned(words).schedule.steps if step.queue == "faults" and not step.optional}
+
+    first = {"partition", "kill-leader", "pause-disk", "slow-disk:followers", "partition:long"}
+    assert required("--time-limit 20") == first
+    assert required("--time-limit 60") == required("") > first
+
+
 def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
     plan = planned("--system nats")
     assert "installed-snapshot" in played(plan)
