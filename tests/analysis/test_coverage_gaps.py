@@ -105,8 +105,7 @@ def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
 
     everything = ("processes", "network", "disks", "power", "clock", "shape")
     chosen = [struck(config, *everything) for config in configs]
-    usual = ("hand-over:late", "partition", "pause-disk", "kill-again", "kill-catching-up")
-    assert chosen[0][:-1] == chosen[7][:-1] == (*usual, "pause-process:isolated", "lose-replies", "kill-leader")
+    assert chosen[0] == chosen[7] == ("partition", "kill-leader", "pause-disk", "kill-again", "partition:long")
     assert "power-loss" in chosen[1]
     assert len(set(chosen[:7])) == 7
     assert struck(configs[1], "processes")[0] == "kill-all", "the next one of a group if the first is impossible"

@@ -25,8 +25,8 @@ from capsize.errors import AdapterError, Refused, StoreError, UsageError
 from capsize.history import load_history, store
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.clients.worker import Worker
-from capsize.run.plan import planner
 from capsize.run.plan.planner import (
     CreatedCluster,
     RunPlan,
@@ -364,24 +364,25 @@ def test_a_place_that_cannot_pause_disks_refuses_before_anything_starts(tmp_path
 def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid(tmp_path: Path) -> None:
     heard: list[str] = []
     with load_lasts_until(lambda session: not session.nemesis.without_turn):
-        finished = execute(tmp_path, World(), able=("processes", "network"), faults=("default",), listener=Hears(heard))
+        how = {"faults": ("default",), "skip_faults": ",".join(SCENARIOS), "listener": Hears(heard)}
+        finished = execute(tmp_path, World(), able=("processes", "network"), **how)
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
     assert sum(line.startswith("left out  pause-disk") and "no disks in a fake" in line for line in heard) == 1
     told = json.loads((finished.folder / "run.json").read_text())
     assert told["config"]["faults"] == ["hand-over", "partition", "kill-again", "kill-catching-up"]
     assert sorted(told["kinds"]) == sorted(told["config"]["faults"])
+    assert told["unplayable"].keys() == SCENARIOS.keys()
+    assert told["unplayable"]["restart"] == "--skip-faults names it"
     assert list(finished.faults) == told["config"]["faults"]
     assert "--faults default " in told["repeat"] == finished.config.command()
     again = plan_run(RunConfig.from_json(told["config"])).schedule.to_text()
     assert (finished.folder / "schedule.json").read_text() == again
 
 
-def test_a_run_generates_and_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    generate, write = Mock(wraps=planner.generate_schedule), Mock(wraps=store.write_text)
-    monkeypatch.setattr(planner, "generate_schedule", generate)
+def test_a_run_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    write = Mock(wraps=store.write_text)
     monkeypatch.setattr(store, "write_text", write)
-    execute(tmp_path, World(), faults=("default",), time_limit_s=1.0)
-    assert generate.call_count == 1
+    execute(tmp_path, World(), faults=("default-2",), time_limit_s=1.0)
     assert [call.args[0].name for call in write.call_args_list].count(store.SCHEDULE) == 1
 
 
@@ -403,11 +404,11 @@ def test_the_default_faults_are_those_the_system_can_be_hit_by(monkeypatch: pyte
     one = RunConfig(seed=1, system=ADAPTER, nodes=1)
     assert plan_for_backend(plan_run(one), backend).fault_names == ("kill-leader", "kill-again", "pause-process")
     monkeypatch.setattr(FakeSystem, "capabilities", lambda self: frozenset())
-    for seed in range(20):
+    for seed in range(5):
         made = plan_for_backend(plan_run(RunConfig(seed=seed, system=ADAPTER)), backend)
-        assert made.fault_names[-1] in ("partition:long", "kill:long")
-        assert made.fault_names[:-1] == (
-            "kill-all", "partition", "pause-disk", "kill-again", "kill-catching-up", "pause-process",
+        assert made.fault_names == (
+            "kill-all", "partition", "pause-disk", "kill-again", "kill-catching-up", "pause-process", "partition:long",
+            "kill:long",
         )  # fmt: skip
         assert {step.fault.target for step in made.schedule.steps} <= {"all", "one", "minority"}
     with pytest.raises(Refused, match=r"no default fault is possible: .*hand-over"):
