@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Any, ClassVar, cast
 
+from capsize.class_loader import load_object
 from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe
@@ -47,9 +48,7 @@ class Scenario(Fault):
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Let another process find the kind by its name, and so load a user's function itself."""
-        from capsize.nemesis.faults import fault_from_json
-
-        return fault_from_json, (self.to_json(),)
+        return _by_name, (self.word, self.target)
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
         raise NotImplementedError("a session plays a scenario")
@@ -149,3 +148,8 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
 def users_scenario(name: str, function: Callable[..., object]) -> type[Scenario]:
     """Return the kind for a user's function, which `name` gives as module:function."""
     return _kind(name, function.__doc__ or "", function=staticmethod(function))
+
+
+def _by_name(name: str, target: Target) -> Scenario:
+    kind = SCENARIOS.get(name) or users_scenario(name, load_object(name, flag="--faults", what="scenario"))
+    return kind(target)

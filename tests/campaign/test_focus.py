@@ -91,6 +91,7 @@ def test_a_worker_loads_a_users_scenario_by_its_name(tmp_path: Path) -> None:
     (trial,) = trials(focus_of(faults=(f"{tmp_path}/mine.py:tour",), workload="bank"), 1)
     steps = pickle.loads(pickle.dumps(trial)).schedule.steps
     assert {type(step.fault).function.__name__ for step in steps} == {"tour"}
+    assert pickle.loads(pickle.dumps(built_in := SCENARIOS["restart:power"]("n2"))) == built_in
 
 
 @pytest.mark.slow

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,7 @@ from capsize.errors import CapsizeError
 from capsize.history.operation import Invocation
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import parse
-from capsize.run.plan.planner import CreatedCluster, RunPlan
+from capsize.run.plan.planner import CreatedCluster, RunPlan, plan_run
 from capsize.testing import ClusterUnderTest
 
 pytestmark = pytest.mark.realtime
@@ -62,6 +63,20 @@ def test_checking_the_run_of_a_test_again_gives_its_verdict(cluster: ClusterUnde
     cluster.nemesis.strike("kill", on="n2")
     verdict = cluster.finish()
     assert expect_same_verdict(cluster.folder)["valid"] == verdict.valid
+
+
+@pytest.mark.slow
+def test_follow_injects_the_faults_of_a_run_with_the_same_seed(cluster: ClusterUnderTest) -> None:
+    config = replace(cluster.session.config, faults=("kill:long",), time_limit_s=6.0)
+    (planned,) = plan_run(config).schedule.steps
+    cluster.nemesis.follow(6, "kill:long")
+    (step,) = parse((cluster.folder / "schedule.json").read_text(), where="test").steps
+    assert (step.fault, step.quorum) == (planned.fault, "keep")
+
+
+def test_follow_refuses_a_scenario(cluster: ClusterUnderTest) -> None:
+    with pytest.raises(CapsizeError, match="restart is a scenario"):
+        cluster.nemesis.follow(1, "kill,restart")
 
 
 def test_a_workload_that_breaks_fails_the_test(cluster: ClusterUnderTest) -> None:

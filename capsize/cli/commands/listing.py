@@ -55,7 +55,6 @@ def _overview(backend: str | None) -> Iterator[str]:
     from capsize.cluster.loading.find import installed_systems
     from capsize.nemesis.families import TYPICAL_FAULTS, family_of
     from capsize.nemesis.faults import FAULTS
-    from capsize.nemesis.scenario import SCENARIOS
     from capsize.workloads.registry import SYSTEM_SPECS, WORKLOADS
 
     yield from ("systems", *_wrapped("  ", installed_systems()), "")
@@ -64,7 +63,6 @@ def _overview(backend: str | None) -> Iterator[str]:
     width = max(map(len, TYPICAL_FAULTS))
     for family in (*TYPICAL_FAULTS, None):
         yield from _wrapped(f"  {family or 'others':{width}}  ", (name for name in FAULTS if family_of(name) == family))
-    yield from _wrapped(f"  {'scenarios':{width}}  ", SCENARIOS)
     if backend is not None:
         yield from (f"  {line}" for line in _impossible(_faults(backend)))
     yield from ("", "models", *_wrapped("  ", MODELS), "")

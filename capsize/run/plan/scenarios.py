@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from dataclasses import replace
+from random import Random
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.system import OPTIONAL, System
@@ -46,7 +48,8 @@ def split_kinds(kinds: Sequence[type[Fault]]) -> tuple[tuple[type[Scenario], ...
 
 def scenario_step(kind: type[Scenario], nth: int = 0, *, optional: bool = False, target: str = "one") -> Step:
     """Return the step that plays a scenario."""
-    return Step(0.0, MAX_PLAY_S, kind.word, nth, kind(target), optional=optional, queue=QUEUE, role=role_in(kind.word))
+    scenario = replace(kind.draw(Random(0), nth), target=target)
+    return Step(0.0, MAX_PLAY_S, kind.word, nth, scenario, optional=optional, queue=QUEUE, role=role_in(kind.word))
 
 
 def steps_in_rounds(kinds: Sequence[type[Scenario]], fill_s: float = 0.0) -> tuple[Step, ...]:
@@ -95,7 +98,7 @@ def explain_unwanted_scenario(kind: type[Scenario], config: RunConfig, system: S
             return f"default_faults.without names {named}"
         if name in config.skipped_faults:
             return f"--skip-faults names {named}"
-    for name in plain:
+    for name in plain if system.unfair else ():
         reasons = [requirements.explain_unfair(fault, system) for fault in FAULTS[name].examples()]
         if all(reasons) and name != "snapshot":  # without the hook, a scenario fills the log instead
             return reasons[0]
