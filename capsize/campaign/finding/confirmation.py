@@ -178,13 +178,20 @@ def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
         return None
     if lack := _lack_of_faults(outcome, finding, finding.scenario.schedule):
         return lack
-    if finding.script not in (None, *outcome.played):
-        return f"the load had no script for the event {finding.script}, which showed the anomaly"
     config = finding.scenario.config
+    script = finding.script or _event_of_only_script(config.aim)
+    if script not in (None, *outcome.played):
+        return f"the load had no script for the event {script}, which showed the anomaly"
     usual = min(finding.after_answers, round(config.rate * config.time_limit_s))  # a stall prolongs the load
     if outcome.answers < MIN_ANSWERS * usual:
         return f"only {count(outcome.answers, 'operation')} succeeded, but the anomaly usually took {usual:,}"
     return None
+
+
+def _event_of_only_script(aim: str) -> str | None:
+    """Return the event if an aim names a single script. Findings of release 0.9 state theirs only in this way."""
+    event, _, name = aim.partition(":")
+    return event if name and "," not in aim else None
 
 
 def _lack_of_faults(outcome: Outcome, finding: Finding, schedule: Schedule) -> str | None:

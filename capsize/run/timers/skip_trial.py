@@ -113,7 +113,9 @@ def _has_clients_times(objects: TimedObjects, started: Mapping[ServerObject, Tim
         return False
     origins = {origin(kind) for target, kind in started.items() if target.key in wrong}
     kinds = [kind for kind in (*objects.short_kinds, *objects.long_kinds) if origin(kind) in origins]
-    methods = dict(zip((target.key for target in objects.start(kinds)), (method for method, _ in kinds), strict=False))
+    methods: dict[Value, str] = dict(
+        zip((target.key for target in objects.start(kinds)), (method for method, _ in kinds), strict=False)
+    )
 
     def have_run() -> bool:
         if not objects.query(methods):

@@ -97,8 +97,9 @@ def test_other_faults_do_not_make_up_for_one_that_the_anomaly_took():
     assert weigh(Outcome(strikes=(ON_LEADER, ON_LEADER, ON_FOLLOWER)), finding).doubt is None
 
 
-def test_a_run_without_the_scripts_that_showed_the_anomaly_does_not_count():
-    finding, outcome = replace(FINDING, script="collision"), Outcome(strikes=(ON_LEADER,), played=("restart",))
+@pytest.mark.parametrize("stated", [{"script": "collision"}, {"scenario": SCENARIO.with_aim("collision:add#1.1")}])
+def test_a_run_without_the_scripts_that_showed_the_anomaly_does_not_count(stated):
+    finding, outcome = replace(FINDING, **stated), Outcome(strikes=(ON_LEADER,), played=("restart",))
     assert "collision" in weigh(outcome, finding).doubt
     assert weigh(replace(outcome, played=("collision", "restart")), finding).doubt is None
 
