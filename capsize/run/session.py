@@ -46,6 +46,7 @@ from capsize.run.liveness.liveness_mode import LivenessMode
 from capsize.run.liveness.write_probes import Probes, choose_limits
 from capsize.run.machine_watch import MachineWatch, raise_file_limit
 from capsize.run.node_data import keep_data
+from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import (
     ClusterFactory,
     RunPlan,
@@ -55,6 +56,7 @@ from capsize.run.plan.planner import (
     plan_for_running_servers,
 )
 from capsize.run.progress_listener import ProgressListener, RunProgress, WatchedListener
+from capsize.run.proxy_check import bypass_warning
 from capsize.run.record import RunRecord
 from capsize.run.results import check_run, preload
 from capsize.run.stacks import collect_under_faults
@@ -186,6 +188,9 @@ class ClusterSession:
         self._advance_plan(with_upgrade_postponed(plan_for_ready_cluster(self.plan)))
         self.record.write_schedule(self.plan.schedule)
         self.log(f"cluster   {len(cluster.nodes)} nodes of {self.config.system}, ready after {self._ready_s:.1f} s")
+        cuts_links = self.plan.needs & {"network", "shape"}
+        if cuts_links and is_users_own(self.config.system) and (problem := bypass_warning(cluster, self.waiter)):
+            self.warn(problem)
 
     def _wait_ready(self) -> float:
         """Return how long the cluster took to start. One that declares no time for that gets a generous one."""

@@ -12,6 +12,10 @@ NOTHING = "anything that arrives"
 LINKS_SHOWN = 3
 BYPASSED = "bypassed_ports"
 """The ports over which nodes reached each other in spite of a cut."""
+PROXY_REMEDY = (
+    "let each server advertise {reach.PORT} instead of its own address, or use --backend docker "
+    "(docs/reference/hooks.md#addresses)"
+)
 
 
 def in_a_sentence(detail: Mapping[str, Any]) -> str:
@@ -29,10 +33,7 @@ def in_a_sentence(detail: Mapping[str, Any]) -> str:
     'the log of n4 still begins after index 182'
     """
     if ports := detail.get(BYPASSED):
-        return (
-            f"the nodes talk past the proxy of the local backend (port: {', '.join(ports)}); let each server advertise "
-            "{reach.PORT} instead of its own address, or use --backend docker (docs/reference/hooks.md#addresses)"
-        )
+        return f"the nodes talk past the proxy of the local backend (port: {', '.join(ports)}); {PROXY_REMEDY}"
     if any(isinstance(seen, Mapping) and seen.get("preloaded") is False for seen in detail.values()):
         return (
             "the server's clock cannot be set, as with programs in Go and statically linked ones; say so "

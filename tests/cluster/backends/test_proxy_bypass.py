@@ -22,6 +22,8 @@ from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.scenarios.hand_over import HandOver
 from capsize.nemesis.schedule import Schedule, Step
+from capsize.run.proxy_check import bypass_warning
+from capsize.waiter import Waiter
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.skipif(sys.platform != "linux", reason="sock_diag")]
 
@@ -46,8 +48,11 @@ class Gossiping(System):
         return Command((sys.executable, "-S", gossiping_server.__file__, *words[:2], str(self.every_s), *words[2:]))
 
 
-def health_after(system, *faults):
-    """Inject the faults, one after the other, into three connected servers; return the verdict on the run's health."""
+def health_after(system, *faults, warnings=None):
+    """Inject the faults, one after the other, into three connected servers; return the verdict on the run's health.
+
+    The list `warnings` gets the result of the check before the load.
+    """
     backend, clock, events = LocalBackend(f"bypass-{os.getpid()}", disk="plain"), MonotonicClock(), []
 
     def record(kind, value):
@@ -58,6 +63,8 @@ def health_after(system, *faults):
         cluster.start()
         logs = [Path(node.log_dir, "node.log") for node in cluster.nodes]
         assert wait_until(lambda: all(log.read_text().count("connected") == 2 for log in logs), 60)
+        if warnings is not None:
+            warnings.append(bypass_warning(cluster, Waiter()))
         schedule = Schedule(tuple(Step(0, 0, fault.word, 0, fault, queue="q") for fault in faults), 1)
         active = ActiveFaults(cluster.nodes, cluster.restart, ClusterAdmin(cluster))
         nemesis = Nemesis(schedule, active, record=record, leader=active.admin.leader, clock=clock)
@@ -70,7 +77,9 @@ def health_after(system, *faults):
 
 
 def test_cuts_do_not_land_if_servers_learn_the_real_addresses_of_their_peers():
-    verdict = health_after(Gossiping(), Partition("n1"), HandOver("n1"))
+    warnings = []
+    verdict = health_after(Gossiping(), Partition("n1"), HandOver("n1"), warnings=warnings)
+    assert "port: raft" in warnings[0]
     for kind in ("partition", "hand-over"):
         assert verdict.figures["faults"][kind]["landed"] == verdict.figures["faults"][kind]["failed"] == 0
         (reason,) = (reason for reason in verdict.axes[Axis.COVERAGE].because if reason.startswith(kind))
