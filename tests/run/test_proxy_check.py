@@ -88,7 +88,9 @@ def test_a_direct_connection_is_named_although_other_data_passes_the_proxy(direc
 
 @pytest.mark.slow
 @pytest.mark.realtime
-@pytest.mark.parametrize(("system", "warnings"), [("direct_pebble:Direct", 1), ("pebble.toml", 0)])
+@pytest.mark.parametrize(
+    ("system", "warnings"), [("direct_pebble:Direct", 1), pytest.param("pebble.toml", 0, marks=pytest.mark.long)]
+)
 def test_a_real_server_gets_the_remedy_before_the_load(tmp_path, monkeypatch, system, warnings):
     shutil.copytree(PEBBLE, tmp_path, dirs_exist_ok=True)
     (tmp_path / "direct_pebble.py").write_text(BYPASSING)
