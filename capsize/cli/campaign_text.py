@@ -12,6 +12,7 @@ from capsize.campaign.matrix import RunOutcome
 from capsize.cli.commands.run import hunt_command, shrink_command
 from capsize.config import RunConfig
 from capsize.diagnosis.known_bugs import matches
+from capsize.report.checklist import checklist_lines, has_played
 from capsize.report.stored_run import StoredRun
 from capsize.report.text import (
     checked_lines,
@@ -44,7 +45,7 @@ def ending(
     totals = f"{len(verdicts)} of {planned} runs", f"{operations_of(*verdicts):,} operations", faults_landed(*verdicts)
     passed = code == 0 and any(verdict.valid is False for verdict in verdicts)
     lines = [first_line("IGNORED" if passed else VERDICT_BY_CODE.get(code, "ERROR"), "campaign", *totals)]
-    lines += checked_lines(*verdicts) if code == 0 else []
+    lines += [*checked_lines(*verdicts), *checklist_lines(*verdicts)] if code == 0 else []
     lines += [f"  known   {match}" for match in matches(a for verdict in verdicts for a in verdict.anomalies)]
     undecided = [outcome for outcome in outcomes if outcome.exit_code != 0]
     for outcome in undecided[:MAX_UNDECIDED]:
@@ -52,7 +53,8 @@ def ending(
         lines += [f"      {line}" for line in problems(outcome.finished.verdict)[:2]] if outcome.finished else []
     if len(undecided) > MAX_UNDECIDED:
         lines.append(f"  … and {count(len(undecided) - MAX_UNDECIDED, 'more run')} without a verdict")
-    lines += gap_lines(verdicts, "; ".join(note.to_json()["summary"] for note in notes if isinstance(note, Note)))
+    untested = "; ".join(note.to_json()["summary"] for note in notes if isinstance(note, Note))
+    lines += gap_lines(verdicts, "" if any(map(has_played, verdicts)) else untested)
     last = f"  repeat  {repeat}"
     if code == 0:
         config = outcomes[0].config

@@ -56,10 +56,17 @@ def _load_time(progress: RunProgress) -> str:
     return f"{min(round(progress.elapsed_s), limit_s):g}/{limit_s:g} s"
 
 
+def _scenario(scenario: tuple[str, int]) -> str:
+    name, left = scenario
+    return f"{name}, {left} more" if left else name
+
+
 def line(progress: RunProgress) -> str:
     """Return the state of a run in one line."""
     parts = [_stage(progress)]
-    if progress.phase == "load":
+    if progress.scenario is not None:
+        parts += [f"{progress.elapsed_s:.0f} s", f"scenario {_scenario(progress.scenario)}"]
+    elif progress.phase == "load":
         parts.append(_load_time(progress))
     if progress.outcomes:
         parts.append(", ".join(f"{progress.outcomes.get(outcome, 0):,} {word}" for outcome, word in OUTCOMES.items()))
@@ -184,11 +191,12 @@ class Progress(Listener):
 
         head = Table.grid(padding=(0, 1))
         done = min(progress.elapsed_s, progress.time_limit_s)
-        head.add_row(
-            Text(f"{_stage(progress):<9}"),
-            ProgressBar(total=progress.time_limit_s, completed=done, width=32),
-            Text(_load_time(progress) if progress.phase == "load" else ""),
-        )
+        stage = Text(f"{_stage(progress):<9}")
+        if progress.scenario is not None:
+            head.add_row(stage, Text(f"{progress.elapsed_s:.0f} s · scenario {_scenario(progress.scenario)}"))
+        else:
+            bar = ProgressBar(total=progress.time_limit_s, completed=done, width=32)
+            head.add_row(stage, bar, Text(_load_time(progress) if progress.phase == "load" else ""))
         if not progress.outcomes:
             return head
         cells = {word: f"{progress.outcomes.get(outcome, 0):,}" for outcome, word in OUTCOMES.items()}

@@ -14,6 +14,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
 from capsize.report.cases import case_notes
 from capsize.report.checked import checked
+from capsize.report.checklist import checklist_lines, has_played
 from capsize.report.client_text import client_lines
 from capsize.report.survival_text import survival_notes
 from capsize.report.timers_text import timer_notes
@@ -138,12 +139,14 @@ def render(
         return "\n".join(failure_lines(summary, facts, ending, HEIGHT + len(of_client)))
     lines = [headline(verdict, workload=workload, seed=seed), *(f"  {line}" for line in problems(verdict))]
     lines += checked_lines(verdict)
-    lines += [line for note in case_notes(verdict) for line in wrapped("  cases   ", note)]
-    lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note)]
+    lines += checklist_lines(verdict)
+    if not has_played(verdict):  # otherwise only the report has them
+        lines += [line for note in case_notes(verdict) for line in wrapped("  cases   ", note)]
+        lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note)]
     lines += [line for note in timer_notes(verdict) for line in wrapped("  time    ", note)]
     if verdict.valid is True and report is not None:
         lines += [line for note in warnings(verdict, run) for line in note_lines(note)]
-        untested = JsonObject.of(verdict.figures.get("untested"))
+        untested = JsonObject.of(None if has_played(verdict) else verdict.figures.get("untested"))
         lines += gap_lines([verdict], untested.text("brief") or untested.text("summary"))
     else:
         lines += [line for note in (*unchecked(verdict), *remarks(verdict, run)) for line in note_lines(note)]
@@ -347,7 +350,7 @@ def low_rate(verdict: Verdict, run: Mapping[str, Any]) -> str:
     """Return a note if clients sent far fewer operations than the user asked for, or hardly any, else ""."""
     health = HealthFigures.of(verdict.figures)
     wanted, asked, failures = health.wanted_rate, health.asked_rate, health.failures
-    if wanted is None or asked is None:
+    if wanted is None or asked is None or has_played(verdict):  # scenarios set their own pace
         return ""
     from capsize.checker.failure_reasons import NO_ANSWER
     from capsize.config import GIVEN, USUAL_RATE

@@ -6,7 +6,7 @@ from capsize.config import LOAD_KEY, is_given
 from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.early_stop import EarlyStop
-from capsize.run.load_time import LATE_S, OPEN_ENDED_SHARE_S, late_allowance_s, random_share_s
+from capsize.run.load_time import LATE_S, OPEN_ENDED_SHARE_S, late_allowance_s
 from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.run.session import ClusterSession
 from capsize.text.formatting import count
@@ -77,7 +77,7 @@ class LoadPhase:
         if config.schedule:
             seconds = config.time_limit_s
         elif is_given(config, "time_limit_s"):
-            seconds = config.time_limit_s - random_share_s(config, has_scenarios=True)
+            seconds = config.time_limit_s - session.plan.random_share_s
         else:
             seconds = OPEN_ENDED_SCENARIOS_S
         scenarios.start_scenarios(seconds)
@@ -97,7 +97,7 @@ class LoadPhase:
         left_s = config.time_limit_s - self._elapsed_s()
         if config.schedule:
             return max(left_s, min(config.time_limit_s, OPEN_ENDED_SHARE_S))
-        return max(left_s if is_given(config, "time_limit_s") else 0.0, random_share_s(config, has_scenarios=True))
+        return max(left_s if is_given(config, "time_limit_s") else 0.0, self._session.plan.random_share_s)
 
     def _follow_faults(self) -> None:
         session, limit_s = self._session, self._random_s()

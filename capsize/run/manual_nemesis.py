@@ -72,6 +72,10 @@ class InjectedFault:
         """Whether its probe confirmed the end of the effect."""
         return self.phases.get("heal-probe", {}).get("landed") is True
 
+    def has_begun(self) -> bool:
+        """Return whether it has its targets. At a crash point, a node has then reached that point."""
+        return "intend" in self.phases
+
     def ends(self, within_s: float) -> bool:
         """Wait until it is over, healed or not; return False after `within_s` seconds."""
         self.thread.join(within_s)

@@ -9,7 +9,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
+from capsize.analysis.scenario_checklist import FIGURE, SECOND_CLUSTER
 from capsize.config import RunConfig
+from capsize.errors import CapsizeError
 from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.run.ending import Ending
@@ -21,6 +23,7 @@ from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
 from capsize.run.results import write_reports
 from capsize.run.scenarios.player import ScenarioPlayer
+from capsize.run.second_cluster import second_config
 from capsize.run.session import ClusterSession
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
@@ -131,6 +134,7 @@ def _attempt(
                 if plan.default_faults is not None:
                     _make_unstarted_faults_optional(session)
             Ending(session, scenarios).run()
+            second = _play_on_second_cluster(session, root, listener, open_backend)
             with session.advise_on_errors():
                 verdict = session.check(remove=True)
             with session.waiter.measure("the reports"):
@@ -145,11 +149,34 @@ def _attempt(
                 record.metadata.get("families"),
                 config,
             )
+            if second is not None and second.verdict.valid is False and verdict.valid is not False:
+                finished = replace(second, given=config)
+            if second is not None:
+                store.link_latest(finished.folder)
             if on_finished is not None:
                 on_finished(finished)
         finally:
             session.close()
         return replace(finished, interrupted=interruption.by)
+
+
+def _play_on_second_cluster(
+    session: ClusterSession, root: Path, listener: ProgressListener | None, open_backend: ClusterFactory | None
+) -> Finished | None:
+    """Play the scenarios that snapshots have hidden as a run of their own, and note in run.json what it reached."""
+    if (config := second_config(session)) is None:
+        return None
+    session.log(f"again     {', '.join(config.faults)}, on a second cluster with the adapter's own options")
+    try:
+        second = run(config, root, listener=listener, open_backend=open_backend)
+    except CapsizeError as error:
+        session.warn(f"the second cluster did not run: {error}")
+        return None
+    if second.interrupted:
+        session.interruption.by = second.interrupted
+    reached = second.verdict.figures.get(FIGURE, {}).get("reached", []) if second.verdict.valid is not False else []
+    session.record.update(**{SECOND_CLUSTER: {"folder": second.folder.name, "reached": reached}})
+    return second
 
 
 def _try_skip(session: ClusterSession, earlier: _CannotSkip | None, *, must_keep: bool) -> None:

@@ -98,7 +98,7 @@ def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | N
     if again := _earlier_failure(finished):
         notes += note_lines("this seed gave INVALID before with the same faults, and one valid run can be luck")
     next_steps = {
-        0: again or hunt_command(given or config, ignore),
+        0: again or _continue_command(finished, ignore) or hunt_command(given or config, ignore),
         1: shrink_command(finished.folder, ignored),
     }
     return render(
@@ -112,6 +112,18 @@ def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | N
         run=run.facts,
         notes=notes,
     )
+
+
+def _continue_command(finished: Finished, ignore: Sequence[str]) -> str | None:
+    """Return the command that plays the scenarios for which the run had no time; None if there are none."""
+    from capsize.config import RunConfig, SchedulePattern
+    from capsize.report.checklist import scenarios_left
+
+    if not (left := scenarios_left(finished.verdict)):
+        return None
+    given = tuple(name for name in finished.config.given if name != "time_limit_s")
+    open_ended = {"time_limit_s": RunConfig(seed=0).time_limit_s, "given": given, "pattern": SchedulePattern()}
+    return _repeat(replace(finished.config, faults=tuple(left), schedule="", then={}, **open_ended), ignore)
 
 
 def shrink_command(folder: Path, ignored: Ignored | None) -> str:

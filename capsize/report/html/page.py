@@ -35,6 +35,7 @@ from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE, STACKS
 from capsize.history.verdict import Anomaly
 from capsize.report.cases import case_table
+from capsize.report.checklist import checklist
 from capsize.report.client_text import unknown_reply_notes
 from capsize.report.crash_points import point_table
 from capsize.report.html.anomaly.drawings import Drawings, draw, tried
@@ -178,7 +179,12 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         known_bugs=matches(order),
         diagnosis=[(visible(label, 80), shown(text)) for label, text in clues if text],
         cases=case_table(verdict),
-        unchecked=[*survival_notes(verdict), *timer_notes(verdict), *unchecked(verdict)],
+        unchecked=[
+            *(f"{label}: {text}" for label, text in checklist([verdict])),
+            *survival_notes(verdict),
+            *timer_notes(verdict),
+            *unchecked(verdict),
+        ],
         repeat=command_line(run.facts.get("repeat") or run.facts.get("command") or run.facts.get("argv")),
         remarks=tried(partial(remarks, verdict, run.facts), notes, "No remarks are shown"),
         crash_points=point_table(KnownPoints.of(Timeline.of(history))),

@@ -20,7 +20,7 @@ from capsize.nemesis.faults.partition import Partition
 from capsize.run.clients.lanes import Answer
 from capsize.run.clients.sender import Sender
 from capsize.run.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
-from capsize.run.plan.planner import explain_impossible, explain_left_out
+from capsize.run.plan.planner import explain_left_out
 from capsize.run.scenarios.recording import Recording
 from capsize.run.session import ClusterSession
 from capsize.waiter import Waiter
@@ -129,15 +129,13 @@ class Basics:
         return self.run.active.admin.has(hook)
 
     def can(self, fault: str) -> bool:
-        """Return whether a fault is possible here. In a default run it must also be fair, and not skipped."""
+        """Return whether a fault is possible here, fair to the system, and not skipped."""
         return not self.why_not(fault)
 
     def why_not(self, fault: str) -> str:
         """Return why `can` is false; "" if it is true."""
         if fault not in self._obstacles:
-            plan = self.run.plan
-            explain = explain_impossible if plan.default_faults is None else explain_left_out
-            self._obstacles[fault] = explain(fault, plan, self.run.cluster.backend)
+            self._obstacles[fault] = explain_left_out(fault, self.run.plan, self.run.cluster.backend)
         return self._obstacles[fault]
 
     def require(self, condition: object, reason: str) -> None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any
 
 from capsize.cluster.node import Node
@@ -75,15 +76,15 @@ class Compaction:
                 raise Refused(self._never)
             watch, entries, refusal = SnapshotWatch(session, node), 0, None
             if self.has_hook:
-                try:
-                    session.run.active.admin.snapshot(node.name)
-                except Exception as error:  # a client call; there may be nothing new to save
-                    refusal = in_words(error)
+                if (refusal := self._request(node)) is not None:  # there may be nothing new to save
+                    entries += self._fill(BATCH)
+                    session.caught_up(node)
+                    refusal = self._request(node)
                 if not watch.can_tell and refusal is None:
                     step.seen = {"by": "hook", "verified": False}
                     return []
                 if refusal is None:
-                    session.until(lambda: watch.evidence(0), HOOK_S, "a snapshot")
+                    session.until(lambda: watch.evidence(entries), HOOK_S, "a snapshot")
             elif not watch.can_tell:
                 raise Refused("no snapshot would show: add base_index to the status, or use --disk fuse")
             end_s = session.waiter.now_s() + FILL_S
@@ -91,14 +92,27 @@ class Compaction:
                 if entries >= MAX_ENTRIES or session.waiter.now_s() > end_s:
                     raise NotLanded(self._explain(node, entries, refusal))
                 entries += self._fill(BATCH)
-            step.seen = {"by": "log" if entries else "hook", "entries": entries, **evidence}
+            step.seen = {"by": "hook" if self.has_hook and refusal is None else "log", "entries": entries, **evidence}
             return watch.rare_operations(entries)
+
+    def request(self, nodes: Iterable[Node]) -> None:
+        """Ask these nodes for a snapshot, if there is a hook, and wait only for their answers."""
+        for request in [self._session.beside(partial(self._request, node)) for node in nodes if self.has_hook]:
+            self._session.until(request.done, HOOK_S, "a snapshot")
+
+    def _request(self, node: Node) -> str | None:
+        """Call the hook; return why the node refused, or None."""
+        try:
+            self._session.run.active.admin.snapshot(node.name)
+        except Exception as error:  # a client call
+            return in_words(error)
+        return None
 
     def provoke(self, node: Node, until: Callable[[], object]) -> None:
         """Do what leads to a snapshot of `node`, until a condition holds. The node may die meanwhile."""
         session = self._session
         if self.has_hook:
-            request = session.beside(lambda: session.run.active.admin.snapshot(node.name))
+            request = session.beside(lambda: self._request(node))
             session.until(lambda: until() or request.done(), HOOK_S, "a snapshot")
             session.until(until, LATE_S, "a snapshot")
             return

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
-from capsize.cluster.client import in_background
 from capsize.cluster.node import Node
 from capsize.errors import Refused
-from capsize.history.operation import Invocation, Value
+from capsize.history.operation import Invocation, Value, freeze
+from capsize.run.liveness.probe_client import REPEATED
 from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.objects import AT_ONCE
 from capsize.run.scenarios.session import Session
@@ -19,13 +17,17 @@ MAX_QUERIES = 400
 def look_at_every_node(session: Session) -> None:
     """Ask the present leader first. A class whose queries are all local shows each node's state without elections."""
     run, workload = session.run, session.run.plan.workload
-    written: list[Value] = [*run.recorder.keys.values(), *sorted(run.recorder.scripted)]
+    with run.recorder.live.timeline() as timeline:  # the history does not have the effect of these probes
+        changed = [repr(freeze(line.value["request"]["key"])) for line in timeline.lines(REPEATED)]
+    written = [key for key in (*run.recorder.keys.values(), *sorted(run.recorder.scripted)) if repr(key) not in changed]
+    if repr(None) in changed or not written:
+        raise Refused("no key was left that the last probes had not changed")
     queries, keys = _sample(session, written)
     is_local = bool(workload.query_rules) and all(rule.local for rule in workload.query_rules.values())
     asked: list[str] = []
     unasked: dict[str, str] = {}
     leader = session.leader()
-    for node in sorted(session.voters(), key=lambda node: node is not leader):
+    for node in [leader, *session.others(leader)]:
         try:
             if not is_local:
                 session.lead(node)
@@ -35,8 +37,8 @@ def look_at_every_node(session: Session) -> None:
         except (NotLanded, Refused) as reason:
             session.require(not session.waiter.is_cancelled, str(reason))
             unasked[node.name] = str(reason)
-    session.reached(None, "each voter was asked", asked=asked, unasked=unasked, keys=keys, written=len(written))
-    session.caught_up()
+    facts = {"keys": keys, "written": len(written), "is_local": is_local}
+    session.reached(None, "each voter was asked", asked=asked, unasked=unasked, **facts)
 
 
 def _sample(session: Session, written: list[Value]) -> tuple[list[Invocation], int]:
@@ -56,9 +58,10 @@ def _sample(session: Session, written: list[Value]) -> tuple[list[Invocation], i
 def _ask(session: Session, node: Node, queries: list[Invocation]) -> bool:
     """Return whether the node answered or refused every query. Refusals may concern objects that do not exist."""
 
-    def work(share: Iterator[Invocation]) -> bool:
-        return all(session.sender.is_final(op, session.send(op, node)) for op in share)
-
     left = iter(queries)
-    helpers = [in_background("every-node", lambda: work(left)) for _ in range(AT_ONCE)]
-    return all([helper.result() for helper in helpers])  # noqa: C419 (all must end)
+
+    def work() -> bool:
+        return all(session.sender.is_final(op, session.send(op, node)) for op in left)
+
+    results = [helper.result() for helper in [session.beside(work) for _ in range(AT_ONCE)]]
+    return all(results)

@@ -91,7 +91,7 @@ class ScenarioPlayer:
             is_over = self._waiter.is_cancelled or self.problem is not None
             if is_over or (step.optional and self._waiter.now_s() >= until_s):
                 if step.nth == 0:
-                    recording.skip(self.problem or (ENDED if self._waiter.is_cancelled else NO_TIME))
+                    recording.skip((self.problem or ENDED) if is_over else NO_TIME, left=not is_over)
                 continue
             function = type(step.fault).function or FUNCTIONS[step.fault.word]
             self._session.rng = stream(self._run.plan.schedule.seed, "scenario", step.kind, step.nth)

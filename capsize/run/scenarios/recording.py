@@ -11,6 +11,10 @@ from capsize.history.recorder import Recorder
 from capsize.run.manual_nemesis import NotLanded
 
 
+class HiddenBySnapshot(NotLanded):
+    """A snapshot has replaced the log that the scenario is about. With fewer snapshots it could be reached."""
+
+
 class Recording:
     """One scenario or step. `line` has the fields that all its lines share."""
 
@@ -26,9 +30,9 @@ class Recording:
         with contextlib.suppress(StoreError):  # the recorder keeps the error, and faults must still heal
             self._recorder.nemesis(self.name, {**self._line, "targets": self.targets, "phase": phase, **more})
 
-    def skip(self, reason: str) -> None:
+    def skip(self, reason: str, **more: Any) -> None:
         """Record why the state was not reached."""
-        self.write("skip", landed=False, detail={"reason": reason})
+        self.write("skip", landed=False, detail={"reason": reason, **more})
 
     @contextlib.contextmanager
     def recorded(self) -> Generator[Recording, None, None]:
@@ -38,7 +42,7 @@ class Recording:
         try:
             yield self
         except (NotLanded, Refused) as reason:
-            self.skip(str(reason))
+            self.skip(str(reason), **({"hidden": True} if isinstance(reason, HiddenBySnapshot) else {}))
             raise
         self.write("probe", landed=True, detail=self.seen)
         self.write("heal", detail={})

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from capsize.cluster.node import Node
-from capsize.nemesis.trigger import Failpoint
+from capsize.nemesis.trigger import Failpoint, RecordedPoint
 from capsize.run.manual_nemesis import InjectedFault, NotLanded
 from capsize.run.scenarios.builtin.snapshots import leave_behind
 from capsize.run.scenarios.compaction import SWITCHES
@@ -15,8 +15,6 @@ from capsize.run.scenarios.session import Session
 
 MAX_CRASHES = 4
 ARMING_S = 0.05
-IN_RECEIVED = ("before create **", "before rename **", "after rename **")
-"""The node has decided to take the snapshot; has written it; and has made it current."""
 RECEIVED_S = 2.0
 
 
@@ -52,10 +50,10 @@ def crash_in_own_snapshot(session: Session) -> None:
     for point in points_between(session.snapshot(node))[:MAX_CRASHES]:
         objects.change()
         session.caught_up(node)
-        armed = _arm(session, node, Failpoint(place=point))
-        session.compaction.provoke(node, until=lambda: "intend" in armed.phases)  # noqa: B023 (it is called at once)
+        armed = _arm(session, node, RecordedPoint(place=point))
+        session.compaction.provoke(node, until=armed.has_begun)
         with contextlib.suppress(NotLanded):  # not every snapshot takes the same steps
-            session.nemesis.heal(session.nemesis.confirm(armed, RECEIVED_S if "intend" in armed.phases else 0))
+            session.nemesis.heal(session.nemesis.confirm(armed, RECEIVED_S if armed.has_begun() else 0))
             crashed.append(point)
             session.reached(node, f"crashed {point}", points=crashed)
         session.caught_up(node)
@@ -64,24 +62,20 @@ def crash_in_own_snapshot(session: Session) -> None:
 
 
 def crash_in_received_snapshot(session: Session) -> None:
-    """A node dies at each stage of a snapshot that it receives. The leader then sends it again."""
+    """A node dies just before it switches to a received snapshot. It gets it again, and dies just after the switch."""
     objects = session.objects(8).fill()
     node = session.follower()
     crashed: list[str] = []
     with session.cut(node):
-        leave_behind(session, node, objects)
-        armed = _arm(session, node, Failpoint(place=IN_RECEIVED[0]))
-    for point, following in pairwise((*IN_RECEIVED, None)):
-        try:
-            session.nemesis.confirm(armed, RECEIVED_S + session.run.plan.system.election_s)
-        except NotLanded:
-            break
-        crashed.append(point)
-        session.reached(node, "crashed while it received a snapshot", points=crashed)
-        with session.cut(node):
-            session.nemesis.heal(armed)
-            session.until(lambda: session.status(node).role, session.run.probes.limits.node_s, "the start of a node")
-            if following is not None:
-                armed = _arm(session, node, Failpoint(place=following))
+        verbs = {operation.split()[0] for operation in leave_behind(session, node, objects).operations}
+        switch = next((verb for verb in ("rename", "truncate") if verb in verbs), "create")
+        armed = _arm(session, node, Failpoint(place=f"before {switch} **"))
+    with contextlib.suppress(NotLanded):
+        for side in ("before", "after"):
+            if crashed:
+                armed = _arm(session, node, Failpoint(place=f"after {switch} **"))
+            session.nemesis.heal(session.nemesis.confirm(armed, RECEIVED_S + session.run.plan.system.election_s))
+            crashed.append(f"{side} {switch}")
+            session.reached(node, "crashed while it received a snapshot", points=crashed)
     session.require(crashed, f"{node.name} caught up from the log; let the leader keep fewer entries behind a snapshot")
     session.examine(node, objects)

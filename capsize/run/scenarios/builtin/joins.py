@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-
-from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.session import Session
 
 
@@ -14,9 +11,7 @@ def join(session: Session) -> None:
     node = session.follower()
     wiped = session.nemesis.strike("wipe-rejoin", on=node)
     objects.change()
-    with contextlib.suppress(NotLanded):
-        if session.compaction.has_hook:
-            session.snapshot(session.leader(without=node))
+    session.compaction.request(session.others(node))
     with session.cut(node):
         joined = session.beside(lambda: session.nemesis.heal(wiped))
         if session.until(lambda: node.process().alive, session.run.probes.limits.usual_s, "the start of a node"):

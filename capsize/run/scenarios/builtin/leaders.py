@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from concurrent.futures import Future
+from typing import Any
+
 from capsize.errors import Refused
 from capsize.nemesis.faults.scenarios.lost_replies import LoseReplies
 from capsize.run.scenarios.basics import progress_of
@@ -68,7 +71,7 @@ def paused_leader(session: Session) -> None:
         objects.change(new)
         objects.remove(new)
         session.reached(old, f"was paused as the leader, and replaced by {new.name}")
-        answers = [session.beside(lambda: objects.query(old)), *objects[:4].submit(old)]
+        answers: list[Future[Any]] = [session.beside(lambda: objects.query(old)), *objects[:4].submit(old)]
         session.sleep(REPLICATION_S)
         session.nemesis.heal(paused)
         session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)

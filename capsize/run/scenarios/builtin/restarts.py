@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-from functools import partial
 
-from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.basics import progress_of
+from capsize.run.scenarios.recording import HiddenBySnapshot
 from capsize.run.scenarios.session import Session
 
 WRITES_S = 0.3
@@ -19,13 +18,12 @@ def restart(session: Session) -> None:
     """A node replays the last changes from its log."""
     objects = session.objects().fill()
     node = session.follower()
-    first = progress_of(session.status(node))
     objects.change(times=3 if session.tries == 1 else 1)
     objects.remove()
     session.caught_up(node)
     last, base = progress_of(session.status(node)), session.status(node).base_index
-    if first is not None and last is not None and base is not None:
-        session.require(last - base >= len(objects), f"a snapshot had replaced the log of {node.name}")
+    if last is not None and base is not None and last - base < len(objects):
+        raise HiddenBySnapshot(f"a snapshot had replaced the log of {node.name}; let it take fewer")
     session.restart(node)
     session.reached(node, "restarted from its log", base_index=base, last_index=last)
     session.examine(node, objects)
@@ -56,10 +54,7 @@ def power_loss(session: Session) -> None:
     """All nodes lose their power during writes, soon after they have renamed files; and again after their recovery."""
     objects = session.objects().fill()
     for fault in ("power-loss:renames", "power-loss:all"):
-        if session.compaction.has_hook:
-            with contextlib.suppress(NotLanded):
-                for taken in [session.beside(partial(session.snapshot, node)) for node in session.voters()]:
-                    taken.result()
+        session.compaction.request(session.voters())
         objects.change()
         with session.load():
             session.sleep(WRITES_S)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from capsize.cluster.node import Node
 from capsize.run.scenarios.basics import progress_of
 from capsize.run.scenarios.objects import Objects
@@ -9,26 +11,33 @@ from capsize.run.scenarios.session import Session
 
 MISSED_ENTRIES = 48
 """Servers keep some entries behind a snapshot. The second try misses eight times as many."""
-BREAKS, BREAK_MS = 6, 60.0
-LATE_S = 0.8
-FIRST_FILE = "before create **"
+DELAY_S = 0.12
+OPEN_FOR = (1.5, 2, 2.5, 3, 3.5, 4.5, 5.5)
+"""For how many delays the links are open between two breaks. The snapshot is on its way at the end of one of them."""
 
 
-def leave_behind(session: Session, node: Node, objects: Objects) -> int | None:
-    """While `node` is cut off, change and remove objects, and compact the log. Return the last index of `node`."""
+class Behind(NamedTuple):
+    """Where a node's log ends, and the file operations of the leader's snapshot; both as far as they are known."""
+
+    last_index: int | None
+    operations: list[str]
+
+
+def leave_behind(session: Session, node: Node, objects: Objects) -> Behind:
+    """While `node` is cut off, change and remove objects, and compact the log."""
     last = session.status(node).last_index or progress_of(session.status(node))
     leader = session.leader(without=node)
     objects.change()
     session.fill_log(MISSED_ENTRIES * 8 ** (session.tries - 1))
     objects.remove()
-    for each in session.others(node) if session.compaction.has_hook else [leader]:
-        session.snapshot(each)  # the node's return may cause an election
+    operations = session.snapshot(leader)
+    session.compaction.request(session.others(node, leader))  # the node's return may cause an election
     base = session.status(leader).base_index
     advice = "let it keep fewer entries behind a snapshot"
     session.require(
         base is None or last is None or base > last, f"{leader.name} still had the missed entries; {advice}"
     )
-    return last
+    return Behind(last, operations)
 
 
 def await_installation(session: Session, node: Node, last: int | None) -> None:
@@ -44,7 +53,7 @@ def installed_snapshot(session: Session) -> None:
     objects = session.objects().fill()
     node = session.follower()
     with session.cut(node):
-        last = leave_behind(session, node, objects)
+        last = leave_behind(session, node, objects).last_index
     await_installation(session, node, last)
     session.reached(node, "installed a snapshot")
     session.examine(node, objects)
@@ -54,16 +63,20 @@ def broken_transfer(session: Session) -> None:
     """A node's connections break again and again while it needs a snapshot. The one that arrives is late."""
     objects = session.objects(8).fill()
     node, leader = session.follower(), session.leader()
-    with session.delay(node, BREAK_MS):
+    breaks = 0
+    with session.delay(node, DELAY_S * 1000):
         with session.cut(node):
-            last = leave_behind(session, node, objects)
-        for _ in range(BREAKS):
-            session.sleep(session.rng.uniform(2, 6) * BREAK_MS / 1000)
+            last, before = leave_behind(session, node, objects).last_index, progress_of(session.status(node))
+        for delays in OPEN_FOR:
+            session.sleep(delays * DELAY_S)
             with session.cut(node):
-                pass
+                breaks += 1
+                if progress_of(session.status(node)) != before:
+                    break
+    session.require(breaks > 1, f"{node.name} had caught up before its connections broke")
     objects.change()
     session.require(session.leader() is leader, f"the return of {node.name} deposed {leader.name}")
     with session.load():
         await_installation(session, node, last)
-    session.reached(node, "installed a snapshot after its transfer had broken off")
+    session.reached(node, "installed a snapshot after its transfer had broken off", breaks=breaks)
     session.examine(node, objects)

@@ -7,6 +7,7 @@ from collections.abc import Generator
 
 from capsize.cluster.node import Node
 from capsize.run.scenarios.objects import Objects
+from capsize.run.scenarios.recording import HiddenBySnapshot
 from capsize.run.scenarios.session import Session
 
 APPEND_S = 0.1
@@ -27,9 +28,8 @@ def _with_lost_tail(session: Session, node: Node, objects: Objects) -> Generator
     )
     session.caught_up(node)
     base = session.status(node).base_index
-    session.require(
-        None in (base, before) or (base or 0) <= (before or 0), f"a snapshot replaced the log of {node.name}"
-    )
+    if base is not None and before is not None and base > before:
+        raise HiddenBySnapshot(f"a snapshot replaced the log of {node.name}; let it take fewer")
 
 
 def cut_off_leader(session: Session) -> None:
