@@ -74,7 +74,6 @@ def test_pjdfstest_gets_the_answers_of_posix(node, tmp_path):
     (tmp_path / "pjdfstest.toml").write_text(PJDFSTEST)
     argv = [installed("pjdfstest", tmp_path), "-c", tmp_path / "pjdfstest.toml", "-p", node.data]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=False)
-    print(done.stdout, done.stderr)
     assert re.findall(r"^(\S+)\s+FAILED", done.stdout, re.MULTILINE) == []
     assert int(re.search(r"(\d+) passed", done.stdout)[1]) >= 380
     assert done.returncode == 0
