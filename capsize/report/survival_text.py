@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsize.checker.survival.stages import STEP_NAMES, WITH_COMMANDS, Step
+from capsize.checker.survival.stages import STEP_NAMES, WITH_COMMANDS
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
 from capsize.text.formatting import count, terminal_line
@@ -13,12 +13,18 @@ def survival_notes(verdict: Verdict) -> list[str]:
     """Return a note on what was compared, and one on the ignored fields; none if the run had no such check."""
     figures = JsonObject.of(verdict.figures.get("survival"))
     survived, nodes = figures.texts("survived"), figures.whole("nodes") or 0
-    where = [f"on {nodes} nodes"] if Step.LOAD in survived and nodes > 1 else []
+    total, on_nodes = figures.whole("queries") or 0, figures.whole("on_these_nodes")
+    where: list[str] = []
     if steps := [name for step, name in STEP_NAMES.items() if step in survived and step not in WITH_COMMANDS]:
         where.append(f"after {joined(steps)}")
+    if nodes > 1 and survived:
+        if on_nodes is None or on_nodes == total or not where:
+            total, where = on_nodes or total, [f"on {nodes} nodes", *where]
+        else:
+            where.append(f"{on_nodes} of them on {nodes} nodes")
     notes: list[str] = []
     if where:
-        queries = count(figures.whole("queries") or 0, "query", "queries")
+        queries = count(total, "query", "queries")
         notes.append(f"{queries} got the same answer {', and '.join(where)}")
     by_reason: dict[str, list[str]] = {}
     for field, why in figures.child("ignored").items():

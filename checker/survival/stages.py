@@ -126,6 +126,8 @@ class Round:
     """The nodes for whose answers the model found no order. They may only be behind."""
     undecided: Sequence[Value] = ()
     """The keys whose history is too hard for the model, so that it cannot judge their answers."""
+    leader: str | None = None
+    """The node that led both before and after the round."""
 
     def to_json(self, previous: Answers) -> dict[str, Any]:
         """Return the value of the line. It has only the queries whose answers differ from the `previous` ones."""
@@ -140,6 +142,7 @@ class Round:
             "errors": dict(self.errors),
             "unexplained": [{**query_to_json(query), "nodes": nodes} for query, nodes in self.unexplained.items()],
             "undecided": thaw(list(self.undecided)),
+            "leader": self.leader,
         }
 
     @classmethod
@@ -152,13 +155,16 @@ class Round:
                 for group in entry.children("answers")
                 for node in group.texts("nodes")
             }
+        statuses = stored.child("statuses")
+        naming_itself = next((node for node in statuses if statuses.child(node).get("leader") == node), None)
         return cls(
             line.time_ns,
             {query: by_node for query, by_node in answers.items() if by_node},
-            stored.child("statuses"),
+            statuses,
             stored.child("errors"),
             {_query_in(entry): entry.texts("nodes") for entry in stored.children("unexplained")},
             [freeze(key) for key in stored.array("undecided")],
+            stored.get("leader", naming_itself),  # releases before 0.10 recorded only the statuses
         )
 
     def applied(self, node: str) -> int | None:

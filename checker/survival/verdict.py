@@ -6,14 +6,17 @@ state-changed    a change of leader, a restart, a snapshot or an upgrade changed
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
+from capsize.checker.cases.events import spanned_events
+from capsize.checker.cases.script import Event
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.trouble import trouble_after_heal
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.text import call_text
+from capsize.checker.survival.agreement import agreeing_nodes
 from capsize.checker.survival.anomaly import anomaly_of, name_to_declare
 from capsize.checker.survival.by_model import ModelOfRun, Role
 from capsize.checker.survival.comparison import Assessment, Comparison, Guess, Result
@@ -41,6 +44,8 @@ MAX_NAMED = 3
 NO_STATE = "every query answered as it does for an object without commands"
 UNTRIED = "the run ended before capsize could try whether that happens by itself"
 UNCLEAR = "capsize could not tell whether that happens by itself"
+NOT_LED = "that node never led, and no query is local"
+NO_SECOND_LEADER = "no query is local, and no two nodes were seen to answer as the leader"
 BEHIND = "the nodes are not known to have applied all entries (`applied_index` in the status)"
 
 
@@ -59,9 +64,15 @@ def check_survival(
         reason = stages[-1].facts.text("skipped") or "the run ended before"
         return Verdict(NAME, {Axis.COVERAGE: Finding("unknown", (f"the nodes' state was not compared: {reason}",))})
     skipped = {_subject(each): each.facts.text("skipped") for each in stages if "skipped" in each.facts}
-    if not any(each.step is Step.SNAPSHOT for each in stages):  # it comes last, unless it makes further steps possible
+    if not any(map(_stands_for_snapshot, stages)):  # it comes last, unless it makes further steps possible
         skipped["the state after further steps"] = "the run stopped before them"
     return _Judgement(_comparison(history, rules, model), history, skipped).verdict()
+
+
+def _stands_for_snapshot(stage: Stage) -> bool:
+    """Return whether a stage is that of the snapshot, has filled the log for one, or leaves it to the scenarios."""
+    is_left = Step.SNAPSHOT in stage.facts.texts("by_scenarios")
+    return stage.step is Step.SNAPSHOT or "snapshots" in stage.facts or is_left
 
 
 def blame_steps(verdict: Verdict, history: History, rules: Mapping[str, QueryRule] | None, model: SpecModel) -> Verdict:
@@ -232,9 +243,7 @@ class _Judgement:
         parts = {f"the query {f}": "no node answered it" for f in stage.facts.texts("queries") if f not in answered}
         if last.undecided:
             parts["the local answers of some objects"] = "the model could not decide their history in time"
-        if all(len(nodes) == 1 for nodes in answers.values()):
-            parts["that the nodes agree"] = "only one node could be asked, or answered"
-        elif heard := {node for query, nodes in answers.items() if rule(query).local for node in nodes}:
+        if heard := {node for query, nodes in answers.items() if rule(query).local for node in nodes}:
             for node in sorted(last.errors.keys() - heard):
                 parts[f"the state of {node}"] = f"it did not answer: {last.errors[node]}"
         return parts
@@ -244,17 +253,53 @@ class _Judgement:
         ignored = {f"{f}.{name}": Why.DECLARED.value for f, rule in settings.rules.items() for name in rule.ignore}
         ignored |= {name: why.value for name, why in sorted(self._comparison.ignored.items())}
         first = next((stage.last.answers for stage in self._assessments), {})
+        by_query = agreeing_nodes(self._assessments, self._survived, settings)
+        agreeing = [by_query.get(query, set()) for query in first if query.key != settings.unused]
+        nodes = max(map(len, agreeing), default=0)
+        survived, unchecked = [each.step for each in self._survived], self._unseen_nodes(agreeing)
+        unchecked = self._unchecked | {what: why for what, why in unchecked.items() if what not in self._unchecked}
+        if any(restored := self._restored_nodes()):
+            del unchecked[_subject_of(Step.SNAPSHOT)]
+            survived += [Step.SNAPSHOT_RESTART] if all(restored) else []
         return {
-            "queries": sum(query.key != settings.unused for query in first),
-            "nodes": max(map(len, first.values()), default=0),
-            "survived": list(dict.fromkeys(each.step.value for each in self._survived)),
+            "queries": len(agreeing),
+            "nodes": nodes,
+            "on_these_nodes": sum(len(each) == nodes for each in agreeing),
+            "survived": list(dict.fromkeys(step.value for step in survived)),
             "ignored": ignored,
-            "unchecked": self._unchecked,
+            "unchecked": unchecked,
         }
+
+    def _unseen_nodes(self, agreeing: Sequence[set[str]]) -> dict[str, str]:
+        """Return the nodes whose own state no query has shown, each with the reason."""
+        if not self._survived or Step.LEADER_CHANGE in self._seen.stages[0].facts.texts("by_scenarios"):
+            return {}
+        first = self._survived[0].last
+        asked = {*first.errors, *(node for by_node in first.answers.values() for node in by_node)}
+        if len(asked) == 1:
+            return {"that the nodes agree": "only one node could be asked"}
+        has_local = any(self._seen.settings.rule(query).local for query in first.answers)
+        if all(len(each) < 2 for each in agreeing):
+            return {"that the nodes agree": "only one node answered a local query" if has_local else NO_SECOND_LEADER}
+        return {} if has_local else {f"the state of {node}": NOT_LED for node in sorted(asked.difference(*agreeing))}
+
+    def _restored_nodes(self) -> list[bool]:
+        """If capsize could take no snapshot, return for each node whether it restarted from one of its own."""
+        restart = next((each for each in self._survived if each.step is Step.RESTART), None)
+        has_snapshot = any(each.step is Step.SNAPSHOT for each in self._seen.stages)
+        if restart is None or has_snapshot or _subject_of(Step.SNAPSHOT) not in self._unchecked:
+            return []
+        events = (each for each in spanned_events(Timeline.of(self._history)) if each.end_ns == restart.time_ns)
+        restored = {node for each in events if each.event is Event.SNAPSHOT_RESTART for node in each.nodes}
+        return [node in restored for node in restart.facts.texts("nodes")]
 
 
 def _subject(stage: Stage) -> str:
-    return f"the state after {STEP_NAMES[stage.step]}"
+    return _subject_of(stage.step)
+
+
+def _subject_of(step: Step) -> str:
+    return f"the state after {STEP_NAMES[step]}"
 
 
 def _advice(mismatch: Mismatch, guess: Guess | None) -> str:

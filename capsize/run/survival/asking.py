@@ -11,7 +11,8 @@ from capsize.checker.survival.by_model import FIRST_PROCESS
 from capsize.checker.survival.rules import QueryRule
 from capsize.checker.survival.stages import Refusal, Round, frozen
 from capsize.cluster.client import in_background
-from capsize.cluster.cluster import Cluster
+from capsize.cluster.cluster import Cluster, leading
+from capsize.cluster.system import NodeStatus
 from capsize.errors import in_words
 from capsize.history.operation import Invocation, thaw
 from capsize.history.recorder import Recorder
@@ -49,6 +50,7 @@ class Asker:
     def ask_all(self, queries: Sequence[Invocation], send: Send | None = None) -> Round:
         """Ask all nodes at once, through `send` if it is given. The round gets its time when it is recorded."""
         statuses = self._statuses()
+        leader, term = leading(statuses)
         nodes = sorted(self.nodes)[:1] if self._cluster.system.client_routes else sorted(self.nodes)
         tasks = {
             node: in_background(f"state-{node}", partial(self._ask, node, queries, send or self.send)) for node in nodes
@@ -62,7 +64,9 @@ class Asker:
                 answers.setdefault(frozen(query), {})[node] = answer
             if error is not None:
                 errors[node] = error
-        return Round(0, answers, statuses, errors)
+        if leader is not None and leading(self._statuses(only=leader)) != (leader, term):
+            leader = None
+        return Round(0, answers, {node: _fields(each) for node, each in statuses.items()}, errors, leader=leader)
 
     def send(self, node: str, request: Invocation, *, record: bool = False) -> Sent:
         """Send one request to a node."""
@@ -107,13 +111,14 @@ class Asker:
         group = system.group_of(self._cluster.node(node), query.key) if "group_of" in system.capabilities() else None
         return group is not None and node in groups.voters(group)
 
-    def _statuses(self) -> dict[str, dict[str, Any]]:
-        """Return each node's leader, term and indexes, unless they say nothing about the answers through that node."""
+    def _statuses(self, only: str | None = None) -> dict[str, NodeStatus]:
+        """Return the nodes' statuses, unless they say nothing about the answers through a node."""
         cluster = self._cluster
         if "status" not in cluster.system.capabilities() or cluster.groups.are_named or cluster.system.client_routes:
             return {}
-        return {
-            node: {name: value for name in STATUS_FIELDS if isinstance(value := getattr(status, name), int | str)}
-            for node, status in cluster.statuses().items()
-            if status is not None
-        }
+        statuses = cluster.statuses(without=[node.name for node in cluster.nodes if only not in (None, node.name)])
+        return {node: status for node, status in statuses.items() if status is not None}
+
+
+def _fields(status: NodeStatus) -> dict[str, Any]:
+    return {name: value for name in STATUS_FIELDS if isinstance(value := getattr(status, name), int | str)}

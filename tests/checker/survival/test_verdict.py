@@ -23,7 +23,7 @@ from capsize.checker.spec.model import model_of
 from capsize.checker.survival.by_model import ModelOfRun, Role
 from capsize.checker.survival.rules import QueryRule
 from capsize.checker.survival.stages import Refusal
-from capsize.checker.survival.verdict import blame_steps, check_survival
+from capsize.checker.survival.verdict import NO_SECOND_LEADER, blame_steps, check_survival
 from capsize.history.columns import History
 from capsize.history.verdict import Axis
 from capsize.spec import ANY, Spec, any_order, command, including, query
@@ -50,11 +50,12 @@ def test_a_survived_step_is_listed_and_a_skipped_one_has_its_reason():
     verdict = verdict_of(
         START, load({0: 5, UNUSED: 0}), lasting("restart", 0, {0: 5, UNUSED: 0}), NO_SNAPSHOT, unused=UNUSED
     )
-    unchecked = {"the state after a snapshot": "no hook"}
+    unchecked = {"the state after a snapshot": "no hook", "that the nodes agree": NO_SECOND_LEADER}
     assert verdict.valid is True
     assert verdict.figures == {
         "queries": 1,
-        "nodes": 3,
+        "nodes": 0,
+        "on_these_nodes": 1,
         "survived": ["load", "restart"],
         "ignored": {},
         "unchecked": unchecked,
@@ -62,7 +63,7 @@ def test_a_survived_step_is_listed_and_a_skipped_one_has_its_reason():
 
 
 def test_steps_that_the_run_never_reached_are_not_checked():
-    assert list(verdict_of(load({0: 5})).figures["unchecked"]) == ["the state after further steps"]
+    assert list(verdict_of(load({0: 5, OWN: 5})).figures["unchecked"]) == ["the state after further steps"]
 
 
 def test_a_run_that_never_compared_its_nodes_is_not_valid():
@@ -82,7 +83,7 @@ def test_comparing_empty_objects_proves_nothing():
     assert (empty.axes[Axis.COVERAGE].valid, empty.figures["survived"]) == ("unknown", [])
     later = verdict_of(START, load({0: 0}), lasting("restart", 0, {0: 0}), NO_SNAPSHOT, lasting("commands", 0, {0: 5}))
     assert (later.valid, later.figures["survived"]) == (True, ["commands"])
-    assert list(later.figures["unchecked"]) == ["the state after a snapshot", "the state after a restart"]
+    assert list(later.figures["unchecked"])[:2] == ["the state after a snapshot", "the state after a restart"]
 
 
 @pytest.mark.parametrize(
@@ -152,15 +153,45 @@ def test_a_change_that_a_late_command_explains_leaves_its_step_unchecked():
     ("answers", "more", "unchecked"),
     [
         ({0: 5, OWN: 5}, {"errors": {"n3": "not the leader"}}, []),
-        ({0: (5, 5, SILENT)}, {"errors": {"n3": "timeout"}}, []),
+        ({0: (5, 5, SILENT)}, {"errors": {"n3": "timeout"}}, ["that the nodes agree"]),
         ({0: 5, OWN: (5, 5, SILENT)}, {"errors": {"n3": "timeout"}}, ["the state of n3"]),
         ({0: (5,)}, {}, ["that the nodes agree"]),
         ({0: GONE, OWN: 5}, {}, ["the query get"]),
-        ({0: 5}, {"undecided": [0]}, ["the local answers of some objects"]),
+        ({0: 5, OWN: 5}, {"undecided": [0]}, ["the local answers of some objects"]),
     ],
 )
 def test_what_a_stage_could_not_compare_is_named(answers, more, unchecked):
     assert list(verdict_of(load(answers, **more), NO_SNAPSHOT).figures["unchecked"])[1:] == unchecked
+
+
+def polls_with_snapshots(*nodes):
+    leading = ("status", {"node": "n1", "role": "leader", "applied_index": 4, "commit_index": 4, "call_ns": 900})
+    return [leading, *(("status", {"node": node, "role": "follower", "base_index": 7}) for node in nodes)]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "is_unchecked", "is_survived"), [((), True, False), (NODES[:1], False, False), (NODES, False, True)]
+)
+def test_a_restart_from_the_nodes_own_snapshots_is_a_check_of_them(nodes, is_unchecked, is_survived):
+    restart = lasting("restart", 0, {0: 5}, nodes=NODES)
+    figures = verdict_of(START, load({0: 5}), restart, NO_SNAPSHOT, lines=polls_with_snapshots(*nodes)).figures
+    assert ("the state after a snapshot" in figures["unchecked"]) is is_unchecked
+    assert ("snapshot-restart" in figures["survived"]) is is_survived
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        [step("load", at(0, {0: 5}), by_scenarios=["leader-change", "restart", "snapshot"])],
+        [
+            load({0: 5, OWN: 5}),
+            lasting("commands", 0, {0: 5, OWN: 6}, snapshots=NODES),
+            lasting("snapshot-restart", 0, {0: 5, OWN: 6}),
+        ],
+    ],
+)
+def test_nothing_is_missing_if_the_scenarios_or_a_filled_log_replaced_a_step(steps):
+    assert verdict_of(START, *steps).figures["unchecked"] == {}
 
 
 def test_the_given_rules_replace_the_recorded_ones():

@@ -39,13 +39,21 @@ def test_a_node_gets_all_queries_while_it_responds_and_only_its_own_refusals_cou
 
 
 def ask_two_nodes(
-    *, local=True, voters=None, others=(), hooks=("status", "group_of"), routes=False, send=lambda node, query: 1
+    *,
+    local=True,
+    voters=None,
+    others=(),
+    hooks=("status", "group_of"),
+    routes=False,
+    send=lambda node, query: 1,
+    statuses=None,
 ):
     """If groups are named, `voters` are those of the object's group, and `others` those of further groups."""
     cluster = SimpleNamespace(
         client_nodes=[SimpleNamespace(name=name) for name in ("n1", "n2")],
         node=str,
-        statuses=lambda: {"n1": NodeStatus("n1", term=3), "n2": None},
+        nodes=[],
+        statuses=statuses or (lambda without: {"n1": NodeStatus("n1", term=3), "n2": None}),
         groups=SimpleNamespace(
             are_named=bool(voters), voter_sets=lambda: [voters or [], *others], voters=lambda group: voters
         ),
@@ -75,6 +83,14 @@ def test_a_local_query_goes_only_to_nodes_that_certainly_hold_its_object(cluster
 def test_statuses_are_left_out_if_they_say_nothing_about_the_answers(cluster):
     assert ask_two_nodes().statuses == {"n1": {"term": 3}}
     assert ask_two_nodes(**cluster).statuses == {}
+
+
+@pytest.mark.parametrize(
+    ("afterwards", "leader"), [(("leader", 3), "n1"), (("follower", 3), None), (("leader", 5), None)]
+)
+def test_a_round_has_a_leader_only_if_that_node_led_throughout(afterwards, leader):
+    polls = iter([("leader", 3), afterwards])
+    assert ask_two_nodes(statuses=lambda without: {"n1": NodeStatus("n1", *next(polls))}).leader == leader
 
 
 @pytest.mark.parametrize("link", ["__cause__", "__context__"])
