@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cached_property
 
 from capsize.checker.cluster.trouble import find_troubles
 from capsize.checker.liveness.duty import Duty
@@ -23,8 +24,10 @@ from capsize.run.liveness.last_requests import LastRequests
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.results import proves_stall
 from capsize.run.scenarios.player import ScenarioPlayer
+from capsize.run.scenarios.session import Session
 from capsize.run.session import ClusterSession
 from capsize.run.stacks import collect_at_end
+from capsize.run.survival.steps import Steps
 from capsize.run.teardown import compare_replicas, detect_starvation, recover, unreachable
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
@@ -63,6 +66,14 @@ class Ending:
         self._time_steps = TimeSteps.of(session) if session.clients.loads else None
         self._is_fit = False
         """Whether the cluster can take further requests after the comparison of its state."""
+
+    @cached_property
+    def _idle_steps(self) -> Steps:
+        if self._scenarios is not None:
+            return Steps(self._scenarios.session)
+        session = Session(self._session)
+        session.connect()
+        return Steps(session)
 
     def steps(self) -> list[Step]:
         """Return the steps in their order."""
@@ -235,7 +246,7 @@ class Ending:
             return
         self._recorder.phase("survival", nodes=list(session.active.names))
         try:
-            self._is_fit = survival.run()
+            self._is_fit = survival.run(self._idle_steps)
         except (AdapterError, BackendError) as error:  # the verdict on the load stands
             session.nemesis.report(f"the check of the state broke off: {error}")
         session.poller.detect_crashes()
@@ -259,7 +270,7 @@ class Ending:
         if survival is not None and survival.is_over and not self._session.config.ignores_anomalies:
             return
         try:
-            if self._is_fit and not self._time_steps.restart_with_timers():
+            if self._is_fit and not self._time_steps.restart_with_timers(self._idle_steps):
                 return
             self._session.poller.start()
             self._time_steps.test_deadlines()

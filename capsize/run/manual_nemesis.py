@@ -17,6 +17,7 @@ from capsize.nemesis.faults import choose, find
 from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Schedule, Step, step_of
 from capsize.nemesis.target import check_target
+from capsize.nemesis.targeting import Record
 from capsize.nemesis.trigger import Failpoint
 from capsize.run.plan import requirements
 from capsize.run.plan.recipe import build_schedule
@@ -95,10 +96,17 @@ class ManualNemesis:
     """`with nemesis("kill-leader") as fault: …` injects a fault, waits until it has landed, and heals it at the end.
 
     In a run, `within` is the id of the scenario or step, and `waiter` ends with it. A test has neither: its faults
-    become the run's schedule.
+    become the run's schedule. `record` gets the lines instead of the history.
     """
 
-    def __init__(self, session: ClusterSession, within: int | None = None, waiter: Waiter | None = None) -> None:
+    def __init__(
+        self,
+        session: ClusterSession,
+        within: int | None = None,
+        waiter: Waiter | None = None,
+        record: Record | None = None,
+    ) -> None:
+        self._record = record or session.recorder.nemesis
         self._session, self._within, self._waiter = session, within, waiter or session.waiter
         self._seed = session.config.seed
         self._nths: dict[str, int] = {}
@@ -213,7 +221,7 @@ class ManualNemesis:
         """Let faults heal when liveness mode allows it. Return False after a stall: the run heals them, later."""
         clock = self._session.nemesis.clock
         clock.wait_while_held(self._waiter)
-        if self._session.liveness.has_stalled:
+        if self._session.holds_faults:
             return False
         for injected in faults:
             injected.waiter.cancel()
@@ -236,7 +244,7 @@ class ManualNemesis:
                 injected.step = replace(injected.step, duration_s=round(held_s, 3))
                 self._write_schedule()
             try:
-                session.recorder.nemesis(word, value if self._within is None else {**value, "within": self._within})
+                self._record(word, value if self._within is None else {**value, "within": self._within})
             finally:
                 injected.phases[phase] = dict(value)  # only after it is on disk may the test continue
                 self._waiter.wake()

@@ -62,7 +62,7 @@ from capsize.run.results import check_run, preload
 from capsize.run.stacks import collect_under_faults
 from capsize.run.status_poller import StatusPoller
 from capsize.run.survival.experiment import SurvivalExperiment
-from capsize.run.survival.steps import with_upgrade_postponed
+from capsize.run.survival.postponed_upgrade import with_upgrade_postponed
 from capsize.run.teardown import (
     collect_logs_for_error,
     record_refused_members,
@@ -369,6 +369,11 @@ class ClusterSession:
         self.log(warning(note))
 
     # -- end --------------------------------------------------------------------------------------------------------
+    @property
+    def holds_faults(self) -> bool:
+        """Whether a stall is proved, and its faults must stay until `quiesce` has collected the evidence."""
+        return self.liveness.has_stalled and not self._is_quiesced
+
     def quiesce(self) -> None:
         """Stop every load, and heal every fault. Does nothing the second time."""
         if self._is_quiesced:

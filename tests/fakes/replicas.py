@@ -12,16 +12,18 @@ from scripted import player_of
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable
+from capsize.checker.survival.stages import Step
 from capsize.checker.survival.verdict import blame_steps, check_survival
 from capsize.cluster.client import Client
 from capsize.cluster.system import NodeStatus
 from capsize.config import RunConfig
-from capsize.errors import DefiniteError
+from capsize.errors import Declined, DefiniteError
 from capsize.history.formats import read_history
 from capsize.history.operation import Reply, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import merge
 from capsize.run.survival.experiment import SurvivalExperiment
+from capsize.run.survival.steps import FAULTS
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_workload import workload_of
 
@@ -38,6 +40,7 @@ OPTIONS = {
     "unknown_outcomes": False,  # whether the last command of the load loses its answer
     "client_routes": False,
     "unfair": {},
+    "fills": 0,  # how many commands a snapshot needs; with 0 there is a hook
 }
 
 
@@ -128,14 +131,6 @@ class Replicas(FakeSystem):
             node.name, role, self.term, leader=self.leader_name, applied_index=applied, commit_index=committed
         )
 
-    def transfer_leadership(self, leader, to):
-        self.leader_name, self.term = to.name, self.term + 1
-        self.append("failed_over")
-        self.now += self.step_s
-
-    def snapshot(self, node):
-        self.has_snapshot = True
-
     def install(self, node):
         self.upgraded.add(node.name)
 
@@ -144,6 +139,56 @@ class Replicas(FakeSystem):
             self.restarts, self.term, self.now = self.restarts + 1, self.term + 1, self.now + self.step_s
             self.append("restarted")
         return super().command(node)
+
+
+class VirtualSteps:
+    """The steps without the session, whose faults need real time."""
+
+    def __init__(self, replicas, cluster, config, recorder):
+        self._replicas, self._cluster, self._config, self._recorder = replicas, cluster, config, recorder
+
+    def voters(self):
+        return list(NODES)
+
+    def change_leader(self, heirs):
+        self._require(Step.LEADER_CHANGE)
+        replicas, old = self._replicas, self._replicas.leader_name
+        replicas.leader_name = min({*NODES} - {old}, key=lambda node: (node not in heirs, node < old, node))
+        replicas.append("failed_over")
+        replicas.term, replicas.now = replicas.term + 1, replicas.now + replicas.step_s
+        return {"nodes": [replicas.leader_name], "old_leader": old}
+
+    def snapshot(self, may_send):
+        self._require(Step.SNAPSHOT)
+        replicas = self._replicas
+        if replicas.fills and not may_send:
+            raise Declined("no hook")
+        key = 0 if replicas.workload.definition.one_state else 10**6
+        for op in [replicas.workload.next_command(key) for _ in range(replicas.fills)]:
+            self._recorder.invoke(10**6, op, "n1")
+            self._recorder.complete(10**6, op, "n1", "ok", result=freeze(replicas.answer("n1", op)))
+        replicas.has_snapshot, replicas.now = True, replicas.now + 1.0
+        return {"nodes": list(NODES)}
+
+    def restart(self, step):
+        self._require(step)
+        if reason := self._replicas.unfair.get("restarts"):
+            raise Declined(reason)
+        for node in self._cluster.nodes:
+            self._replicas.command(node)
+        return {"nodes": list(NODES)}
+
+    def upgrade(self, wait_for_service):
+        pending = [node for node in self._cluster.nodes if node.name not in self._cluster.upgraded]
+        for node in pending:
+            self._cluster.switch(node, upgraded=True)
+            self._replicas.command(node)
+            wait_for_service(node)
+        return {"nodes": [node.name for node in pending]}
+
+    def _require(self, step):
+        if FAULTS[step] in self._config.skipped_faults:
+            raise Declined("skipped")
 
 
 class ReplicasWaiter(Waiter):
@@ -227,7 +272,7 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
     for line in lines:
         recorder.nemesis(*line)
     recorder.phase("survival", nodes=NODES)
-    is_fit = experiment.run()
+    is_fit = experiment.run(VirtualSteps(replicas, cluster, config, recorder))
     recorder.phase("interrupted" if waiter.is_cancelled else "done")
     recorder.close()
     cluster.destroy()

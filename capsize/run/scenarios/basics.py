@@ -16,6 +16,7 @@ from capsize.errors import AdapterError, Refused, no_such
 from capsize.history.cluster.node_status import is_learner
 from capsize.history.cluster.timeline import STEP_OF_SCENARIO
 from capsize.history.operation import Invocation
+from capsize.nemesis.catching_up import Goal
 from capsize.nemesis.faults.partition import Partition
 from capsize.run.clients.lanes import Answer
 from capsize.run.clients.sender import Sender
@@ -166,16 +167,16 @@ class Basics:
         __tracebackhide__ = True
         limits = self.run.probes.limits
         within_s = limits.node_s + limits.rejoin_s if within_s is None else within_s
-        goal, behind = progress_of(self.status(self.leader())), list(nodes or self.voters())
+        goal, behind = Goal.of([self.status(self.leader())]), list(nodes or self.voters())
 
         def have_all() -> bool:
             statuses = self._poll(behind)
-            behind[:] = [node for node in behind if not _has_reached(statuses[node.name], goal)]
+            behind[:] = [node for node in behind if not goal.has_caught_up(statuses[node.name])]
             return not behind
 
         self.until(have_all, within_s, "a node to catch up")
         self.require(not behind, f"{', '.join(self.names_of(behind))} did not catch up within {within_s:g} s")
-        if goal is None:
+        if goal.index is None:
             self.sleep(WITHOUT_INDEXES_S)
 
     def beside(self, call: Callable[[], T]) -> Future[T]:
@@ -241,10 +242,3 @@ class Basics:
 def progress_of(status: NodeStatus) -> int | None:
     """Return how far a node has applied its log, as far as its status tells."""
     return next((index for index in (status.applied_index, status.commit_index) if index is not None), None)
-
-
-def _has_reached(status: NodeStatus | None, goal: int | None) -> bool:
-    if status is None or status.role == "candidate":
-        return False
-    index = progress_of(status)
-    return goal is None or index is None or index >= goal

@@ -15,8 +15,10 @@ from capsize.checker.liveness.duty import Duty
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.nemesis.faults.admin_requests import TransferLeadership
+from capsize.nemesis.faults.process import PauseProcess
+from capsize.nemesis.promotion import promote
 from capsize.run.manual_nemesis import NotLanded
-from capsize.run.scenarios.basics import Basics
+from capsize.run.scenarios.basics import POLL_S, Basics, NoLeader
 
 TRIES = 3
 TRANSFER_S = 1.5
@@ -56,6 +58,19 @@ class Leadership:
             led = ", ".join(dict.fromkeys(winners))
             raise NotLanded(f"{node.name} did not become the leader in {TRIES} tries; the system preferred {led}")
 
+    def replace(self, old: Node, heir: Node) -> Node:
+        """Let another node lead without sending a command, and return it. Only a transfer can choose `heir`."""
+        session = self._session
+        self._transfer(heir)
+        if (leader := session.leader()) is not old:
+            return leader
+        failed = f"no node took over from {old.name}"
+        session.require(len(session.others(old)) > 1, failed)
+        session.require(session.can(PauseProcess.word), f"{failed}, and {session.why_not(PauseProcess.word)}")
+        with session.nemesis(PauseProcess((old.name,))), contextlib.suppress(NoLeader):
+            return session.leader(within_s=session.run.config.recovery_timeout_s, without=old)
+        raise NotLanded(failed)
+
     def _try(self, node: Node, *, election: bool) -> str:
         session = self._session
         if session.leader() is node:  # it must lose its leadership before it can win an election
@@ -80,9 +95,14 @@ class Leadership:
             return False
         if self._failed_transfers >= TRIES and session.can("partition"):
             return False
-        with contextlib.suppress(NotLanded):
+
+        def transfer(_: str) -> None:
             session.nemesis.heal(session.nemesis.strike(TransferLeadership((node.name,))))
-            if session.until(lambda: session.leader() is node, TRANSFER_S, "a leader"):
+
+        with contextlib.suppress(NotLanded):
+            if promote(
+                node.name, lambda: session.leader().name, transfer, session.waiter, within_s=TRANSFER_S, every_s=POLL_S
+            ):
                 self._failed_transfers = 0
                 return True
         self._failed_transfers += 1

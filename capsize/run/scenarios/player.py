@@ -48,6 +48,11 @@ class ScenarioPlayer:
         self._last_subject: str | None = None
 
     @property
+    def session(self) -> Session:
+        """The session, with all that it has learned about the system."""
+        return self._session
+
+    @property
     def has_scenarios(self) -> bool:
         """Whether the schedule has any."""
         return bool(self._steps)

@@ -14,6 +14,7 @@ from capsize.checker.spec.timers import WATCH
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.nemesis.faults.shaping import Shaping
+from capsize.nemesis.targeting import Record
 from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.manual_nemesis import ManualNemesis, NotLanded
@@ -55,10 +56,13 @@ class Session(Basics):
         self._filler_commands = 0
 
     @contextlib.contextmanager
-    def playing(self, scenario: Recording, number: int, waiter: Waiter) -> Generator[None, None, None]:
+    def playing(
+        self, scenario: Recording | None, number: int, waiter: Waiter, record: Record | None = None
+    ) -> Generator[None, None, None]:
         """Let all faults and steps of the block belong to a scenario. Its faults are healed at the end."""
         self._scenario, self._within, self.waiter = scenario, number, waiter
-        self.nemesis, self.sender = ManualNemesis(self.run, number, waiter), replace(self.sender, waiter=waiter)
+        self.nemesis = ManualNemesis(self.run, number, waiter, record)
+        self.sender = replace(self.sender, waiter=waiter)
         try:
             yield
         finally:

@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, Protocol
 
 from capsize.checker.cases.aim import NO_AIM
-from capsize.checker.cases.events import spanned_events
-from capsize.checker.cases.script import Event
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Cause, Causes, repeat_s
 from capsize.checker.survival.observations import Mismatch
-from capsize.checker.survival.stages import RESTARTS, Settings, Stage, Step
+from capsize.checker.survival.stages import RESTARTS, WITH_COMMANDS, Settings, Stage, Step
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.node import Node
 from capsize.errors import Declined
 from capsize.history.clock import Clock
 from capsize.history.cluster.roster import Roster
+from capsize.history.cluster.scenarios import EVERY_NODE
+from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.operation import Value, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.plan.planner import RunPlan
@@ -23,7 +24,6 @@ from capsize.run.scripts.player import Player
 from capsize.run.survival.commands import Commands
 from capsize.run.survival.observer import Observer
 from capsize.run.survival.scripted import StepScripts
-from capsize.run.survival.steps import Steps
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_requests import SPARE_KEYS
 from capsize.workloads.framework.spec_workload import SpecWorkload
@@ -36,6 +36,22 @@ FILLS = 3
 FIRST_CLONES = 3
 """One clone is enough to prove a bug, so the other changed objects get theirs only if these few prove none."""
 SETTLED = (Result.SAME, Result.DIFFERENT)
+SCENARIO_OBJECTS = 16
+"""This many of the objects of scenarios are compared, too."""
+TRIES_PER_VOTER = 2
+"""Without a transfer, an election may choose a node that has led already."""
+REPLACED_BY = {Step.LEADER_CHANGE: EVERY_NODE, Step.RESTART: "restart", Step.SNAPSHOT: "restart:snapshot"}
+"""The scenario that asks all that a step would, if the class describes every answer."""
+
+
+class TakesSteps(Protocol):
+    """See `steps.py`, which needs the session that owns this experiment."""
+
+    def voters(self) -> list[str]: ...
+    def change_leader(self, heirs: Sequence[str]) -> dict[str, Any]: ...
+    def snapshot(self, *, may_send: bool) -> dict[str, Any]: ...
+    def restart(self, step: Step) -> dict[str, Any]: ...
+    def upgrade(self, wait_for_service: Callable[[Node], object]) -> dict[str, Any]: ...
 
 
 class SurvivalExperiment:
@@ -43,6 +59,8 @@ class SurvivalExperiment:
 
     `show` gets what is under way, and `has_crash` records whether a process has ended.
     """
+
+    _steps: TakesSteps
 
     def __init__(
         self,
@@ -61,12 +79,13 @@ class SurvivalExperiment:
         self._show = show
         self._observer = Observer(plan, cluster, recorder, clock, waiter, show, has_crash)
         self._commands = Commands(self._workload, self._observer.requests, clock, waiter)
-        self._steps = Steps(plan, cluster, waiter, self._observer.wait_for_service)
         self._scripts = StepScripts(player, plan.config, clock)
         self._has_scripts = self._workload.has_scripts and plan.config.aim != NO_AIM
         self._unused = () if self._workload.definition.one_state else UNUSED_KEYS
         self._keys: list[Value] = []
         self._taken: list[Step] = []
+        self._leaders: list[str | None] = []
+        """The leader at the end of each stage since the last commands."""
         self._changes: list[Mismatch] = []
         self._fills = 0
 
@@ -83,26 +102,26 @@ class SurvivalExperiment:
         """Whether an answer or a crash has settled the verdict, or the run was interrupted."""
         return self._observer.is_over
 
-    def run(self) -> bool:
+    def run(self, steps: TakesSteps) -> bool:
         """Compare the nodes, and take the steps until one fails. Return whether further requests make sense."""
-        observer = self._observer
+        observer, self._steps = self._observer, steps
         with self._recorder.live.timeline() as timeline:
             exempt = Roster(timeline).excused()
+            scenarios = [each for each in timeline.faults.values() if each.step == SCENARIO and each.landed]
+        reached = {each.name for each in scenarios}
         if all(node.name in exempt for node in self._cluster.client_nodes):
             self.skip(f"no node could be asked: {exempt[min(exempt)].reason}")
             return False
         self._keys = list(dict.fromkeys([0, *reversed(self._recorder.keys.values())]))
-        if self._has_scripts:
-            self._show("collisions")
-            self._scripts.collide()
-        scripted: list[Value] = []
-        if self._has_scripts and not self._workload.is_fully_modelled:
-            scripted = self._scripts.prepare(Step.RESTART)  # once for all steps: after commands, answers must settle
+        replaced = [step for step, name in REPLACED_BY.items() if name in reached and self._workload.is_fully_modelled]
+        self._has_scripts &= reached <= {EVERY_NODE}
+        arranged = self._run_first_scripts() if self._has_scripts else self._keys_of_scenarios()
         observer.start(self._describe(), without=exempt)
-        observer.ask_about([*self._unused[:1], *self._keys, *scripted, *self._scripts.missed_keys()])
+        observer.ask_about([*self._unused[:1], *self._keys, *arranged])
         try:
-            is_fit = self._compare(observer.begin(Step.LOAD, queries=observer.kinds_of_queries()))
-            for step in self._order():
+            facts = {"by_scenarios": [step.value for step in replaced]} if replaced else {}
+            is_fit = self._compare(observer.begin(Step.LOAD, queries=observer.kinds_of_queries(), **facts))
+            for step in self._order(replaced):
                 if not is_fit:
                     break
                 if exempt:  # the other nodes alone may have no quorum
@@ -120,35 +139,47 @@ class SurvivalExperiment:
             observer.disconnect()
             self._scripts.close()
 
-    def _order(self) -> Iterable[Step]:
+    def _run_first_scripts(self) -> list[Value]:
+        """Return objects to compare. After commands, answers must settle, so one setup serves all steps."""
+        self._show("collisions")
+        self._scripts.collide()
+        keys = [] if self._workload.is_fully_modelled else self._scripts.prepare(Step.RESTART)
+        return [*keys, *self._scripts.missed_keys()]
+
+    def _keys_of_scenarios(self) -> list[Value]:
+        """Return some objects of the scenarios, if the model leaves a part of their answers unjudged."""
+        keys = [] if self._workload.is_fully_modelled else sorted(self._recorder.scripted, key=str)
+        return keys[:: len(keys) // SCENARIO_OBJECTS + 1]
+
+    def _order(self, replaced: Sequence[Step]) -> Iterable[Step]:
         """The first restart replays the log. After a snapshot it would not, and could show no bug of the replay."""
-        needless = self._needless_steps()
-        yield from (step for step in (Step.LEADER_CHANGE, Step.RESTART, Step.SNAPSHOT) if step not in needless)
+        if Step.LEADER_CHANGE not in replaced:
+            yield from self._leader_changes()
+        yield from (step for step in (Step.RESTART, Step.SNAPSHOT) if step not in replaced)
         if Step.SNAPSHOT in self._taken:
             yield Step.SNAPSHOT_RESTART
-        elif Step.RESTART in needless:
-            yield Step.RESTART
         cluster = self._cluster
         if cluster.then is None:
             return
         if len(cluster.upgraded) < len(cluster.nodes):
-            if (leader := self._steps.leader()) is not None and leader.name in cluster.upgraded:
+            if (leader := cluster.leader()[0]) is not None and leader.name in cluster.upgraded:
                 yield Step.LEADER_CHANGE  # so that the answers before the upgrade come from the old release
             yield Step.UPGRADE
         elif not all(rule.is_checked_under_load for rule in self._workload.query_rules.values()):
             self._observer.begin(Step.UPGRADE, skipped="all nodes were upgraded during the load")
 
-    def _needless_steps(self) -> list[Step]:
-        """Return the steps whose questions the scripts of a default run have asked under load."""
-        if not (self._has_scripts and self._workload.is_fully_modelled and self._plan.config.has_default_faults):
-            return []
-        with self._recorder.live.timeline() as timeline:
-            events = spanned_events(timeline)
-        needless = [Step.LEADER_CHANGE] if any(each.event is Event.LEADER_CHANGE for each in events) else []
-        restarted = {node for each in events if each.event is Event.SNAPSHOT_RESTART for node in each.nodes}
-        if len(restarted) == len(self._cluster.nodes):  # no node would replay its whole log any more
-            needless.append(Step.RESTART)
-        return needless
+    def _leader_changes(self) -> Iterable[Step]:
+        """Change the leader until each voter has led, and so shown its own state. For local queries, once is enough."""
+        yield Step.LEADER_CHANGE
+        if all(rule.local for rule in self._workload.query_rules.values()) or not any(self._leaders):
+            return
+        for changes in range(1, TRIES_PER_VOTER * len(self._steps.voters())):
+            if self._taken.count(Step.LEADER_CHANGE) == changes and self._yet_to_lead():
+                yield Step.LEADER_CHANGE
+
+    def _yet_to_lead(self) -> list[str]:
+        asked = {node.name for node in self._cluster.client_nodes}
+        return [name for name in self._steps.voters() if name in asked and name not in self._leaders]
 
     def _describe(self) -> Settings:
         cluster, workload = self._cluster, self._workload
@@ -164,17 +195,35 @@ class SurvivalExperiment:
         )
 
     def _take(self, step: Step, **facts: Any) -> Stage | None:
-        """Take a step, and begin its stage; None if it is impossible."""
+        """Take a step, and begin its stage; None if there is nothing to compare."""
         self._show("the next step that the state must survive")
+        observer, requests = self._observer, self._recorder.outcomes.total()
         try:
-            facts |= self._steps.take(step)
+            facts |= self._perform(step)
+            self._taken.append(step)
         except Declined as reason:
-            self._observer.begin(step, skipped=str(reason), **facts)
-            return None
+            if step in self._taken and "repeat" not in facts:  # a further change of leader
+                return None
+            facts["skipped"] = str(reason)
         finally:
-            self._observer.disconnect()
-        self._taken.append(step)
-        return self._observer.begin(step, **facts)
+            observer.disconnect()
+        has_filled = step is Step.SNAPSHOT and self._recorder.outcomes.total() > requests and "repeat" not in facts
+        stage = observer.begin(step, **facts) if "skipped" in facts or not has_filled else None
+        if has_filled:  # the answers may have changed with the commands
+            return observer.begin(Step.COMMANDS, keys=[], snapshots=facts.get("nodes", []))
+        return None if "skipped" in facts else stage
+
+    def _perform(self, step: Step) -> dict[str, Any]:
+        if step is Step.LEADER_CHANGE:
+            return self._steps.change_leader(self._yet_to_lead())
+        if step is Step.SNAPSHOT:  # a server with one state needs its state for the search of a cause
+            is_first = Step.SNAPSHOT not in self._taken
+            return self._steps.snapshot(
+                may_send=not (is_first and self._changes and self._workload.definition.one_state)
+            )
+        if step is Step.UPGRADE:
+            return self._steps.upgrade(self._observer.wait_for_service)
+        return self._steps.restart(step)
 
     def _compare(self, stage: Stage | None, *, is_last: bool = False) -> bool:
         """Wait until the answers have settled; return whether further steps make sense."""
@@ -182,13 +231,15 @@ class SurvivalExperiment:
             return True
         assessment = self._observer.watch(stage, at_once=is_last or self._workload.is_fully_modelled)
         self._changes += assessment.changes
+        self._leaders = [*(() if stage.step in WITH_COMMANDS else self._leaders), stage.last.leader]
         return assessment.result in SETTLED and not self._observer.is_over
 
     def _prepare(self, step: Step) -> bool:
         """Give the objects state that the step could lose; return whether further steps make sense."""
         if not (self._has_scripts and self._workload.is_fully_modelled):
             return self._fill()
-        if step is Step.SNAPSHOT_RESTART or self._changes:  # new commands would disturb the search for their cause
+        # New commands would disturb the search for the cause of a change, and the comparison of the leaders.
+        if step is Step.SNAPSHOT_RESTART or step in self._taken or self._changes:
             return True
         self._show("scripts")
         self._scripts.finish()

@@ -70,6 +70,7 @@ class Observer:
         self._latest = Round(0, {})
         """The last round as it was recorded, with its ignored fields."""
         self._has_crashed = self._has_failed = False
+        self._earlier_crashes = 0
 
     @property
     def is_over(self) -> bool:
@@ -90,6 +91,7 @@ class Observer:
     def start(self, settings: Settings, *, without: Collection[str]) -> None:
         """Record the settings. The nodes in `without` are not asked."""
         self._asker.nodes = [node for node in self._asker.nodes if node not in without]
+        self._earlier_crashes = self._crashes()
         self._recorder.nemesis(SETTINGS, settings.to_json())
         self._seen = Observations(settings, self._empty)
         make_model = self._plan.workload.model
@@ -209,7 +211,7 @@ class Observer:
         while True:
             self._show(_activity(stage))
             self._seen.add_round(self._ask(is_judged=not stage.is_experiment))
-            if stage.last.errors and self._has_crash():
+            if (stage.last.errors and self._has_crash()) or self._crashes() > self._earlier_crashes:
                 self._has_crashed = True
             if self.is_over:
                 return
@@ -218,6 +220,11 @@ class Observer:
             is_late = self._clock.now_ns() - stage.time_ns > timeout_s * 1e9
             if is_late or self.is_over or not self._waiter.sleep(pause_s, reason):
                 return
+
+    def _crashes(self) -> int:
+        """Return the number of recorded crashes. A step may have found one."""
+        with self._recorder.live.timeline() as timeline:
+            return len(timeline.lines("crash"))
 
     # -- recording ----------------------------------------------------------------------------------------------------
     def _ask(self, *, is_judged: bool = False) -> Round:

@@ -1,4 +1,7 @@
-"""The scripts across the steps of the idle cluster. No other client runs, so the order of their objects holds."""
+"""The scripts across the steps of the idle cluster, in a run without scenarios.
+
+Stored findings need them: one that has an `aim` and no faults shows its bug nowhere else.
+"""
 
 from __future__ import annotations
 

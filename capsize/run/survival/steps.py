@@ -1,26 +1,31 @@
-"""The steps that must not change the state of an idle cluster. They are no faults: no schedule has them."""
+"""The steps that must not change the state of an idle cluster. They are made of the session's faults and steps.
+
+Checkers excuse much during a fault, and nothing may be excused here. So these faults get no lines of their own: the
+line of the step has their probes.
+"""
 
 from __future__ import annotations
 
 import contextlib
-import signal
-from collections.abc import Callable
-from dataclasses import replace
+from collections.abc import Callable, Generator, Mapping, Sequence
 from typing import Any
 
 from capsize.checker.survival.stages import Step
-from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
-from capsize.errors import BackendError, Declined, in_words
-from capsize.nemesis.faults.admin_requests import REPORTED_WITHIN_S, TakeSnapshot, TransferLeadership
+from capsize.errors import BackendError, Declined, Refused, in_words
+from capsize.history.json_object import JsonObject
+from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults.admin_requests import TakeSnapshot, TransferLeadership
 from capsize.nemesis.faults.process import Kill
-from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
-from capsize.run.plan.planner import RunPlan
-from capsize.waiter import Waiter
+from capsize.nemesis.faults.upgrade import Upgrade
+from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.compaction import HOOK_S, SnapshotWatch
+from capsize.run.scenarios.session import Session
 
-POLL_S = 0.1
+LEADER_S = 2.0
+"""The cluster has just answered, so a leader that is not reported by then never will be."""
 SNAPSHOT_S = 1.0
-"""How long a snapshot gets if no status shows when it is done."""
+"""How long a snapshot gets if nothing shows when it is done."""
 FAULTS = {
     Step.LEADER_CHANGE: TransferLeadership.word,
     Step.RESTART: Kill.word,
@@ -31,94 +36,108 @@ FAULTS = {
 """For each step, the name with which --skip-faults leaves it out."""
 
 
-def with_upgrade_postponed(plan: RunPlan) -> RunPlan:
-    """Return a plan that upgrades only one node during the load, if some query has no model.
-
-    Nothing checks the answers to such a query under load, so the other nodes are upgraded when the cluster is idle.
-    """
-    steps = plan.schedule.steps
-    if all(rule.is_checked_under_load for rule in plan.workload.query_rules.values()) or plan.config.schedule:
-        return plan
-    if any(isinstance(step.fault, Downgrade) for step in steps):
-        return plan
-    kept = tuple(step for step in steps if not isinstance(step.fault, Upgrade) or step.nth == 0)
-    return replace(plan, schedule=replace(plan.schedule, steps=kept))
-
-
 class Steps:
-    """Takes the steps on one cluster. `wait_for_service` returns when the cluster answers, or has had its time."""
+    """Each step returns the facts for its line.
 
-    def __init__(
-        self, plan: RunPlan, cluster: Cluster, waiter: Waiter, wait_for_service: Callable[[Node], object]
-    ) -> None:
-        self._config, self._cluster, self._waiter = plan.config, cluster, waiter
-        self._hooks = cluster.system.capabilities()
-        self._wait_for_service = wait_for_service
+    It raises Declined if it is impossible, and BackendError if it may have happened only in part.
+    """
 
-    def take(self, step: Step, before_restart: Callable[[], object] = bool) -> dict[str, Any]:
-        """Take a step, and return the facts for its line. Raises Declined, with the reason, if it is impossible."""
-        if FAULTS[step] in self._config.skipped_faults:
+    def __init__(self, session: Session) -> None:
+        self._session, self._cluster = session, session.run.cluster
+
+    def voters(self) -> list[str]:
+        """Return the nodes that can lead."""
+        return [node.name for node in self._session.voters()]
+
+    def change_leader(self, heirs: Sequence[str]) -> dict[str, Any]:
+        """Let another node lead, one of `heirs` if possible. A kill would mix this step with a restart."""
+        session = self._session
+        with self._taking(Step.LEADER_CHANGE) as facts:
+            if not session.has("status"):
+                raise Declined("the adapter has no `status`")
+            old = session.leader(within_s=LEADER_S)
+            others = sorted(session.others(old), key=lambda node: (node.name not in heirs, node.name < old.name))
+            session.require(others, f"no node took over from {old.name}")
+            new = session.leadership.replace(old, others[0])
+            return facts | {"nodes": [new.name], "old_leader": old.name}
+
+    def snapshot(self, *, may_send: bool) -> dict[str, Any]:
+        """Let all nodes take a snapshot: by the hook, or else by filling the log if the step `may_send` commands."""
+        session = self._session
+        with self._taking(Step.SNAPSHOT):
+            watches = {node: SnapshotWatch(session, node) for node in session.nodes}
+            if session.has("snapshot"):
+                return {"nodes": self._request_snapshots(watches)}
+            if not may_send:
+                raise Declined("the adapter has no `snapshot`, and further commands would hide an earlier change")
+            return {"nodes": self._fill_log(watches)}
+
+    def restart(self, step: Step = Step.RESTART, before: Callable[[], object] = bool) -> dict[str, Any]:
+        """Kill all nodes at once, so that none can hand its memory to the others, and start them again."""
+        with self._taking(step) as facts:
+            self._require_kept_state()
+            before()
+            self._restart_by(Kill(self._session.names), "restarted")
+            return facts | {"nodes": list(self._session.names)}
+
+    def upgrade(self, wait_for_service: Callable[[Node], object]) -> dict[str, Any]:
+        """Upgrade the remaining nodes, one at a time."""
+        with self._taking(Step.UPGRADE) as facts:
+            self._require_kept_state()
+            pending = [node for node in self._session.nodes if node.name not in self._cluster.upgraded]
+            for node in pending:
+                self._restart_by(Upgrade((node.name,)), "upgraded")
+                wait_for_service(node)
+            return facts | {"nodes": [node.name for node in pending]}
+
+    @contextlib.contextmanager
+    def _taking(self, step: Step) -> Generator[dict[str, Any], None, None]:
+        """Yield facts that get the probes of the step's faults."""
+        run, probes = self._session.run, list[dict[str, Any]]()
+        if FAULTS[step] in run.config.skipped_faults:
             raise Declined(f"--skip-faults names {FAULTS[step]}")
-        if step is Step.LEADER_CHANGE:
-            return self._change_leader()
-        if step is Step.SNAPSHOT:
-            return self._snapshot()
-        self._require_kept_state()
-        if step is Step.UPGRADE:
-            return self._upgrade()
-        before_restart()
-        return self._restart()
 
-    def leader(self, without: tuple[str, ...] = ()) -> Node | None:
-        """Return the leader, if the nodes report one."""
-        return self._cluster.leader(without=without)[0] if "status" in self._hooks else None
+        def keep_probe(fault: str, line: Mapping[str, Any]) -> None:
+            if line["phase"] == "probe":
+                probes.append({"fault": fault, "landed": line["landed"], "detail": line["detail"]})
+                run.poller.detect_crashes()  # the heal of an upgrade starts its node again
 
-    def _wait(self, holds: Callable[[], object], timeout_s: float, reason: str) -> None:
-        self._waiter.until(holds, timeout_s, reason, every_s=POLL_S)
+        run.poller.detect_crashes()  # a restart would hide them
+        try:
+            with self._session.playing(None, run.nemesis.next_number(), run.waiter, keep_probe):
+                yield {"probes": probes}
+        except (NotLanded, Refused) as reason:
+            raise Declined(str(reason)) from None
+        finally:
+            self._session.sender.clients.disconnect()
 
-    def _change_leader(self) -> dict[str, Any]:
-        """Ask for a transfer, or else pause the leader. A kill would mix this step with a restart."""
-        cluster, old = self._cluster, self.leader()
-        if old is None:
-            raise Declined(
-                "no node reported that it leads" if "status" in self._hooks else "the adapter has no `status`"
-            )
-        heirs = [name for name in cluster.groups.voters(cluster.main_group) if name != old.name]
-        if heirs and "transfer_leadership" in self._hooks:
-            heir = next((name for name in heirs if name > old.name), heirs[0])
-            with contextlib.suppress(Exception):  # the adapter may raise anything; a pause does it, too
-                cluster.system_of(old).transfer_leadership(old, cluster.node(heir))
-                self._wait(lambda: self.leader((old.name,)), REPORTED_WITHIN_S, "a new leader")
-        if len(heirs) > 1 and self.leader((old.name,)) is None:
-            old.signal(signal.SIGSTOP)
-            try:
-                self._wait(lambda: self.leader((old.name,)), self._config.recovery_timeout_s, "a new leader")
-            finally:
-                old.signal(signal.SIGCONT)
-        new = self.leader((old.name,))
-        if new is None:
-            raise Declined(f"no node took over from {old.name}")
-        return {"nodes": [new.name], "old_leader": old.name}
-
-    def _snapshot(self) -> dict[str, Any]:
-        cluster = self._cluster
-        if "snapshot" not in self._hooks:
-            raise Declined("the adapter has no `snapshot`")
-        before = self._bases()
-        results = cluster.at_once(lambda node: cluster.system_of(node).snapshot(node))
-        errors = {name: result for name, result in results.items() if isinstance(result, Exception)}
-        nodes = [name for name in results if name not in errors]
-        if not nodes:
-            raise Declined(f"the system refused it: {in_words(next(iter(errors.values())))}")
-        if before:
-            self._wait(lambda: not self._bases().items() & before.items(), REPORTED_WITHIN_S, "a snapshot")
+    def _request_snapshots(self, watches: Mapping[Node, SnapshotWatch]) -> list[str]:
+        """Unlike the session's step, this never sends a command: the answers are compared across it."""
+        session = self._session
+        results = self._cluster.at_once(lambda node: session.run.active.admin.snapshot(node.name))
+        refusals = {name: result for name, result in results.items() if isinstance(result, Exception)}
+        accepted = {node.name: watch for node, watch in watches.items() if node.name not in refusals}
+        if not accepted:
+            raise Declined(f"the system refused it: {in_words(next(iter(refusals.values())))}")
+        if all(watch.can_tell for watch in accepted.values()):
+            session.until(lambda: all(watch.evidence(0) for watch in accepted.values()), HOOK_S, "a snapshot")
         else:
-            self._waiter.sleep(SNAPSHOT_S, "a snapshot")
-        return {"nodes": nodes}
+            session.sleep(SNAPSHOT_S)
+        return list(accepted)
 
-    def _bases(self) -> dict[str, int]:
-        statuses = filter(None, self._cluster.statuses().values()) if "status" in self._hooks else ()
-        return {status.node: status.base_index for status in statuses if status.base_index is not None}
+    def _fill_log(self, watches: Mapping[Node, SnapshotWatch]) -> list[str]:
+        """All nodes get the same entries, so most take their snapshot together with the first."""
+        session, taken = self._session, list[str]()
+        before = session.run.recorder.outcomes["ok"]
+        for node, watch in watches.items():
+            try:
+                if not (taken and watch.evidence(session.run.recorder.outcomes["ok"] - before)):
+                    session.snapshot(node)
+                taken.append(node.name)
+            except (NotLanded, Refused):
+                if not taken:
+                    raise
+        return taken
 
     def _require_kept_state(self) -> None:
         cluster, system = self._cluster, self._cluster.system
@@ -132,25 +151,16 @@ class Steps:
             if isinstance(reason, str) and reason:
                 raise Declined(reason)
 
-    def _restart(self) -> dict[str, Any]:
-        """Kill all nodes at once, so that none can hand its memory to the others."""
-        actions: list[Callable[[Node], object]] = [lambda node: node.kill(), self._cluster.restart]
-        for action in actions:
-            for name, result in self._cluster.at_once(action).items():
-                if isinstance(result, Exception):
-                    raise BackendError(f"{name} could not be restarted: {in_words(result)}")
-        return {"nodes": [node.name for node in self._cluster.nodes]}
-
-    def _upgrade(self) -> dict[str, Any]:
-        cluster = self._cluster
-        pending = [node for node in cluster.nodes if node.name not in cluster.upgraded]
-        for node in pending:
-            self._stop(node)
-            cluster.switch(node, upgraded=True)
-            cluster.restart(node)
-            self._wait_for_service(node)
-        return {"nodes": [node.name for node in pending]}
-
-    def _stop(self, node: Node) -> None:
-        node.signal(signal.SIGTERM)
-        self._wait(lambda: not node.process().alive, Upgrade.grace_s, "a node to stop")
+    def _restart_by(self, fault: Fault, done: str) -> None:
+        """Inject and heal a fault. A node that then ends by itself was restarted: that is a crash, and no error."""
+        nemesis = self._session.nemesis
+        injected = nemesis.begin(fault)
+        try:
+            nemesis.heal(nemesis.confirm(injected))
+        except NotLanded as reason:
+            if "intend" not in injected.phases or self._session.waiter.is_cancelled:
+                raise
+            errors = JsonObject.of(injected.phases.get("heal")).child("detail").child("errors")
+            if not injected.landed or errors or not self._session.run.poller.detect_crashes():
+                why = "; ".join(f"{node}: {error}" for node, error in errors.items()) or reason
+                raise BackendError(f"the nodes could not be {done}: {why}") from None

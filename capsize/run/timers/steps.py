@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from capsize.checker.survival.stages import Step
 from capsize.checker.timers.lines import FOLLOWS_SKIPS, LINE, PHASE
 from capsize.errors import AdapterError, BackendError, Declined
 from capsize.history.cluster.roster import Roster
@@ -69,7 +68,7 @@ class TimeSteps:
             watching = {number: worker for number, worker in enumerate(workers) if worker.node in nodes}
             CatchUp(self._objects, self._workload.watchers, watching).run()
 
-    def restart_with_timers(self) -> bool:
+    def restart_with_timers(self, steps: Steps) -> bool:
         """Start timers, and restart all nodes at once, if the run may do that; return whether they run.
 
         The comparison of the state cannot lend its restarts: no command may come between its questions and its steps.
@@ -78,9 +77,8 @@ class TimeSteps:
         if not self._workload.delays:
             return True
         self._objects.is_served = True
-        steps = Steps(session.plan, session.cluster, session.waiter, wait_for_service=bool)
         try:
-            steps.take(Step.RESTART, self._experiment.start_before_restart)
+            steps.restart(before=self._experiment.start_before_restart)
         except Declined:
             return True
         except (AdapterError, BackendError) as error:  # the verdict on the load stands

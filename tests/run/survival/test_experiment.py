@@ -1,12 +1,11 @@
 """The order of the steps and experiments, with stand-ins for their parts. `test_virtual_runs.py` has the real ones."""
 
+from collections import Counter
 from types import SimpleNamespace
 from unittest.mock import MagicMock, Mock
 
 import pytest
 
-from capsize.checker.cases.events import Occurrence
-from capsize.checker.cases.script import Event
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import PERIODIC_S, Cause
 from capsize.checker.survival.rules import QueryRule, Why
@@ -14,6 +13,7 @@ from capsize.checker.survival.stages import Step
 from capsize.config import RunConfig
 from capsize.errors import Declined
 from capsize.history.operation import Invocation
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.survival import experiment as module
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
@@ -26,7 +26,11 @@ DEFAULTS = {
     "causes": (),  # of the change at the step whose result is DIFFERENT; each experiment moves on to the next
     "with_state": ("get", "list"),
     "exempt": (),
-    "events": (),
+    "scenarios": {},  # whether each has reached its state
+    "leaders": (None,),  # in their order; the last one stays
+    "is_local": False,
+    "fills": False,  # whether the snapshot sends commands
+    "scripted": (),
     "upgraded": None,
     "has_scripts": False,
     "is_fully_modelled": False,
@@ -42,6 +46,7 @@ class Parts:
         vars(self).update(DEFAULTS, **behaviour)
         self.log, self.asked, self.at_once, self.controls, self.enough = [], [], [], [], []
         self.causes, self.is_over = list(self.causes), False
+        self.leaders, self.heirs, self.outcomes = list(self.leaders), [], Counter()
         history = [SimpleNamespace(key=1, outcome="ok"), SimpleNamespace(key=2, outcome="info")]
         self.requests = SimpleNamespace(history=lambda: history)
         self.disconnect = self.close = self.wait_for_service = self.comparison = lambda: None
@@ -66,7 +71,8 @@ class Parts:
         self.log.append(f"({step})" if "skipped" in facts else f"{step}-again" if facts.get("repeat") else step)
         self.is_over = self.is_over or step == self.is_over_after
         self.controls += facts.get("twins", ())
-        return SimpleNamespace(step=step, watched_s=5.0, last=SimpleNamespace(answers={"get": 1}))
+        last = SimpleNamespace(answers={"get": 1}, leader=self.leaders[0])
+        return SimpleNamespace(step=step, watched_s=5.0, last=last)
 
     def watch(self, stage, at_once):
         self.at_once.append(at_once)
@@ -80,13 +86,33 @@ class Parts:
         self.enough.append(is_done())
 
     # -- the steps
-    def take(self, step):
+    def restart(self, step):
         if step in self.declined:
             raise Declined("impossible")
         return {}
 
+    def voters(self):
+        return NODES
+
+    def change_leader(self, heirs):
+        self.heirs.append(" ".join(heirs))
+        self.restart(Step.LEADER_CHANGE)
+        if self.leaders[1:] == ["declined"]:
+            raise Declined("no node took over")
+        self.leaders = self.leaders[1:] or self.leaders
+        return {}
+
+    def snapshot(self, may_send):
+        if self.fills and not may_send:
+            raise Declined("no hook")
+        self.outcomes["ok"] += self.fills
+        return self.restart(Step.SNAPSHOT)
+
+    def upgrade(self, wait_for_service):
+        return {}
+
     def leader(self):
-        return None if Step.LEADER_CHANGE in self.declined else SimpleNamespace(name="n1")
+        return None if Step.LEADER_CHANGE in self.declined else SimpleNamespace(name="n1"), 1
 
     # -- the commands and scripts
     def send_further(self, keys):
@@ -129,33 +155,40 @@ class Parts:
 def run(monkeypatch):
     def run(**behaviour):
         parts = Parts(**behaviour)
-        for name in ("Observer", "Steps", "Commands", "StepScripts", "Causes", "Roster"):
+        for name in ("Observer", "Commands", "StepScripts", "Causes", "Roster"):
             monkeypatch.setattr(module, name, lambda *_: parts)
-        monkeypatch.setattr(module, "spanned_events", lambda _: [Occurrence(*each, 0, 1) for each in parts.events])
         monkeypatch.setattr(module, "repeat_s", lambda *_: 5.0)
         workload = Mock(
             SpecWorkload,
             has_scripts=parts.has_scripts,
             is_fully_modelled=parts.is_fully_modelled,
             definition=SimpleNamespace(one_state=parts.one_state),
-            query_rules={"get": QueryRule(has_body=parts.is_fully_modelled)},
+            query_rules={"get": QueryRule(parts.is_local, has_body=parts.is_fully_modelled)},
             settles_s=2.0,
         )
         nodes = [SimpleNamespace(name=name) for name in NODES]
         cluster = SimpleNamespace(
             nodes=nodes,
             client_nodes=nodes,
+            leader=parts.leader,
             system=SimpleNamespace(rejoin_s=30.0),
             then=None if parts.upgraded is None else "the next release",
             upgraded=parts.upgraded or (),
         )
         config = RunConfig(**{"seed": 1, "recovery_timeout_s": 15.0, "faults": ("default",), **parts.config})
         plan, recorder = SimpleNamespace(workload=workload, config=config), MagicMock(keys={"1": 1, "2": 2})
+        recorder.outcomes, recorder.scripted = parts.outcomes, parts.scripted
+        recorder.live.timeline().__enter__().faults = {
+            name: SimpleNamespace(
+                name=name.removeprefix("fault "), step=None if "fault " in name else "scenario", landed=landed
+            )
+            for name, landed in parts.scenarios.items()
+        }
         experiment = module.SurvivalExperiment(
             plan, cluster, recorder, None, waiter=None, show=str, has_crash=bool, player=None
         )
         experiment.ask_empty_cluster()
-        parts.is_fit = experiment.run()
+        parts.is_fit = experiment.run(parts)
         return parts
 
     return run
@@ -178,6 +211,10 @@ def run(monkeypatch):
         ({"upgraded": NODES, "is_fully_modelled": True}, f"{STEPS} commands"),
         ({"has_scripts": True}, f"collide prepare {STEPS} finish commands"),
         ({"has_scripts": True, "config": {"aim": "none"}}, f"{STEPS} commands"),
+        ({"has_scripts": True, "scenarios": {"every-node": True}}, f"collide prepare {STEPS} finish commands"),
+        ({"has_scripts": True, "scenarios": {"lost-tail": True}}, f"{STEPS} commands"),
+        ({"fills": True}, "load leader-change restart commands snapshot-restart commands"),
+        ({"fills": True, "declined": ["snapshot"]}, "load leader-change restart (snapshot) commands commands"),
     ],
 )
 def test_a_sound_cluster_takes_every_step_that_is_possible(run, behaviour, stages):
@@ -208,8 +245,28 @@ def test_objects_get_commands_first_while_queries_show_no_state(run, with_state,
     assert run(with_state=with_state).log == ["load", *["commands"] * fills, *STEPS.split()[1:], "commands"]
 
 
+@pytest.mark.parametrize(
+    ("behaviour", "heirs"),
+    [
+        ({"leaders": NODES}, ["n2 n3", "n3"]),
+        ({"leaders": ["n1", "n2", "n1", "n3"]}, ["n2 n3", "n3", "n3"]),
+        ({"leaders": ["n1", "n2"]}, ["n2 n3", *["n3"] * (module.TRIES_PER_VOTER * 3 - 1)]),
+        ({"leaders": ["n1", "n2", "declined"]}, ["n2 n3", "n3"]),
+        ({"leaders": NODES, "is_local": True}, ["n2 n3"]),
+    ],
+)
+def test_the_leader_changes_until_each_voter_has_shown_its_state(run, behaviour, heirs):
+    parts = run(**behaviour)
+    assert (parts.heirs, "(leader-change)" in parts.log) == (heirs, False)
+
+
+@pytest.mark.parametrize(("one_state", "stage"), [(True, "(snapshot)"), (False, "commands")])
+def test_the_log_is_not_filled_while_the_only_object_has_an_unexplained_change(run, one_state, stage):
+    parts = run(fills=True, one_state=one_state, results={"restart": Result.DIFFERENT}, causes=[Cause.STEP])
+    assert parts.log[3] == stage
+
+
 SCRIPTED = {"has_scripts": True, "is_fully_modelled": True}
-NEW_LEADER, ALL_RESTORED = (Event.LEADER_CHANGE, ("n2",)), (Event.SNAPSHOT_RESTART, NODES)
 
 
 def test_with_a_model_each_step_has_its_own_scripts_until_an_answer_changes(run):
@@ -218,23 +275,33 @@ def test_with_a_model_each_step_has_its_own_scripts_until_an_answer_changes(run)
     assert run(**SCRIPTED).stages == f"{first} {further}"
     changed = run(**SCRIPTED, results={"leader-change": Result.DIFFERENT}, causes=[Cause.STEP])
     assert changed.stages == f"{first} restart snapshot snapshot-restart"
+    assert "leader-change leader-change finish" in run(**SCRIPTED, leaders=NODES).stages
+
+
+ALL_REACHED = dict.fromkeys(module.REPLACED_BY.values(), True)
 
 
 @pytest.mark.parametrize(
-    ("events", "behaviour", "left_out"),
+    ("behaviour", "left_out"),
     [
-        ([NEW_LEADER], {}, ["leader-change"]),
-        ([ALL_RESTORED], {}, ["restart"]),
-        ([ALL_RESTORED], {"declined": ["snapshot"]}, ["snapshot", "snapshot-restart"]),
-        ([(Event.SNAPSHOT_RESTART, NODES[1:]), (Event.RESTART, NODES)], {}, []),
-        ([NEW_LEADER], {"has_scripts": False}, []),
-        ([NEW_LEADER], {"is_fully_modelled": False}, []),
-        ([NEW_LEADER], {"config": {"faults": ("kill",)}}, []),
+        ({"scenarios": ALL_REACHED}, ["leader-change", "restart", "snapshot", "snapshot-restart"]),
+        ({"scenarios": {**ALL_REACHED, "restart:snapshot": None}}, ["leader-change", "restart"]),
+        ({"scenarios": {"fault restart": True}}, []),
+        ({"scenarios": ALL_REACHED, "is_fully_modelled": False}, []),
     ],
 )
-def test_a_step_is_left_out_only_if_the_model_has_judged_scripts_across_it(run, events, behaviour, left_out):
-    log = run(**SCRIPTED | behaviour, events=events).log
+def test_a_step_is_left_out_only_if_the_model_has_judged_its_scenario(run, behaviour, left_out):
+    log = run(**{"is_fully_modelled": True, **behaviour}).log
     assert [step for step in STEPS.split() if step not in log] == left_out
+
+
+def test_the_scenarios_that_replace_steps_exist():
+    assert {*module.REPLACED_BY.values()} <= {*SCENARIOS, module.EVERY_NODE}
+
+
+@pytest.mark.parametrize(("is_fully_modelled", "keys"), [(False, [100, 103, 106]), (True, [])])
+def test_some_objects_of_scenarios_are_compared_unless_the_model_has_judged_them(run, is_fully_modelled, keys):
+    assert run(scripted=range(100, 140), is_fully_modelled=is_fully_modelled).asked[4:7] == keys
 
 
 @pytest.mark.parametrize(

@@ -237,6 +237,14 @@ def test_a_crash_is_searched_for_only_after_an_error_and_ends_the_check(start, a
     assert idle.observer.is_over is is_over
 
 
+def test_a_crash_that_a_step_has_recorded_ends_the_check(start):
+    idle = start(Open)
+    stage = idle.begin(Step.RESTART)
+    idle.recorder.nemesis("crash", {"node": "n3"})
+    idle.observer.watch(stage)
+    assert idle.observer.is_over
+
+
 @pytest.mark.parametrize(("is_interrupted", "recorded"), [(False, [0]), (True, [])])
 def test_right_local_answers_become_operations_unless_the_run_is_interrupted(start, is_interrupted, recorded):
     idle = start(ModelledLocal)

@@ -12,7 +12,7 @@ from capsize.config import RunConfig
 from capsize.history.operation import Invocation, Reply, freeze
 from capsize.run.plan.planner import plan_run
 from capsize.run.runner import run
-from capsize.run.survival.steps import with_upgrade_postponed
+from capsize.run.survival.postponed_upgrade import with_upgrade_postponed
 from capsize.spec import Spec, command, query
 
 
@@ -60,6 +60,7 @@ def test_the_state_of_a_sound_server_survives_every_step(tmp_path):
     verdict = run(config(), tmp_path).verdict
     expect_verdict(verdict.valid, True, verdict.axes)
     assert {"load", "restart", "snapshot-restart"} <= {*verdict.figures["survival"]["survived"]}
+    assert verdict.figures["survival"]["nodes"] > 1
 
 
 @pytest.mark.slow

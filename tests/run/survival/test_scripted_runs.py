@@ -1,7 +1,7 @@
 """What the scripts and the first answers show about the steps of an idle cluster, in virtual time."""
 
 import pytest
-from replicas import NODES, run
+from replicas import run
 
 from capsize.spec import Spec, command, query
 
@@ -53,28 +53,15 @@ def test_only_a_script_takes_a_deep_state_across_the_restart(tmp_path, aim, vali
     assert run(Seats, ForgetsTheLimit, tmp_path, aim=aim).verdict().valid is valid
 
 
-def fault(number, name, targets):
-    facts = {"id": number, "targets": targets, "fault": {"fault": name}, "landed": True}
-    return [(name, {**facts, "phase": phase}) for phase in ("intend", "inject", "probe", "heal", "heal-probe")]
+def reached(*names):
+    phases = ("intend", "probe", "heal", "heal-probe")
+    return [
+        (name, {"id": name, "step": "scenario", "phase": phase, "landed": True}) for name in names for phase in phases
+    ]
 
 
-NEW_LEADER = [("leader", {"leader": "n2", "term": 1}), ("leader", {"leader": "n1", "term": 2})]
-SNAPSHOTS = fault(1, "snapshot", NODES)
-ALL_STEPS = ["leader-change", "restart", "snapshot", "snapshot-restart"]
-
-
-@pytest.mark.parametrize(
-    ("lines", "config", "left_out"),
-    [
-        ([], {}, []),
-        (NEW_LEADER, {}, ["leader-change"]),
-        (NEW_LEADER, {"aim": "none"}, []),
-        (NEW_LEADER, {"faults": ("kill",)}, []),
-        (SNAPSHOTS + fault(2, "kill", NODES), {}, ["restart"]),
-        (SNAPSHOTS + fault(2, "kill", NODES[1:]), {}, []),
-        (SNAPSHOTS + fault(2, "kill", NODES), {"skip_faults": "snapshot"}, ["snapshot", "snapshot-restart"]),
-    ],
-)
-def test_a_default_run_leaves_out_the_steps_that_its_scripts_have_met(tmp_path, lines, config, left_out):
-    steps = run(Seats, Seats, tmp_path, lines=lines, **{"faults": ("default",), **config}).steps()
-    assert [step for step in ALL_STEPS if step not in steps] == left_out
+def test_no_step_is_taken_or_missed_after_the_scenarios(tmp_path):
+    finished = run(Seats, Seats, tmp_path, lines=reached("every-node", "restart", "restart:snapshot"))
+    verdict = finished.verdict()
+    assert (finished.steps(), finished.is_fit) == (["start", "load"], True)
+    assert (verdict.valid, verdict.figures["survival"]["unchecked"]) == (True, {})

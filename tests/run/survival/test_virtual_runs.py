@@ -846,8 +846,6 @@ SOUND = {
     "ANY beside further fields": (Partly, partly(lambda s: {"clock": s.on.cluster.now}), {"show.clock": BY_ITSELF}),
 }
 UNCHECKED = {
-    "only leaders answer": ["that the nodes agree"],
-    "followers refuse without saying why": ["that the nodes agree"],
     "the state loads slowly": [
         "the first answers after a restart",
         "the first answers after a restart from a snapshot",
@@ -1146,6 +1144,23 @@ def test_a_node_whose_files_were_damaged_is_neither_compared_nor_restarted(tmp_p
     finished = run(Open, KeepsDeletedJob, tmp_path, lines=[("bit-flip", damage)])
     verdict = finished.verdict()
     assert (verdict.valid, verdict.figures["survival"]["survived"], finished.cluster.restarts) == (True, ["load"], 0)
+
+
+@pytest.mark.parametrize("node", NODES)
+def test_a_node_that_differs_is_found_although_the_leader_answers_all_queries(node, tmp_path):
+    def loaded(self):
+        self.total += self.on.node == node and self.own_key == 0
+
+    assert run(Open, variant(Counter, forwards=True, loaded=loaded), tmp_path).verdict().valid is False
+
+
+@pytest.mark.parametrize("spec", [Open, one_state(Open)])
+@pytest.mark.parametrize(("server", "valid"), [(Counter, True), (SnapshotOmitsOwners, False)])
+def test_without_a_hook_the_log_is_filled_and_its_commands_are_no_change(spec, server, valid, tmp_path):
+    verdict = run(spec, variant(server, fills=5), tmp_path).verdict()
+    figures = verdict.figures["survival"]
+    assert (verdict.valid, "snapshot-restart" in figures["survived"]) == (valid, valid)
+    assert (figures["unchecked"], figures["nodes"]) == ({}, 3)
 
 
 def test_other_checkers_know_of_the_restarts(tmp_path):
