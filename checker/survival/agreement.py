@@ -1,4 +1,4 @@
-"""On which nodes a query has shown the same state.
+"""On which nodes a query has shown the same state, and whether a difference belongs to a node.
 
 Most servers answer from the leader's state, whichever node is asked. So an answer shows a node's own state only if the
 query is local, or the node led when it answered.
@@ -6,9 +6,11 @@ query is local, or the node led when it answered.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
+from itertools import takewhile
 
-from capsize.checker.survival.stages import WITH_COMMANDS, Settings, Stage
+from capsize.checker.survival.observations import Mismatch, Observations
+from capsize.checker.survival.stages import WITH_COMMANDS, Settings, Stage, Step
 from capsize.history.operation import Invocation
 
 
@@ -29,3 +31,37 @@ def agreeing_nodes(
             current[query] = current.get(query, set()) | own
             most[query] = max(most.get(query, set()), current[query], key=len)
     return most
+
+
+def leaders_to_return(seen: Observations, change: Mismatch) -> list[str] | None:
+    """Return which leaders must still come back, in order, to prove that a change is a difference between two nodes.
+
+    If each of the two gives its own value again, no timer made the change. Returns None if it cannot be proved so.
+    """
+    stage, settings = change.stage, seen.settings
+    old, new = change.left_round.leader, stage.last.leader
+    if stage.step is not Step.LEADER_CHANGE or old is None or new is None or old == new:
+        return None
+    # A field of all objects, or of the only one, may name the leader. Two releases may answer differently.
+    if settings.unused is None or seen.is_common(change) or len({old, new} & {*(settings.upgraded or ())}) == 1:
+        return None
+    own = {
+        leader: heard.answer(change.query, node)
+        for leader, (heard, node, _) in zip((old, new), change.sides, strict=True)
+    }
+    missing = [old, new]
+    for later in takewhile(lambda each: each.step is Step.LEADER_CHANGE, seen.stages[seen.stages.index(stage) + 1 :]):
+        leader = later.last.leader
+        if leader is None or leader not in own or change.query not in later.last.answers:
+            continue
+        differences = seen.differences(own[leader], later.last.answer(change.query, leader))
+        if any(_overlap(each.shape, change.difference.shape) for each in differences):
+            return None
+        if missing[:1] == [leader]:
+            missing.pop(0)
+    return missing
+
+
+def _overlap(one: Sequence[str], other: Sequence[str]) -> bool:
+    """Return whether one place is the other, or contains it."""
+    return all(step == others for step, others in zip(one, other, strict=False))

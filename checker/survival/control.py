@@ -15,6 +15,7 @@ from enum import Enum, auto
 from itertools import pairwise
 from typing import Any
 
+from capsize.checker.survival.agreement import leaders_to_return
 from capsize.checker.survival.comparison import LOCAL_FACTOR, Comparison
 from capsize.checker.survival.differences import MISSING, parts_of
 from capsize.checker.survival.exemptions import has_other_keys
@@ -83,6 +84,8 @@ class Causes:
     def _find(self, change: Mismatch) -> Cause | Why:
         if change.field in self._added and has_other_keys(change.difference) and self._meets_new_release(change):
             return Why.RELEASE
+        if self.follows_leader(change):
+            return Cause.STEP
         may_be_late = thaw(change.query.key) in self._settings.uncertain and not self._seen.follows_restart(
             change.stage
         )
@@ -103,6 +106,10 @@ class Causes:
         ):
             return Cause.UNCLEAR
         return Cause.LATE_COMMAND if may_be_late and cause is Cause.UNCLEAR else cause
+
+    def follows_leader(self, change: Mismatch) -> bool:
+        """Return whether the two leaders each gave their own value again."""
+        return leaders_to_return(self._seen, change) == [] and self._comparison.guess(change) is None
 
     def clone_of(self, change: Mismatch) -> Clone | None:
         """Return the changed object's clone in its last control. In version 4, the `keys` are their own clones."""

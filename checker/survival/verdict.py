@@ -165,7 +165,12 @@ class _Judgement:
             return None
         clone = self._causes.clone_of(proved[0])
         proof = "The cluster was idle, and the class declares this field in `compare`."
-        if clone is not None:
+        if of_leaders := list(filter(self._causes.follows_leader, proved)):
+            proved, old, new = of_leaders, of_leaders[0].left_round.leader, stage.last.leader
+            proof = (
+                f"The cluster was idle. {old} and {new} have different states: each kept its value when it led again."
+            )
+        elif clone is not None:
             proof = (
                 f"The cluster was idle. capsize sent the object's commands again, and watched for "
                 f"{clone.control.watched_s:.0f} s: no timer makes this change."

@@ -163,7 +163,7 @@ class VirtualSteps:
         replicas = self._replicas
         if replicas.fills and not may_send:
             raise Declined("no hook")
-        key = 0 if replicas.workload.definition.one_state else 10**6
+        key = 0 if replicas.workload.definition.one_state else replicas.workload.new_object()
         for op in [replicas.workload.next_command(key) for _ in range(replicas.fills)]:
             self._recorder.invoke(10**6, op, "n1")
             self._recorder.complete(10**6, op, "n1", "ok", result=freeze(replicas.answer("n1", op)))

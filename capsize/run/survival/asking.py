@@ -83,7 +83,7 @@ class Asker:
         answers: dict[Invocation, Any] = {}
         last_error, failures = None, 0
         for query in queries:
-            if failures == MAX_FAILURES or self._waiter.is_cancelled:
+            if failures >= MAX_FAILURES or self._waiter.is_cancelled:
                 break
             try:
                 if self._rules.get(query.f, QueryRule()).local and not self._has_replica(node, query):

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
 from capsize.checker.cases.aim import NO_AIM
+from capsize.checker.survival.agreement import leaders_to_return
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Cause, Causes, repeat_s
 from capsize.checker.survival.observations import Mismatch
@@ -173,13 +174,19 @@ class SurvivalExperiment:
         yield Step.LEADER_CHANGE
         if all(rule.local for rule in self._workload.query_rules.values()) or not any(self._leaders):
             return
-        for changes in range(1, TRIES_PER_VOTER * len(self._steps.voters())):
-            if self._taken.count(Step.LEADER_CHANGE) == changes and self._yet_to_lead():
+        for changes in range(1, TRIES_PER_VOTER * (len(self._steps.voters()) + 2)):  # two may have to lead again
+            is_allowed = self._changes or changes < TRIES_PER_VOTER * len(self._steps.voters())
+            if is_allowed and self._taken.count(Step.LEADER_CHANGE) == changes and self._yet_to_lead():
                 yield Step.LEADER_CHANGE
 
     def _yet_to_lead(self) -> list[str]:
+        """Return the voters that have not led; after them, one that must lead again because an answer has changed."""
         asked = {node.name for node in self._cluster.client_nodes}
-        return [name for name in self._steps.voters() if name in asked and name not in self._leaders]
+        if unseen := [name for name in self._steps.voters() if name in asked and name not in self._leaders]:
+            return unseen
+        seen = self._observer.comparison().seen
+        missing = [each for change in self._changes if (each := leaders_to_return(seen, change)) is not None]
+        return missing[0][:1] if missing and all(missing) else []
 
     def _describe(self) -> Settings:
         cluster, workload = self._cluster, self._workload

@@ -1,7 +1,7 @@
 """The verdict claims agreement only for nodes whose own state was seen."""
 
 import pytest
-from recorded_stages import OWN, SILENT, at, history_of, step, verdict_of
+from recorded_stages import OWN, SILENT, UNUSED, at, history_of, step, verdict_of
 
 from capsize.checker.survival.verdict import check_survival
 from capsize.history.columns import History
@@ -39,6 +39,38 @@ def test_a_node_counts_only_if_it_led_or_the_query_is_local(steps, nodes, unchec
 def test_leaders_on_both_sides_of_a_change_that_did_not_settle_do_not_agree():
     steps = led("load", "n1"), led("leader-change", "n2", {0: 6}), led("leader-change", "n3", {0: 6})
     assert verdict_of(START, *steps, NO_SNAPSHOT).figures["nodes"] == 1
+
+
+def tour(leaders, values, of_others=lambda value: 3):
+    """Each stage lasts until a change has settled."""
+    names = ["load", *["leader-change"] * len(leaders)]
+    return [
+        step(name, *(at(s, {0: value, 1: of_others(value), UNUSED: 0}, leader=f"n{leader}") for s in (0, 6)))
+        for name, leader, value in zip(names, leaders, values, strict=False)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("steps", "settings", "valid"),
+    [
+        (tour("1212", [5, 6, 5, 6]), {}, False),
+        (tour("12312", [5, 6, 6, 5, 6]), {}, False),
+        (tour("1212", [5, 6, 5, 6]), {"upgraded": ["n1", "n2"]}, False),
+        (tour("121", [5, 6, 5]), {}, "unknown"),
+        (tour("1221", [5, 6, 6, 5]), {}, "unknown"),
+        (tour("1212", [5, 6, 6, 6]), {}, "unknown"),
+        (tour("1212", [5, 6, 5, 7]), {}, "unknown"),
+        (tour("1212", [{"x": 5}, {"x": 6}, None, {"x": 6}]), {}, "unknown"),
+        (tour("1111", [5, 6, 5, 6]), {}, "unknown"),
+        (tour("1212", [{"x": None}, {"x": []}] * 2), {}, "unknown"),
+        (tour("1212", [{"id": "a"}, {"id": "b"}] * 2, of_others=lambda value: value), {}, "unknown"),
+        (tour("1212", [5, 6, 5, 6]), {"upgraded": ["n1"]}, "unknown"),
+        (tour("1212", [5, 6, 5, 6]), {"unused": None}, "unknown"),
+        ([*tour("12", [5, 6]), *tour("12", [5, 6])], {}, "unknown"),
+    ],
+)
+def test_a_change_is_proved_if_both_leaders_give_their_own_value_again(steps, settings, valid):
+    assert verdict_of(*steps, NO_SNAPSHOT, **{"unused": UNUSED, **settings}).valid == valid
 
 
 def test_in_an_older_history_the_leader_is_the_node_that_names_itself():

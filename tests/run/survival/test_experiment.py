@@ -49,7 +49,8 @@ class Parts:
         self.leaders, self.heirs, self.outcomes = list(self.leaders), [], Counter()
         history = [SimpleNamespace(key=1, outcome="ok"), SimpleNamespace(key=2, outcome="info")]
         self.requests = SimpleNamespace(history=lambda: history)
-        self.disconnect = self.close = self.wait_for_service = self.comparison = lambda: None
+        self.disconnect = self.close = self.wait_for_service = lambda: None
+        self.comparison = Mock()
 
     # -- the observer
     def ask_empty_cluster(self, keys):
@@ -157,6 +158,7 @@ def run(monkeypatch):
         parts = Parts(**behaviour)
         for name in ("Observer", "Commands", "StepScripts", "Causes", "Roster"):
             monkeypatch.setattr(module, name, lambda *_: parts)
+        monkeypatch.setattr(module, "leaders_to_return", lambda *_: None)
         monkeypatch.setattr(module, "repeat_s", lambda *_: 5.0)
         workload = Mock(
             SpecWorkload,

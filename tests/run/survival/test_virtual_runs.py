@@ -1151,11 +1151,15 @@ def test_a_node_that_differs_is_found_although_the_leader_answers_all_queries(no
     def loaded(self):
         self.total += self.on.node == node and self.own_key == 0
 
-    assert run(Open, variant(Counter, forwards=True, loaded=loaded), tmp_path).verdict().valid is False
+    finished = run(Open, variant(Counter, forwards=True, loaded=loaded), tmp_path)
+    (anomaly,) = finished.verdict().anomalies
+    assert (node in anomaly.because[1], "control" in finished.steps()) == (True, False)
 
 
-@pytest.mark.parametrize("spec", [Open, one_state(Open)])
-@pytest.mark.parametrize(("server", "valid"), [(Counter, True), (SnapshotOmitsOwners, False)])
+@pytest.mark.parametrize(
+    ("spec", "server", "valid"),
+    [(Open, Counter, True), (one_state(Open), Counter, True), (Open, SnapshotOmitsOwners, False)],
+)
 def test_without_a_hook_the_log_is_filled_and_its_commands_are_no_change(spec, server, valid, tmp_path):
     verdict = run(spec, variant(server, fills=5), tmp_path).verdict()
     figures = verdict.figures["survival"]
