@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from capsize.run.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
+    from capsize.run.scenarios.session import Session
     from capsize.testing.findings import replay_test
     from capsize.testing.fixture import ClusterUnderTest, LiveHistory
     from capsize.testing.recorded_client import Answer, NotDone, NotKnown, RecordedClient
@@ -24,6 +25,7 @@ __all__ = [
     "NotKnown",
     "NotLanded",
     "RecordedClient",
+    "Session",
     "replay_test",
 ]
 

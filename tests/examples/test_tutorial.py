@@ -79,7 +79,7 @@ def test_a_command_of_the_page_prints_what_it_says(command: str, says: str, tmp_
 
 
 def test_the_tests_of_the_page_on_pytest_are_the_examples() -> None:
-    (block,) = re.findall(r"```python\n(.*?)```", (ROOT / "docs" / "how-to" / "pytest.md").read_text(), re.DOTALL)
+    block, _ = re.findall(r"```python\n(.*?)```", (ROOT / "docs" / "how-to" / "pytest.md").read_text(), re.DOTALL)
     example = (PEBBLE / "test_pebble.py").read_text()
     for part in block.strip().split("\n\n\n"):
         assert part.strip() in example, part

@@ -91,9 +91,9 @@ class Basics:
 
     def voters(self) -> list[Node]:
         """Return the nodes that vote."""
-        cluster, recent = self.run.cluster, self.run.active.admin.recent_statuses()
+        cluster, polls = self.run.cluster, self.run.cluster.last_polls.copy()
         names = cluster.groups.voters(self.group or cluster.main_group)
-        learners = () if cluster.groups.are_named else [name for name in recent if is_learner(recent[name].role)]
+        learners = [name for name, poll in polls.items() if is_learner(poll.status.role)]
         return [node for node in self.nodes if node.name in names and node.name not in learners]
 
     def others(self, *nodes: Node) -> list[Node]:

@@ -1,0 +1,55 @@
+"""Each scenario finds a planted bug of its kind, and so does the pytest guide's test of a class."""
+
+from __future__ import annotations
+
+import importlib
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from retry import expect_exit
+
+from capsize.nemesis.scenario import SCENARIOS
+from capsize.run.scenarios.builtin import FUNCTIONS
+
+ROOT = Path(__file__).resolve().parents[3]
+GUIDES_TEST = ROOT / "bench" / "planted" / "brook" / "capsize-tests" / "test_second_term.py"
+REAL = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.download, pytest.mark.program("go")]
+IN_CI = {"installed-snapshot"}
+TRIES = 5
+
+
+@pytest.fixture
+def bench(monkeypatch):
+    monkeypatch.syspath_prepend(ROOT / "bench")
+    return importlib.import_module("scenarios")
+
+
+def test_every_scenario_has_a_function_and_a_planted_bug(bench):
+    assert FUNCTIONS.keys() == SCENARIOS.keys() == bench.PLANTED.keys()
+
+
+@pytest.mark.parametrize(
+    "scenario", [pytest.param(name, marks=REAL if name in IN_CI else [*REAL, pytest.mark.long]) for name in SCENARIOS]
+)
+def test_a_scenario_finds_its_bug(bench, scenario, tmp_path):
+    assert any(bench.finds_its_bug(scenario, seed, tmp_path) for seed in range(1, TRIES + 1))
+
+
+def test_the_guide_shows_the_test_of_a_class_in_twenty_lines():
+    assert GUIDES_TEST.read_text() in (ROOT / "docs" / "how-to" / "pytest.md").read_text()
+    assert len(GUIDES_TEST.read_text().splitlines()) <= 20
+
+
+@pytest.mark.parametrize(
+    ("bug", "exit_code"), [pytest.param("none", 0, marks=REAL), pytest.param("stale-cache", 1, marks=REAL)]
+)
+def test_the_guides_test_fails_only_with_the_bug(bug, exit_code, tmp_path):
+    words = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", GUIDES_TEST.name]
+    words += ["--capsize-backend", "local", "--capsize-store", str(tmp_path)]
+    environment = {**os.environ, "BUG": bug}
+    done = subprocess.run(words, cwd=GUIDES_TEST.parent, env=environment, capture_output=True, text=True, timeout=280)
+    expect_exit(done.returncode, exit_code, done.stdout + done.stderr)
+    assert ("INVALID  latest(" in done.stdout) == bool(exit_code), done.stdout

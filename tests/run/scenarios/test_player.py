@@ -1,0 +1,103 @@
+"""Runs that play scenarios, on a cluster in this process: what they record, and what the verdict makes of it."""
+
+from __future__ import annotations
+
+import json
+import textwrap
+
+import pytest
+from again import expect_same_verdict
+from fake_cluster import World, cluster_of
+from retry import expect_verdict
+
+from capsize.config import RunConfig
+from capsize.history import load_history
+from capsize.history.cluster.timeline import Timeline
+from capsize.history.verdict import Axis
+from capsize.run.plan.planner import CreatedCluster
+from capsize.run.runner import run
+
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
+
+
+def play(tmp_path, world, body, **settings):
+    file = tmp_path / "mine.py"
+    file.write_text("def scenario(session):\n" + textwrap.indent(textwrap.dedent(body).strip(), "    ") + "\n")
+    config = RunConfig(seed=7, system="fake_cluster:FakeSystem", nodes=3, faults=(f"{file}:scenario",), **settings)
+
+    def place(plan, label):
+        return CreatedCluster(cluster_of(world, plan.system), "fake")
+
+    finished = run(config, tmp_path / "store", open_backend=place)
+    return finished, list(Timeline.of(load_history(finished.folder / "history.jsonl")).faults.values())
+
+
+def test_a_users_scenario_is_recorded_with_its_faults(tmp_path):
+    body = """
+        objects = session.objects(4).fill()
+        session.restart("n2")
+        session.reached(session.node("n2"), "restarted")
+        objects.examine()
+    """
+    finished, (scenario, kill) = play(tmp_path, World(3), body)
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+    assert (scenario.step, scenario.landed, scenario.targets) == ("scenario", True, ("n2",))
+    assert (kill.name, kill.within, kill.landed, kill.healed) == ("kill", "1", True, True)
+    assert finished.verdict.figures["scenarios"]["reached"] == [scenario.name]
+    assert len(json.loads((finished.folder / "schedule.json").read_text())["steps"]) == 1
+    expect_same_verdict(finished.folder)
+
+
+def test_the_checkers_judge_the_requests_of_a_scenario(tmp_path):
+    world = World(3)
+    world.bugs.add("lossy")
+    body = """
+        objects = session.objects(8)
+        for _ in range(20):
+            objects.change()
+            objects.query()
+    """
+    expect_verdict(play(tmp_path, world, body)[0].verdict.valid, False)
+
+
+def test_an_exception_names_its_line_heals_everything_and_keeps_the_history(tmp_path):
+    body = """
+        session.objects(2).fill()
+        session.nemesis.strike("kill", on="n3")
+        1 / 0
+    """
+    finished, (_, kill) = play(tmp_path, World(3), body)
+    assert finished.verdict.valid == "unknown"
+    (reason,) = finished.verdict.axes[Axis.HARNESS].because
+    assert "ZeroDivisionError" in reason
+    assert "(mine.py:4)" in reason
+    assert kill.healed
+    assert finished.verdict.figures["health"]["final_reads"]["answered"]
+
+
+def test_a_named_scenario_that_is_not_reached_in_two_tries_leaves_no_verdict(tmp_path):
+    body = """
+        session.restart("n2")
+        session.require(False, "no snapshot came")
+    """
+    finished, (scenario, *kills) = play(tmp_path, World(3), body)
+    assert finished.verdict.valid == "unknown"
+    assert not finished.verdict.anomalies
+    assert len(kills) == 2
+    assert finished.verdict.figures["scenarios"]["not_reached"] == {scenario.name: "no snapshot came"}
+
+
+def test_a_system_that_prefers_another_leader_is_no_anomaly(tmp_path):
+    finished, faults = play(tmp_path, World(3), 'session.lead("n3", election=True)')  # the first node always leads
+    assert not finished.verdict.anomalies
+    assert all("the system preferred n1" in fault.skipped for fault in faults if fault.name == "lead")
+    assert finished.verdict.figures["scenarios"]["not_reached"]
+
+
+def test_a_scenario_that_does_not_end_is_given_up(tmp_path):
+    file, schedule = tmp_path / "endless.py", tmp_path / "schedule.json"
+    file.write_text("def scenario(session):\n    session.sleep(600)\n")
+    step = {"queue": "scenarios", "duration_s": 0.5, "fault": {"fault": f"{file}:scenario"}}
+    schedule.write_text(json.dumps({"steps": [step]}))
+    _, (scenario,) = play(tmp_path, World(3), "pass", schedule=str(schedule))
+    assert "duration_s" in scenario.skipped
