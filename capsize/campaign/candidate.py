@@ -15,6 +15,7 @@ from capsize.campaign.trial import Trial
 from capsize.checker.cases.aim import NO_AIM
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.crash_points.steps import chooses_point
+from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Schedule, Step, by_time, parse
 from capsize.nemesis.trigger import ANY, After, Trigger
 from capsize.text.formatting import count
@@ -115,6 +116,11 @@ class Candidate:
         return tuple(dict.fromkeys(step.kind for step in self.schedule.steps))
 
     @property
+    def has_only_scenarios(self) -> bool:
+        """Whether it plays scenarios and nothing else. Their requests do not depend on the random load."""
+        return bool(self.schedule.steps) and all(map(is_scenario, self.schedule.steps))
+
+    @property
     def complexity(self) -> tuple[int, ...]:
         """Orders candidates by how much a reader must understand."""
         steps, nodes = self.schedule.steps, self.others.get("nodes", 0)
@@ -146,7 +152,7 @@ class Candidate:
             parts.append(f"no {' or '.join(self.skipped_operations)}")
         if self.aim:
             parts.append(self.aim if "," not in self.aim else count(self.aim.count(",") + 1, "script"))
-        if "rate" in self.others:
+        if "rate" in self.others and not self.has_only_scenarios:
             parts.append(f"{self.others['rate']:g}/s")
         parts += [f"{name}={value}" for name, value in self.settings.items()]
         return ", ".join([*parts, f"{self.time_limit_s:g} s"])
@@ -166,6 +172,11 @@ class Candidate:
         """Return the candidate that `to_json` wrote."""
         schedule = parse(json.dumps(data["schedule"]), where="a candidate's schedule")
         return cls(schedule, data["time_limit_s"], data["settings"], data["others"], data["every_s"])
+
+
+def is_scenario(step: Step) -> bool:
+    """Return whether a step plays a scenario. Its time and its duration then say nothing about when or how long."""
+    return isinstance(step.fault, Scenario)
 
 
 def _in_round(step: Step, number: int, every_s: float, steps_in_round: int) -> Step:

@@ -11,6 +11,7 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.faults.crash_point import AtCrashPoint, KillAtPoint, PowerLossAtPoint
 from capsize.nemesis.faults.skip_time import USUAL_S, SkipTime
+from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Step
 from capsize.nemesis.target import is_one_node
 from capsize.nemesis.trigger import Failpoint, Serving
@@ -52,6 +53,8 @@ def _milder_crashes(step: Step, fault: AtCrashPoint) -> Iterator[Step]:
 
 def _milder_restarts(fault: Fault) -> tuple[str, ...]:
     facts = fault_facts(fault.word)
+    if isinstance(fault, Scenario):
+        return ()
     if fault.word in RESTARTS:
         return RESTARTS[: RESTARTS.index(fault.word)]
     if facts.loses_unsynced:

@@ -5,6 +5,8 @@ and a stall may rest on an inference.
 from __future__ import annotations
 
 from capsize.checker.explain.stalls import ASSUMPTIONS
+from capsize.diagnosis.answering_node import AnsweringNodes
+from capsize.diagnosis.exposure import exposure_ns
 from capsize.history.cluster.clock_changes import skips
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -34,9 +36,13 @@ def describe_caveat(history: History, anomaly: Anomaly | None, *, is_simulated: 
 
 
 def _after_skip(history: History, anomaly: Anomaly | None) -> str | None:
-    """Return a sentence if the nodes' clocks had skipped. The clients' clocks never do."""
-    if all(anomaly is not None and _was_answered_before(anomaly, skip.start_ns) for skip in skips(history)):
+    """Return a sentence if the nodes' clocks skipped while the object may have been damaged."""
+    if not (of_run := skips(history)):
         return None
+    if anomaly is not None:
+        exposed = exposure_ns(history, anomaly, AnsweringNodes(Timeline.of(history)))
+        if not any(skip.start_ns < exposed.stop and exposed.start <= skip.end_ns for skip in of_run):
+            return None
     return "this came after a skip of time; to see whether it needs one, repeat the run with --skip-faults skip-time"
 
 

@@ -47,10 +47,11 @@ def by_suspicion(crashes: Sequence[Crash], nodes: Collection[str], right_ns: int
 
 
 def describe_crash(
-    timeline: Timeline, nodes: Collection[str], until_ns: int, right_ns: int | None = None
+    timeline: Timeline, nodes: Collection[str], until_ns: int, right_ns: int | None = None, *, since_ns: int = 0
 ) -> CrashText | None:
-    """Describe the most suspect crash of these nodes, and name that node's other points: damage may stay hidden."""
-    crashes = [each for each in crashes_of(timeline).values() if each.node in nodes and each.fault.start_ns <= until_ns]
+    """Describe the most suspect crash of these nodes in a period, and name that node's other points in it."""
+    of_nodes = (each for each in crashes_of(timeline).values() if each.node in nodes)
+    crashes = [each for each in of_nodes if since_ns <= each.fault.start_ns <= until_ns]
     if not crashes:
         return None
     first, *others = by_suspicion(crashes, nodes, right_ns)

@@ -16,6 +16,7 @@ from urllib.parse import quote
 from capsize.config import RunConfig, replay_limit_s
 from capsize.diagnosis.known_bugs import matches
 from capsize.history import store
+from capsize.history.cluster.schedule_steps import begun_scenarios, scheduled_faults
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
@@ -131,14 +132,14 @@ def _repetition(stored: StoredRun, summary: Summary, files: Files) -> Repetition
 
 
 def _steps_that_struck(steps: Sequence[JsonObject], timeline: Timeline) -> list[JsonObject]:
-    """Return the steps that were injected, and those that they wait for. A fault's id is the number of its step.
+    """Return the steps that were injected, and those that they wait for.
 
     The schedule is not parsed, because that would import the modules that a stored file names.
     """
-    struck = {number for number, fault in timeline.faults.items() if "inject" in fault.last or fault.landed}
+    begun, scheduled = begun_scenarios(timeline), scheduled_faults(timeline).items()
+    struck = {index for index, fault in scheduled if "inject" in fault.last or fault.landed or fault in begun}
     awaited = [value for step in steps for trigger in ("when", "until") for value in step.child(trigger).values()]
-    numbered = enumerate(steps, 1)
-    return [step for number, step in numbered if str(number) in struck or ("name" in step and step["name"] in awaited)]
+    return [step for index, step in enumerate(steps) if index in struck or ("name" in step and step["name"] in awaited)]
 
 
 def _known_bugs(anomalies: Iterable[Anomaly]) -> list[str]:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum, auto
 from typing import Any, Literal
 
+from capsize.diagnosis.answering_node import LOST, POLL_DELAY_NS, AnsweringNodes
+from capsize.diagnosis.exposure import exposure_ns
 from capsize.diagnosis.recorded import row_of
 from capsize.diagnosis.root_cause.consequences import ENDS
 from capsize.diagnosis.root_cause.parts import short_key
@@ -14,8 +16,9 @@ from capsize.diagnosis.traces.failure_steps import crash_steps, stall_steps
 from capsize.diagnosis.traces.step import Step, step_of
 from capsize.diagnosis.traces.violation_steps import violation_steps
 from capsize.history.cluster.active_faults import faults_between
+from capsize.history.cluster.clock_changes import skips_in
 from capsize.history.cluster.last_restarts import last_restarts
-from capsize.history.cluster.timeline import Leader, RecordedFault, Timeline
+from capsize.history.cluster.timeline import SCENARIO, Leader, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, facts_of
@@ -32,10 +35,7 @@ from capsize.trace.single_event import read_event
 MAX_OPERATIONS = 5
 """Of a longer proof, the earlier operations make room for faults."""
 MAX_EVENTS = 4
-POLL_DELAY_NS = 500_000_000
-"""A new leader may answer for this long before a poll sees it."""
 OF_BANKS = ("wrong-total", "negative-balance")
-LOST = ("lost-write", "lost-element")
 
 
 class Rank(IntEnum):
@@ -86,7 +86,12 @@ def rows_of(anomaly: Anomaly, traces: Traces, suspects: Collection[str] = ()) ->
         proof = [replace(row, role=_role_of(row, traces)) for row in proof]
     start_ns, end_ns = min(map(_start_ns, proof)), max(row.time_ns for row in proof)
     suspects = suspects or wrong_nodes(proof)
-    around = [*_fault_rows(proof, suspects, traces, start_ns, end_ns), *_leader_rows(proof, traces, start_ns, end_ns)]
+    timeline = Timeline.of(traces.history)
+    exposed = exposure_ns(traces.history, anomaly, AnsweringNodes(timeline)) if skips_in(timeline) else range(0)
+    around = [
+        *_fault_rows(proof, suspects, traces, start_ns, end_ns, exposed),
+        *_leader_rows(proof, traces, start_ns, end_ns),
+    ]
     if "timer" in anomaly.details:  # a fault that was over before the timer began cannot have touched it
         lasting = faults_between(Timeline.of(traces.history).intended(), start_ns, start_ns)
         since_ns = min((fault.start_ns for fault in lasting), default=start_ns)
@@ -234,14 +239,20 @@ def _role_of(row: Row, traces: Traces) -> str | None:
 
 
 def _fault_rows(
-    proof: Sequence[Row], suspects: Collection[str], traces: Traces, start_ns: int, end_ns: int
+    proof: Sequence[Row],
+    suspects: Collection[str],
+    traces: Traces,
+    start_ns: int,
+    end_ns: int,
+    exposed: Container[int] = (),
 ) -> Iterator[Row]:
-    """Yield the faults that struck or lasted in this period; however early, the last skip and restart of a suspect."""
-    involved = {node for row in proof for node in row.nodes}
+    """Yield the faults of this period; however early, a suspect's last restart, and the last skip in `exposed`."""
+    involved = {*suspects, *(node for row in proof for node in row.nodes)}
     struck = [fault for fault in Timeline.of(traces.history).faults.values() if fault.landed or fault.recorded]
     struck = sorted((fault for fault in struck if fault.start_ns <= end_ns), key=lambda fault: fault.start_ns)
+    struck = _without_small_steps(struck, proof, suspects)
     restarts = [fault for fault in struck if _restarts(fault) and {*fault.targets} & {*suspects}]
-    skips = [fault for fault in struck if fault.facts.skips_time]
+    skips = [fault for fault in struck if fault.facts.skips_time and fault.start_ns in exposed]
     for fault in struck:
         heal_ns, is_involved = fault.time_ns("heal"), not fault.targets or bool(involved & {*fault.targets})
         until_ns = end_ns if heal_ns is None else heal_ns
@@ -265,6 +276,31 @@ def _fault_rows(
         # Nodes still answer while capsize prepares to end them.
         time_ns = (fault.time_ns("inject") or fault.start_ns) if fault.facts.state == "down" else fault.start_ns
         yield Row(time_ns, "fault", _fault_text(fault, suspects, traces.history.timed), nodes, rank, role)
+
+
+def _without_small_steps(
+    struck: Sequence[RecordedFault], proof: Sequence[Row], suspects: Collection[str]
+) -> list[RecordedFault]:
+    """Leave out scenarios, their changes of leader, and the many cuts and delays by which they arrange their state.
+
+    A cut stays if it lasted during a row of the proof, or if it is its scenario's longest one around a suspect.
+    """
+
+    def end_ns(fault: RecordedFault) -> int:
+        return fault.time_ns("heal") or max((row.time_ns for row in proof), default=fault.start_ns)
+
+    def is_cut(fault: RecordedFault) -> bool:
+        return fault.within is not None and fault.facts.layer in ("links", "packets")
+
+    def is_needed(fault: RecordedFault) -> bool:
+        if not is_cut(fault):
+            return fault.step is None or (fault.step != SCENARIO and fault.name != "lead")
+        lasts = any(fault.start_ns <= row.time_ns and _start_ns(row) <= end_ns(fault) for row in proof)
+        return lasts or longest.get(fault.within) is fault
+
+    by_length = sorted(filter(is_cut, struck), key=lambda fault: end_ns(fault) - fault.start_ns)
+    longest = {fault.within: fault for fault in by_length if {*fault.targets} & {*suspects}}
+    return list(filter(is_needed, struck))
 
 
 def _restarts(fault: RecordedFault) -> bool:

@@ -14,13 +14,17 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from capsize.checker.liveness.stall import STALLS
+from capsize.diagnosis.answering_node import AnsweringNodes
 from capsize.diagnosis.catalog import meaning_of
+from capsize.diagnosis.cause.sentences import general_clause
 from capsize.diagnosis.cause.timers import describe_timer_cause
 from capsize.diagnosis.caveat import describe_caveat
 from capsize.diagnosis.crash_points import CrashText, describe_crash, last_right_ns
+from capsize.diagnosis.exposure import exposure_ns
 from capsize.diagnosis.group import describe_group
 from capsize.diagnosis.known_bugs import Match, matches
 from capsize.diagnosis.logged import Logged, unusual_lines, with_leaders_lines
+from capsize.diagnosis.node_story import Story, describe_story
 from capsize.diagnosis.root_cause import first_sentence
 from capsize.diagnosis.root_cause.answers import SEEN, failed_assertion
 from capsize.diagnosis.root_cause.consequences import DISKS, STOPPED, is_symptom
@@ -47,6 +51,10 @@ NOT_OBSERVED = ("cause", "other-cause", "no-cause", "cause-log", "crash-time", "
 """Lines of the diagnosis that other fields of a summary replace."""
 LOG_SLACK_NS = 10**9
 """Some logs have only whole seconds."""
+OF_ONE_NODE = ("own-state", "wrong-node")
+"""The assumptions that set one node's answers apart from those of all others."""
+MIN_OLD_READS = 3
+"""So many old reads through one node, and none through another, show that this node answers them itself."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,7 +83,9 @@ class Summary:
     nodes: Sequence[str] = ()
     history: History = field(default_factory=lambda: History.of([]), compare=False, repr=False)
     crash: CrashText | None = None
-    """The last crash of the example's nodes at a crash point."""
+    """The crash at a crash point that may have damaged the example's node."""
+    story: Story | None = None
+    """The scenario, and what had happened to the node whose state answered."""
 
     @property
     def rows(self) -> tuple[Row, ...]:
@@ -112,7 +122,10 @@ def summarize(
         history = summary.history
         if traces.history.group != history.group:
             traces = open_traces(folder, run.facts, history)
-        summary = _with_crash(_with_rows(summary, traces))
+        if is_simulated or is_imported(history):
+            summary = _with_crash(_with_rows(summary, traces))
+        else:
+            summary = _with_node(summary, run, traces)
         if folder is not None:
             summary = replace(summary, logged=_logged(summary, run, folder))
         if {*_stopped(summary).texts("nodes")} == wrong_nodes(summary.all_rows):  # the rows say the same
@@ -133,7 +146,7 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
         reasons = [why for axis in broken if verdict.axes[axis].valid is False for why in verdict.axes[axis].because]
         return replace(summary, reasons=tuple(reasons[1:]))
     problem = run.root_cause.problems[0]
-    assumed = JsonObject.of(next((line.details for line in verdict.added_diagnosis if line.kind == "cause"), None))
+    assumed = _assumed(run)
     example = _example(run, assumed, summary.history)
     # A violation that was seen says more than an assumption.
     follows = any(example is effect for effect in problem.follow) and not is_symptom(problem.lead)
@@ -165,6 +178,32 @@ def _with_sentences(summary: Summary, run: StoredRun, traces: Traces) -> Summary
         others=tuple(dict.fromkeys(unknown)),
         known=tuple(matches(order)),
     )
+
+
+def _assumed(run: StoredRun) -> JsonObject:
+    """Return the details of the possible cause that stands out."""
+    return JsonObject.of(next((line.details for line in run.verdict.added_diagnosis if line.kind == "cause"), None))
+
+
+def _with_node(summary: Summary, run: StoredRun, traces: Traces) -> Summary:
+    """Add the story, the rows and the crash point. For a wrong answer, they are about the node whose state gave it."""
+    if (example := summary.example) is None:
+        return _with_crash(summary)
+    timeline, assumed = Timeline.of(summary.history), _assumed(run)
+    assumption, named = assumed.text("assumption"), assumed.texts("nodes")
+    is_proven = assumption == "old-reads" and len(assumed.array("operations")) >= MIN_OLD_READS
+    alone = named if len(named) == 1 and (is_proven or assumption in OF_ONE_NODE) else []
+    answering = AnsweringNodes(timeline, traces.nodes if len(traces.nodes) == 1 else alone)
+    summary = replace(summary, story=describe_story(timeline, example, answering))
+    if not _is_answer(example):
+        return _with_crash(_with_rows(summary, traces))
+    node = answering.of_anomaly(example)
+    if assumption == "old-reads" and summary.cause == assumed.text("brief") and node not in (None, *named):
+        summary = replace(summary, cause=general_clause(assumption))
+    nodes = facts_of(example).nodes if node is None else [node]
+    exposed, right_ns = exposure_ns(summary.history, example, answering), last_right_ns(example.operations)
+    crash = describe_crash(timeline, nodes, exposed.stop, right_ns, since_ns=exposed.start)
+    return replace(_with_rows(summary, traces, nodes), crash=crash)
 
 
 def _is_after(violation: Anomaly, answer: Anomaly, traces: Traces) -> bool:
@@ -215,10 +254,10 @@ def _headline(example: Anomaly, run: StoredRun) -> str:
     return f"{sentence.removesuffix('.')} (at least {times:,} times)" if times > 1 else sentence
 
 
-def _with_rows(summary: Summary, traces: Traces) -> Summary:
+def _with_rows(summary: Summary, traces: Traces, suspects: Sequence[str] = ()) -> Summary:
     """Add the rows, and drop the sentences that would repeat them."""
     example = summary.example
-    if example is None or not (rows := rows_of(example, traces, _stopped(summary).texts("nodes"))):
+    if example is None or not (rows := rows_of(example, traces, suspects or _stopped(summary).texts("nodes"))):
         return summary
     summary = replace(summary, all_rows=tuple(rows), nodes=traces.nodes)
     # The reasons say whether a user's log may have recorded an unknown outcome as a failure.

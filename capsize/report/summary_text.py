@@ -77,13 +77,15 @@ def _title(summary: Summary) -> list[str]:
 
 
 def _conclusion(summary: Summary, room: int) -> list[str]:
-    """Return the caveat, the crash point, the possible cause, the first known bug, and the names of other anomalies.
+    """Return caveat, story, crash point, possible cause, the first known bug, and the names of other anomalies.
 
     A note that does not fit into `room` lines is left to the report.
     """
     notes: list[list[str]] = []
     if summary.caveat is not None:
         notes.append(wrapped("  caveat  ", summary.caveat))
+    if summary.story is not None:
+        notes.append(wrapped(f"  {summary.story.label}  ", summary.story.sentence, 2))
     if summary.crash is not None:
         notes.append([*wrapped("  crash point  ", summary.crash.sentence), *_last_operations(summary.crash.operations)])
     if summary.cause is not None:

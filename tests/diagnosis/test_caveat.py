@@ -51,9 +51,10 @@ def test_a_named_fault_is_planned_and_its_failure_has_the_caveat(name, tmp_path)
 
 
 def test_a_failure_after_a_skip_names_the_option_that_settles_it():
-    before, after = (history_with("skip-time", phase="intend", time_ns=time_ns) for time_ns in (10, 60))
-    assert "--skip-faults skip-time" in describe_caveat(before, STALE, is_simulated=False)
-    assert describe_caveat(after, STALE, is_simulated=False) is None
+    stale = replace(STALE, operations=(Operation(1, "write", 3, 7, 20, 21, "ok"), READ))
+    between, after = (history_with("skip-time", phase="intend", time_ns=time_ns) for time_ns in (30, 60))
+    assert "--skip-faults skip-time" in describe_caveat(between, stale, is_simulated=False)
+    assert describe_caveat(after, stale, is_simulated=False) is None
 
 
 def test_only_a_fault_that_may_have_led_to_the_failure_counts():

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass, field, replace
 
+from capsize.campaign.candidate import is_scenario
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.finding.point_evidence import MIN_FAULTS, PointEvidence
@@ -197,9 +198,11 @@ def _event_of_only_script(aim: str) -> str | None:
 def _lack_of_faults(outcome: Outcome, finding: Finding, schedule: Schedule) -> str | None:
     """The verdict does not tell this: it only knows the faults that the run still had in its plan."""
     kinds, landed = {strike.kind for strike in outcome.strikes}, Counter(strike.name for strike in outcome.strikes)
+    if finding.shown_in not in (None, *kinds):
+        return f"the scenario {finding.shown_in}, which showed the anomaly, was not reached"
     for step in schedule.steps:
         if not step.optional and step.kind not in kinds:
-            return f"{step.kind} never landed"
+            return f"the scenario {step.kind} was not reached" if is_scenario(step) else f"{step.kind} never landed"
     for name, usual in finding.landed.items():
         if landed[name] < MIN_FAULTS * usual:
             return f"{name} landed {count(landed[name], 'time')}, but the anomaly usually took {usual}"

@@ -29,7 +29,7 @@ VERSION = 2
 VERSION_AFTER_0_7 = 3
 """With a masked option, or a fingerprint of other files. Readers of version 2 would take the program for changed."""
 VERSION_WITH_CONDITIONS = 5
-"""Of a finding on real nodes. Earlier readers would count runs with another load, other faults or other points."""
+"""Of a real finding. Earlier readers would count runs with another load, or other faults, points or scenarios."""
 MIN_FRESH_SEEDS = 24
 """Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
 UNMEASURED_FRESH_SEEDS = 59
@@ -76,6 +76,8 @@ class Finding:
     """The crash point that usually led to the anomaly, and the usual number of crashes there until then."""
     file_operations: tuple[str, ...] = ()
     """Those of the program with the bug, if it was crashed at points. They show which points of a fix are new."""
+    shown_in: str | None = None
+    """The scenario of its schedule that usually showed the anomaly. A run that does not reach it does not count."""
 
     @property
     def clean_runs_needed(self) -> int | None:
@@ -146,6 +148,7 @@ class Finding:
             "must_survive": self.must_survive,
             "landed": dict(self.landed) or None,
             "script": self.script,
+            "scenario": self.shown_in,
             "point": self.point,
             "after_crashes": self.after_crashes or None,
             "file_operations": self.file_operations or None,
@@ -198,6 +201,7 @@ class Finding:
                 data.text("point") or None,
                 data.whole("after_crashes") or 0,
                 tuple(data.texts("file_operations")),
+                data.text("scenario") or None,
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

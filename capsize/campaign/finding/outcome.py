@@ -18,10 +18,13 @@ from capsize.checker.cluster import self_reports
 from capsize.checker.cluster.trouble import troubles_of
 from capsize.checker.liveness.stall import STALLS
 from capsize.checker.survival.verdict import NAME as SURVIVAL
+from capsize.diagnosis.answering_node import AnsweringNodes
 from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
 from capsize.diagnosis.crash_points import by_suspicion, last_right_ns
+from capsize.diagnosis.suspect_scenarios import shown_ns, suspect_scenarios
 from capsize.history import store
 from capsize.history.cluster.crash_points import CRASH_POINT, KnownPoints, crashes_of
+from capsize.history.cluster.schedule_steps import scheduled_faults
 from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.health_figures import HealthFigures
@@ -66,7 +69,10 @@ def _family(name: str) -> str | Stage:
 
 
 class Strike(NamedTuple):
-    """A fault that landed. `step` is its index in the schedule; the times are those of the run."""
+    """A fault that landed, or a scenario that reached its state. `step` is its index in the schedule.
+
+    The times are those of the run. In a failure, a suspect scenario is a strike however far it got.
+    """
 
     kind: str
     step: int
@@ -137,6 +143,8 @@ class Outcome:
     """The run's value of --aim."""
     file_operations: tuple[str, ...] = ()
     """What the disks saw, if the run had crash points."""
+    scenarios: tuple[int, ...] = ()
+    """The indexes in the schedule of the scenarios that may have caused the anomaly, the most suspect first."""
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -202,11 +210,12 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         seen_ns = None
     if seen_ns is None and related and (stopped_s := run.facts.child("stopped").number("at_s")) is not None:
         seen_ns = round(stopped_s * 1e9)
+    scheduled = {index: fault for index, fault in scheduled_faults(timeline).items() if index < len(steps)}
+    scenarios = _suspect_steps(timeline, shown, scheduled)
     strikes = [
-        _strike(fault, int(number) - 1)
-        for number, fault in timeline.faults.items()
-        if fault.landed and number.isdecimal() and 1 <= int(number) <= len(steps)
-        if seen_ns is None or fault.start_ns <= seen_ns
+        _strike(fault, index)
+        for index, fault in scheduled.items()
+        if index in scenarios or (fault.landed and (seen_ns is None or fault.start_ns <= seen_ns))
     ]
     figures, health = run.verdict.figures, HealthFigures.of(run.verdict.figures)
     attempt = Attempt.from_json(JsonObject.of(figures.get(FIGURE)))
@@ -217,7 +226,8 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         answers=health.successes if seen_ns is None else _count_answers(folder / store.HISTORY, seen_ns),
         served=tuple(sorted(kind for kind, outcomes in health.outcomes.items() if outcomes["ok"])),
         witness=witness_of(shown),
-        points=_suspect_points(timeline, shown, strikes),
+        points=_suspect_points(timeline, shown, {each.step: scheduled[each.step] for each in strikes}),
+        scenarios=scenarios,
         script=_failed_script(timeline, shown),
         played=tuple(sorted({name.partition(":")[0] for name in scripted_objects(timeline).values()})),
         aim=run.facts.child("config").text("aim"),
@@ -233,20 +243,33 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
 
 def _strike(fault: RecordedFault, step: int) -> Strike:
     plan = JsonObject.of(fault.plan)
-    target = plan.text("target") or ", ".join(plan.texts("target"))
+    target = None if fault.step else plan.text("target") or ", ".join(plan.texts("target"))
     point = JsonObject(fault.detail("intend")).child(CRASH_POINT).text("point")
     start_s, end_s = _seconds(fault.start_ns), _seconds(fault.lines[-1].time_ns)
     return Strike(fault.name, step, start_s, end_s, target or None, point or None)
 
 
+def _suspect_steps(
+    timeline: Timeline, anomalies: Sequence[Anomaly], scheduled: Mapping[int, RecordedFault]
+) -> tuple[int, ...]:
+    """Return the indexes of the scenarios that may have caused the earliest of the anomalies."""
+    first = min(
+        (each for each in anomalies if shown_ns(each) is not None), key=lambda a: shown_ns(a) or 0, default=None
+    )
+    if first is None:
+        return ()
+    suspects = suspect_scenarios(timeline, first, AnsweringNodes(timeline).of_anomaly(first))
+    return tuple(index for each in suspects for index, fault in scheduled.items() if fault is each.scenario)
+
+
 def _suspect_points(
-    timeline: Timeline, anomalies: Sequence[Anomaly], strikes: Sequence[Strike]
+    timeline: Timeline, anomalies: Sequence[Anomaly], struck: Mapping[int, RecordedFault]
 ) -> tuple[SuspectPoint, ...]:
     """Return each point once, the most suspect first."""
     if not anomalies:
         return ()
     nodes = {*facts_of(anomalies[0]).nodes, *(op.node for op in anomalies[0].operations if op.node)}
-    steps = {str(strike.step + 1): strike.step for strike in strikes}
+    steps = {str(fault.lines[0].fault_id): index for index, fault in struck.items()}
     crashes = [crash for id, crash in crashes_of(timeline).items() if id in steps]
     points: dict[str, SuspectPoint] = {}
     for crash in by_suspicion(crashes, nodes, last_right_ns(anomalies[0].operations)):

@@ -8,7 +8,8 @@ from pathlib import Path
 
 from capsize.history import store
 from capsize.history.cluster.crash_points import crashes_of
-from capsize.history.cluster.timeline import RecordedFault, Timeline
+from capsize.history.cluster.schedule_steps import begun_scenarios, scheduled_faults
+from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.nemesis.crash_points.steps import at_point, chooses_point
 from capsize.nemesis.schedule import Schedule, Step, by_time
 from capsize.nemesis.trigger import Failpoint
@@ -26,44 +27,59 @@ def read_timeline(history: Path) -> Timeline:
 
 
 def require_only_struck(schedule: Schedule, history: Path) -> Schedule:
-    """Return `schedule` with those steps optional that did not land: the stored run did not need them either."""
-    landed = {id for id, fault in read_timeline(history).faults.items() if fault.landed}
-    steps = enumerate(schedule.steps, start=1)
-    return schedule.only([step if str(number) in landed else replace(step, optional=True) for number, step in steps])
+    """Return `schedule` with those steps optional that did not land: the stored run did not need them either.
+
+    The scenario during which an anomaly stopped the run is required, however far it got.
+    """
+    timeline = read_timeline(history)
+    faults, stopped_ns = scheduled_faults(timeline), timeline.began_ns("stopped")
+    begun = [] if stopped_ns is None else begun_scenarios(timeline)
+    stopped = [each for each in begun if each.over_ns is None or each.over_ns >= (stopped_ns or 0)]
+    steps: list[Step] = []
+    for index, step in enumerate(schedule.steps):
+        fault = faults.get(index)
+        if fault in stopped:
+            steps.append(replace(step, optional=False))
+        else:
+            steps.append(step if fault is not None and fault.landed else replace(step, optional=True))
+    return schedule.only(steps)
 
 
 def only_struck(schedule: Schedule, history: Path) -> Schedule:
     """Return `schedule` without the steps that were skipped, or never had their turn."""
-    injected, steps = _injected_faults(history), require_only_struck(schedule, history).steps
-    return schedule.only([step for number, step in enumerate(steps, start=1) if str(number) in injected])
+    injected, steps = _injected_faults(read_timeline(history)), require_only_struck(schedule, history).steps
+    return schedule.only([step for index, step in enumerate(steps) if index in injected])
 
 
-def _injected_faults(history: Path) -> dict[str, RecordedFault]:
-    """Return the faults of a run that began and were not skipped, by the positions of their steps."""
-    faults = read_timeline(history).faults
-    return {id: fault for id, fault in faults.items() if "intend" in fault.last and not fault.skipped}
-
-
-def _pin_time(step: Step, fault: RecordedFault) -> Step:
-    """Return the step with the Raft group that it hit; a queued one also with the time at which it was injected."""
-    step = replace(step, group=fault.detail("intend").get("group", step.group))
-    return replace(step, at_s=round(fault.start_ns / 1e9, 3)) if step.queue else step
+def _injected_faults(timeline: Timeline) -> dict[int, RecordedFault]:
+    """Return by their indexes the faults that began and were not skipped, and all scenarios that began."""
+    began = {index: fault for index, fault in scheduled_faults(timeline).items() if "intend" in fault.last}
+    return {index: fault for index, fault in began.items() if fault.step == SCENARIO or not fault.skipped}
 
 
 def pin_targets(schedule: Schedule, history: Path) -> Schedule:
     """Return `schedule` with the nodes that each fault hit according to `history`, instead of roles such as "leader".
 
-    Faults that were skipped or never began are left out.
+    Faults that were skipped or never began are left out. A queued one gets the time at which it was injected.
     """
-    injected = _injected_faults(history)
-    steps = {str(number): step for number, step in enumerate(schedule.steps, start=1)}
-    for id, crash in crashes_of(read_timeline(history)).items():
-        if id in steps and chooses_point(steps[id]):  # outside the queue, a point that does not come blocks no other
-            at_s = round(max(0.0, crash.fault.start_ns / 1e9 - ARMED_EARLIER_S), 3)
-            steps[id] = replace(at_point(steps[id], crash.point, crash.state), at_s=at_s, queue="")
-    pinned = [
-        _pin_target(_pin_time(step, injected[id]), injected[id].targets) for id, step in steps.items() if id in injected
-    ]
+    timeline = read_timeline(history)
+    injected, crashes = _injected_faults(timeline), crashes_of(timeline)
+    origin_ns = max((scenario.lines[-1].time_ns for scenario in begun_scenarios(timeline)), default=0)
+    pinned: list[Step] = []
+    for index, step in enumerate(schedule.steps):
+        if (fault := injected.get(index)) is None:
+            continue
+        if fault.step == SCENARIO:
+            pinned.append(_pin_target(step, fault.targets[:1]) if fault.targets else step)
+            continue
+        at_s = max(0.0, (fault.start_ns - origin_ns) / 1e9)  # the times of faults count from the last scenario
+        crash, aimed = crashes.get(str(fault.lines[0].fault_id)), step
+        if crash is not None and chooses_point(step):  # outside the queue, a point that does not come blocks no other
+            armed_s = round(max(0.0, at_s - ARMED_EARLIER_S), 3)
+            aimed = replace(at_point(step, crash.point, crash.state), at_s=armed_s, queue="")
+        elif step.queue:
+            aimed = replace(step, at_s=round(at_s, 3))
+        pinned.append(_pin_target(replace(aimed, group=fault.detail("intend").get("group", step.group)), fault.targets))
     return schedule.only(by_time(pinned))
 
 

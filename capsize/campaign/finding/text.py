@@ -10,6 +10,7 @@ from capsize.campaign.finding.scenario import RealScenario
 from capsize.campaign.milder_faults import with_length
 from capsize.checker.cases.aim import NO_AIM
 from capsize.diagnosis.cause.sentences import general_clause
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.text.formatting import count
 
 
@@ -56,6 +57,9 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
         else:
             others.append(shown)
     lines.append(("with", ", ".join([*others, count(config.nodes, "node"), f"the workload {config.workload}"])))
+    if finding.shown_in is not None:
+        what = f": {SCENARIOS[finding.shown_in].says()}" if finding.shown_in in SCENARIOS else ""
+        lines.insert(0, ("scenario", f"{finding.shown_in}{what}"))
     if config.skip_operations:
         lines.append(("load", f"leaves out these operations: {config.skip_operations.replace(',', ', ')}"))
     if config.aim not in ("", NO_AIM):

@@ -46,7 +46,12 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
         point=point,
         after_crashes=0 if point is None else median_low(crashes),
         file_operations=tuple(sorted({name for each in search.log.tries for name in each.outcome.file_operations})),
+        shown_in=_majority(map(_suspect_scenario, failures)) if best.kinds else None,
     )
+
+
+def _suspect_scenario(outcome: Outcome) -> str | None:
+    return next((strike.kind for strike in outcome.strikes if strike.step in outcome.scenarios[:1]), None)
 
 
 def _majority(values: Iterable[str | None]) -> str | None:

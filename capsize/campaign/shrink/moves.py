@@ -6,7 +6,7 @@ import math
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
-from capsize.campaign.candidate import Candidate
+from capsize.campaign.candidate import Candidate, is_scenario
 from capsize.campaign.finding.outcome import Outcome, SuspectPoint
 from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
 from capsize.campaign.shrink.tries import Try
@@ -36,7 +36,9 @@ WINDOW_S = 5.0
 """The faults of this time before an anomaly may have caused it together."""
 SERVING_WITHIN_S = 30.0
 SMALL_CLUSTER = 3
-MAX_POINTS = 8
+MAX_POINTS, MAX_SCENARIOS = 8, 3
+PLAY_S = 3.0
+"""The usual length of a scenario. Its `duration_s` is only a limit."""
 MIN_OPERATIONS = 2
 """A run needs a change and a query to prove anything."""
 MAX_CONCURRENCY, MAX_RATE, SHORT_TIMEOUT_S = 6, 600.0, 0.3
@@ -52,6 +54,8 @@ def loop(base: Candidate, steps: Sequence[Step]) -> Candidate:
 
 def _queued(step: Step, at_s: float) -> Step:
     """Return the step for a loop. One that waits for a rare state gets its own queue, or it would block the others."""
+    if is_scenario(step):  # it keeps its `nth`, and so its random choices
+        return replace(step, optional=False)
     takes_turns = not step.fault.beside_s and (step.when is None or isinstance(step.when, Serving | Failpoint))
     return replace(
         step,
@@ -61,6 +65,21 @@ def _queued(step: Step, at_s: float) -> Step:
         queue=brisk.QUEUE if takes_turns else step.kind,
         when=step.when or Serving(at_most_s=SERVING_WITHIN_S),
     )
+
+
+def single_scenarios(base: Candidate, failure: Try) -> Iterator[Candidate]:
+    """Yield a loop of each suspect scenario alone. One that followed up another on the same node comes with it, too."""
+    steps = failure.candidate.unrolled.steps
+    base = replace(base, schedule=replace(base.schedule, crash_points=None))
+    for index in failure.outcome.scenarios[:MAX_SCENARIOS]:
+        step = steps[index]
+        yield loop(base, [_on_any_node(step)])
+        if step.fault.target == "recovered" and index:
+            yield loop(base, [_on_any_node(steps[index - 1]), step])
+
+
+def _on_any_node(step: Step) -> Step:
+    return replace(step, fault=replace(step.fault, target="one")) if step.fault.target == "recovered" else step
 
 
 def single_points(base: Candidate, failure: Try) -> Iterator[Candidate]:
@@ -96,7 +115,7 @@ def one_script(failure: Try) -> Candidate:
     outcome, steps = failure.outcome, failure.candidate.unrolled.steps
     assert outcome.script is not None
     base, event = failure.candidate.with_options(aim=outcome.script), Event(outcome.script.partition(":")[0])
-    struck = [steps[strike.step] for strike in outcome.strikes]
+    struck = [steps[strike.step] for strike in outcome.strikes if not is_scenario(steps[strike.step])]
     causes = [step for step in struck if can_cause(fault_facts(step.fault.word), event)][-1:]
     if event in STALE and not causes:  # no node was stale, so any request could have failed
         return without_faults(failure.candidate)
@@ -113,6 +132,9 @@ def last_steps(failure: Try) -> Candidate:
     strikes = tuple(strike for strike in strikes if steps[strike.step].fault.word not in UPGRADES)
     if not strikes:
         return failure.candidate
+    if is_scenario(steps[strikes[-1].step]):  # scenarios come before all faults
+        return loop(failure.candidate, [steps[strike.step] for strike in strikes[-2:]])
+    strikes = tuple(strike for strike in strikes if not is_scenario(steps[strike.step]))
     last = [strike for strike in strikes if strike.end_s >= strikes[-1].start_s - WINDOW_S]
     start_s = last[0].start_s
     moved = [replace(steps[strike.step], at_s=round(LEAD_S + strike.start_s - start_s, 3)) for strike in last]
@@ -136,6 +158,8 @@ def _require_each_kind(steps: Sequence[Step]) -> list[Step]:
 
 def _usual_duration_s(step: Step) -> float:
     """Return how long a step lasts. One that ends when the cluster serves takes its whole duration only in a stall."""
+    if is_scenario(step):
+        return PLAY_S
     if isinstance(step.until, Serving):
         return min(step.duration_s, step.until.for_s + TURN_S)
     return step.duration_s
@@ -197,6 +221,8 @@ def simplifications(best: Candidate) -> Iterator[Candidate]:
 
 def fewer_operations(best: Candidate, failures: Sequence[Outcome]) -> Iterator[Candidate]:
     """Yield `best` without the kinds of operations that the simplest proof lacks: all at once, then each alone."""
+    if best.has_only_scenarios:  # a scenario needs varied commands to reach its state
+        return
     witness = min((outcome.witness for outcome in failures), key=len)
     served = {kind for outcome in failures for kind in outcome.served}
     spare = sorted(served - {*witness, *best.skipped_operations})
@@ -208,6 +234,8 @@ def fewer_operations(best: Candidate, failures: Sequence[Outcome]) -> Iterator[C
 
 def other_loads(best: Candidate) -> Iterator[Candidate]:
     """Yield `best` with loads that give a race more chances."""
+    if best.has_only_scenarios:
+        return
     if "concurrency" in best.others and "rate" in best.others:
         concurrency, rate = best.others["concurrency"], best.others["rate"]
         yield best.with_options(concurrency=max(concurrency, MAX_CONCURRENCY), rate=max(rate, MAX_RATE))
@@ -217,5 +245,7 @@ def other_loads(best: Candidate) -> Iterator[Candidate]:
 
 def shortened(best: Candidate) -> Candidate:
     """Return `best` with a load that ends soon after the first round of its faults."""
+    if best.has_only_scenarios:
+        return best
     end_s = max((step.at_s + _usual_duration_s(step) for step in best.schedule.steps), default=0.0)
     return replace(best, time_limit_s=min(best.time_limit_s, max(MIN_LOAD_S, float(math.ceil(end_s + TAIL_S)))))

@@ -44,7 +44,11 @@ class Strategies:
 
     def wishes(self) -> Wishes:
         """Yield what is worth a try, the most urgent first."""
+        if self._scenario_suffices:
+            concentrations = _once(moves.concentrations(self._best, self._suspects))
+            return chain([(self._best, CONTENDER_TRIES)], concentrations, self._simplify())
         return chain(
+            self._repeat_scenario(),
             self._repeat_script(),
             self._try_last_point(),
             self._open(),
@@ -57,6 +61,16 @@ class Strategies:
             self._speed_up(),
             self._look_further(),
         )
+
+    def _repeat_scenario(self) -> Wishes:
+        """Begin with the scenario in which the anomaly showed. One clean run does not rule out the most suspect one."""
+        failed = {each.candidate.digest for each in self._failures}
+        for failure in self._failures[:2]:
+            for number, candidate in enumerate(moves.single_scenarios(self.original, failure)):
+                if candidate.digest in failed:
+                    yield candidate, CONTENDER_TRIES
+                elif not self._has_good_leader:
+                    yield candidate, 1 if number else 2
 
     def _try_last_point(self) -> Wishes:
         """A node that fails right after a crash at a point probably fails because of it."""
@@ -174,6 +188,12 @@ class Strategies:
     @property
     def _is_rare(self) -> bool:
         return any(each.candidate.digest == self.original.digest and not each.failures for each in self.standings)
+
+    @property
+    def _scenario_suffices(self) -> bool:
+        """Whether a loop of scenarios fails often. It need not fail always: the winner gets a longer loop."""
+        is_loop = self._best.has_only_scenarios and self._best.every_s is not None
+        return is_loop and self._is_small and len(self.leader.failures) > 1 and self.leader.share >= SELDOM
 
     @property
     def _has_good_leader(self) -> bool:

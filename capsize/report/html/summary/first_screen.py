@@ -57,7 +57,10 @@ def _lines(run: StoredRun, summary: Summary | None) -> dict[str, str | None]:
     verdict = run.verdict
     if summary is not None:
         has_room = summary.example is not None and len(summary.rows) + len(summary.logged) <= FEW_ROWS
+        has_room &= summary.story is None or len(summary.rows) + len(summary.logged) < FEW_ROWS
         observed = {visible(line.label, 80): line.text for line in summary.observed[:1] if has_room}
+        if story := summary.story:
+            observed = {story.label.capitalize(): visible(story.sentence, 600), **observed}
         if crash := summary.crash:
             observed["Crash point"] = visible(f"{crash.sentence}. Last on disk: {', '.join(crash.operations)}", 600)
         return {**observed, "Caveat": summary.caveat, "Possible cause": summary.cause}
@@ -73,6 +76,7 @@ def _facts(run: StoredRun, history: History, faults: Sequence[FaultRow]) -> list
     settings = run.facts | run.facts.child("config")
     system, workload, seed = (name_text(settings.get(name), 200) for name in ("system", "workload", "seed"))
     facts = [system, workload, seed and f"seed {seed}", count(len(history), "operation"), length_text(history)]
+    faults = [fault for fault in faults if fault.step is None]
     tried = [fault for fault in faults if fault.state != "skipped"]
     skipped = len(faults) - len(tried)
     if recorded := sum(fault.state == RECORDED for fault in tried):

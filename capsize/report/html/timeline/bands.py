@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
+from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.json_object import JsonObject
-from capsize.report.html.timeline.faults import FaultRow
+from capsize.report.html.timeline.faults import REACHED, FaultRow
 from capsize.report.rows import skip_text
 
 
@@ -47,6 +48,9 @@ def _band(group: Sequence[FaultRow], last_us: int) -> dict[str, Any]:
     name, text = first.name, " ".join([first.name, *first.targets])
     if _disturbs_messages(first):
         name, text = "network", f"network: {_disturbances([JsonObject(fault.plan) for fault in group])}"
+    elif first.step is not None:
+        text = f"scenario {text}" if first.step == SCENARIO else text
+        text = text if first.state == REACHED else f"{text} ({first.state})"
     elif first.facts.skips_time and first.landed:
         text = skip_text(name, first.plan)
     elif first.state == "skipped":
@@ -55,16 +59,18 @@ def _band(group: Sequence[FaultRow], last_us: int) -> dict[str, Any]:
         text = f"✗ {first.state}: {text}"
     # What lasts for most of the run is no event: its shade would hide those of the others.
     quiet = _disturbs_messages(first) and 2 * (end_us - first.start_us) > last_us
-    is_request = first.facts.layer == "request"  # such as a snapshot: normal work, and there are many
+    is_request = (
+        first.facts.layer == "request" and first.step != SCENARIO
+    )  # such as a snapshot: normal work, and there are many
     return {
         "name": name,
         "text": text,
         "start": first.start_us,
         "end": end_us,
-        "landed": first.landed,
+        "landed": first.landed or first.step is not None,  # otherwise it is drawn as a failure
         "skipped": first.state == "skipped",
         "request": is_request,
-        "shades": first.landed and not quiet and not is_request,
+        "shades": first.landed and not quiet and first.facts.layer != "request",
         "targets": sorted({node for fault in group for node in fault.targets}),
     }
 

@@ -17,13 +17,15 @@ import numpy as np
 from capsize.diagnosis.fault_elections import elections_by_fault
 from capsize.history.cluster.by_group import by_group
 from capsize.history.cluster.fault_table import FaultFacts
-from capsize.history.cluster.timeline import RecordedFault, Timeline
+from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
 from capsize.text.formatting import visible
 
 RECORDED = "recorded"
 """Another tool's history names the fault; no probe checked that it landed."""
+REACHED, NOT_REACHED, CUT_SHORT = "reached", "not reached", "cut short"
+"""The states of a scenario or a step. The run has ended during one that was cut short."""
 READS = frozenset({"read", "get", "watch", "replay"})
 """Operations that change nothing, besides those that a run names. All others count as writes."""
 
@@ -59,6 +61,8 @@ class FaultRow:
     group: str | None = None
     """The Raft group that it was aimed at. `leader_after_us` is about that group."""
     group_writes: Share | None = None
+    step: str | None = None
+    """As in `RecordedFault`: set for a scenario, and for a step such as `lead`."""
 
 
 def reads_of(run: JsonObject) -> frozenset[str]:
@@ -67,8 +71,9 @@ def reads_of(run: JsonObject) -> frozenset[str]:
 
 
 def fault_rows(history: History, reads: frozenset[str] = READS) -> list[FaultRow]:
-    """Return the faults that the nemesis recorded, in order of their start."""
-    rows = sorted(map(_row, Timeline.of(history).faults.values()), key=lambda row: row.start_us)
+    """Return the faults that the nemesis recorded, and the scenarios and steps that began, in order of their start."""
+    faults = [fault for fault in Timeline.of(history).faults.values() if fault.step is None or "intend" in fault.last]
+    rows = sorted((_row(fault, history) for fault in faults), key=lambda row: row.start_us)
     measure_effects(rows, history, reads)
     _add_elections([row for row in rows if row.group is None], history)
     _, *parts = by_group(history)
@@ -90,13 +95,15 @@ def _add_elections(rows: list[FaultRow], history: History) -> None:
             row.leader_after_us = elected_ns // 1000 - row.start_us
 
 
-def _row(fault: RecordedFault) -> FaultRow:
+def _row(fault: RecordedFault, history: History) -> FaultRow:
     healed_us = fault.last["heal"].time_ns // 1000 if "heal" in fault.last else None
+    if fault.step is not None:
+        healed_us = (fault.over_ns or history.last_ns) // 1000
     details = [(visible(str(value["phase"])), value["detail"]) for _, _, value in fault.lines if value.get("detail")]
     return FaultRow(
         visible(fault.name),
         [visible(target) for target in fault.targets],
-        _state(fault),
+        _state(fault) if fault.step is None else _state_of_step(fault, Timeline.of(history)),
         fault.landed or fault.recorded,
         fault.start_ns // 1000,
         healed_us,
@@ -104,7 +111,16 @@ def _row(fault: RecordedFault) -> FaultRow:
         details,
         fault.facts,
         group=fault.group,
+        step=fault.step,
     )
+
+
+def _state_of_step(step: RecordedFault, timeline: Timeline) -> str:
+    """A scenario records its state when it reaches it, so it may have done so before the run ended."""
+    if step.landed or (step.step == SCENARIO and "inject" in step.last):
+        return REACHED
+    stopped_ns = timeline.began_ns("stopped")
+    return CUT_SHORT if step.over_ns is None or (stopped_ns or step.over_ns) < step.over_ns else NOT_REACHED
 
 
 def _state(fault: RecordedFault) -> str:

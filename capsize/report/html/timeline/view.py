@@ -10,7 +10,7 @@ from capsize.history.columns import History
 from capsize.report.html.imported import time_text
 from capsize.report.html.timeline.bands import bands, grouped
 from capsize.report.html.timeline.experiments import Experiment, experiments_of
-from capsize.report.html.timeline.faults import RECORDED, FaultRow, measure_effects
+from capsize.report.html.timeline.faults import CUT_SHORT, NOT_REACHED, REACHED, RECORDED, FaultRow, measure_effects
 from capsize.report.html.timeline.groups import GroupRow, group_rows
 from capsize.text.formatting import name_text, visible
 
@@ -22,6 +22,9 @@ STATES = {
     "heal not proven": "✓ landed, ✗ heal not proven",
     "skipped": "– skipped",
     RECORDED: "recorded, not proven",
+    REACHED: "✓ reached",
+    NOT_REACHED: "– not reached",
+    CUT_SHORT: "– the run ended first",
 }
 EFFECTS = {
     "silence_us": "longest gap without a write",
@@ -101,5 +104,8 @@ def _does(fault: FaultRow) -> str:
     if fault.state == RECORDED:
         return ""
     from capsize.nemesis.faults import FAULTS  # slow to load, and most files to check have no faults
+    from capsize.nemesis.scenario import SCENARIOS
 
+    if fault.step is not None:
+        return SCENARIOS[fault.name].says() if fault.name in SCENARIOS else ""
     return FAULTS[fault.name].says() if fault.name in FAULTS else ""

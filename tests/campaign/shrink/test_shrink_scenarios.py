@@ -1,0 +1,119 @@
+"""A scenario is one step of a finding. Shrinking begins with it, and a replay must reach it."""
+
+import json
+from dataclasses import replace
+
+import pytest
+from nemesis_lines import line
+from scenario_lines import history_of, in_order, numbered, request, scenario
+from stand_in_bug import original, run_search
+
+from capsize.campaign.finding.confirmation import weigh
+from capsize.campaign.finding.outcome import Outcome, Strike, observe
+from capsize.campaign.finding.recorded_schedule import only_struck, pin_targets
+from capsize.campaign.finding.sources import read_finding
+from capsize.campaign.shrink.search import Search
+from capsize.campaign.shrink.tries import Purpose, Try, TryLog
+from capsize.campaign.trial import Trial, TrialResult
+from capsize.history import store
+from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.nemesis.faults.process import Kill
+from capsize.nemesis.scenario import SCENARIOS
+from capsize.nemesis.schedule import Schedule, Step
+from capsize.run.plan.scenarios import scenario_step
+
+NAMES = ("no-fault", "restart", "second-term", "lost-tail")
+KILL = Step(1.0, 1.0, "kill", 0, Kill("one"), queue="faults")
+SCHEDULE = Schedule((*(scenario_step(SCENARIOS[name], optional=True) for name in NAMES), KILL), 1)
+WHOLE = replace(original(), schedule=SCHEDULE)
+FIRST_TWO = [
+    *scenario(1, "no-fault", 1, 2),
+    *scenario(2, "restart", 2, 4, "n1", "restarted"),
+    *numbered("kill", "n1", 2.5, 2.6, id=6, within=2),
+    *numbered("lead", "n1", 3, 3.5, id=7, within=2, step="step"),
+]
+STOPPED = [
+    *scenario(3, "second-term", 4, 7, key=7, reached=False),
+    *request(5, "n1", "read", result=4),
+    line(6, "phase", phase="stopped"),
+    *scenario(4, "lost-tail", 7, 7, reached=False)[1:],
+]
+
+
+def written(folder, *parts):
+    (folder / store.HISTORY).write_text("".join(json.dumps(event) + "\n" for event in in_order(*parts)))
+    return folder / store.HISTORY
+
+
+def test_the_scenario_that_the_early_stop_ended_is_a_required_step(tmp_path):
+    steps = only_struck(SCHEDULE, written(tmp_path, FIRST_TWO, STOPPED)).steps
+    assert [(step.kind, step.optional) for step in steps] == [(name, name != "second-term") for name in NAMES[:3]]
+
+
+def test_a_step_of_a_test_does_not_shift_the_numbers_of_its_faults(tmp_path):
+    history = written(tmp_path, numbered("lead", "n1", 1, 2, id=1, step="step"), numbered("kill", "n2", 3, 4, id=2))
+    assert [step.fault.target for step in pin_targets(Schedule((KILL,), 1), history).steps] == [("n2",)]
+
+
+def test_resolved_scenarios_keep_their_node_and_faults_count_from_their_end(tmp_path):
+    steps = pin_targets(SCHEDULE, written(tmp_path, FIRST_TWO, numbered("kill", "n3", 6, 7, id=5))).steps
+    assert [(step.fault.target, step.at_s) for step in steps] == [("one", 0), (("n1",), 0), (("n3",), 2)]
+
+
+@pytest.mark.parametrize(("has_failed", "suspects", "struck"), [(True, (2,), NAMES[:3]), (False, (), NAMES[:2])])
+def test_a_scenario_that_was_not_reached_counts_only_in_a_failure(tmp_path, has_failed, suspects, struck):
+    leader = [line(0, "leader", leader="n1")]
+    written(tmp_path, leader, FIRST_TWO, STOPPED)
+    anomalies = (Anomaly("stale-read", ("4 is old.",), tuple(history_of(STOPPED)), key=7),) if has_failed else ()
+    verdict = Verdict("run", {Axis.SAFETY: Finding(not has_failed)}, anomalies)
+    (tmp_path / store.VERDICT).write_text(json.dumps(verdict.to_json()))
+    (tmp_path / store.RUN).write_text("{}")
+    names = tuple(each.name for each in anomalies)
+    result = TrialResult(Trial(1, {}, SCHEDULE), not has_failed, names, evidence=tmp_path.name)
+    outcome = observe("stale-read", result, tmp_path.parent)
+    assert (outcome.scenarios, tuple(strike.name for strike in outcome.strikes)) == (suspects, struck)
+
+
+def bug_in(name, after=None):
+    """Return a system that fails in one scenario, perhaps only after another."""
+
+    def run(candidate):
+        strikes = []
+        for index, step in enumerate(candidate.unrolled.steps):
+            if step.optional and 3 * index > candidate.time_limit_s:
+                break
+            strikes.append(Strike(step.kind, index, 3 * index, 3 * index + 3))
+            if step.kind == name and after in (None, *(strike.kind for strike in strikes)):
+                seen = {"seconds": 3 * index + 7, "seen_s": 3 * index + 3, "scenarios": (index,)}
+                return Outcome(("stale-read",), strikes=tuple(strikes), **seen)
+        return Outcome(seconds=candidate.time_limit_s + 4, strikes=tuple(strikes))
+
+    return run
+
+
+def shrunk(bug):
+    search = Search(WHOLE, Try(WHOLE, Purpose.SEARCH, bug(WHOLE)), TryLog())
+    return run_search(search, bug), [each.candidate for each in search.log.tries]
+
+
+def test_shrinking_tries_the_scenario_alone_and_spends_no_run_on_the_random_load():
+    finding, tried = shrunk(bug_in("second-term"))
+    assert tried[0].kinds == ("second-term",)
+    assert {candidate.kinds for candidate in tried} == {("second-term",), ()}
+    assert {(each.others["rate"], each.others["timeout_s"]) for each in tried} == {(300, 1)}
+    assert (finding.shown_in, finding.tally.came_back, finding.scenario.config.nodes) == ("second-term", 10, 3)
+
+
+def test_the_search_goes_on_if_the_scenario_alone_does_not_fail():
+    finding, _ = shrunk(bug_in("second-term", after="restart"))
+    assert {step.kind for step in finding.scenario.schedule.steps} == {"restart", "second-term"}
+
+
+def test_a_replay_counts_only_if_it_has_reached_the_scenario(tmp_path):
+    finding, _ = shrunk(bug_in("second-term"))
+    steps = [replace(step, optional=True) for step in finding.scenario.schedule.steps]
+    lenient = replace(finding.scenario, schedule=finding.scenario.schedule.only(steps))
+    replace(finding, scenario=lenient, directory=tmp_path, landed={}, after_faults=0).write(tmp_path / "bug.json")
+    stored = read_finding(tmp_path / "bug.json")
+    assert "second-term, which showed the anomaly, was not reached" in weigh(Outcome(), stored).doubt
+    assert weigh(Outcome(strikes=(Strike("second-term", 0, 1, 2),)), stored).doubt is None
