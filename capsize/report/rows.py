@@ -247,7 +247,9 @@ def _fault_rows(
     exposed: Container[int] = (),
 ) -> Iterator[Row]:
     """Yield the faults of this period; however early, a suspect's last restart, and the last skip in `exposed`."""
-    involved = {*suspects, *(node for row in proof for node in row.nodes)}
+    involved = {node for row in proof for node in row.nodes}
+    if any(row.operation for row in proof):  # these nodes may only have forwarded the requests
+        involved.update(suspects)
     struck = [fault for fault in Timeline.of(traces.history).faults.values() if fault.landed or fault.recorded]
     struck = sorted((fault for fault in struck if fault.start_ns <= end_ns), key=lambda fault: fault.start_ns)
     struck = _without_small_steps(struck, proof, suspects)

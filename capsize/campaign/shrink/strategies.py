@@ -46,7 +46,7 @@ class Strategies:
         """Yield what is worth a try, the most urgent first."""
         if self._scenario_suffices:
             concentrations = _once(moves.concentrations(self._best, self._suspects))
-            return chain([(self._best, CONTENDER_TRIES)], concentrations, self._simplify())
+            return chain([(self._best, CONTENDER_TRIES)], self._confirm_contenders(), concentrations, self._simplify())
         return chain(
             self._repeat_scenario(),
             self._repeat_script(),
