@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
+import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -84,6 +85,11 @@ class EarlyStop:
         self._broke = ""
         self._led_terms: dict[tuple[str | None, str], int] = {}
         """By group and node, the highest term in which it led."""
+        self.is_deferred = False
+        """Whether only `catch_up` checks the answers. Each check of a key begins at its first operation."""
+        self._lock = threading.Lock()
+        self._offset = 0
+        self._last_ns = 0
         self._waiter = Waiter()
         self._thread = SupervisedThread("early-stop", self._poll)
 
@@ -96,6 +102,11 @@ class EarlyStop:
         self._waiter.cancel()
         self._thread.join(JOIN_S)
 
+    def catch_up(self) -> bool:
+        """Check all answers so far, in this thread and without rests; return whether there is an anomaly."""
+        self._read(checks=True, rest=lambda: self._waiter.is_cancelled)
+        return self.anomaly is not None
+
     def warning(self) -> str:
         """Return what could not be checked during the load; "" if everything was."""
         undecided = sum(checker.undecided for checker in self._checkers)
@@ -107,19 +118,29 @@ class EarlyStop:
         return ""
 
     def _poll(self) -> None:
-        try:
-            with self._live.path.open("rb") as file:
-                left = b""
-                while self.anomaly is None and self._waiter.sleep(REST_S, IDLE):
-                    self._began_s = time.thread_time()
-                    *lines, left = (left + file.read()).split(b"\n")
-                    events = [json.loads(line) for line in lines]
-                    self._check_crashes(events)
-                    self._check_terms(events)
-                    self._check(events)
-        except Exception as error:  # a bug here must not stop the run
-            log.exception("the search for a first anomaly broke")
-            self._broke = in_words(error)
+        while self.anomaly is None and not self._broke and self._waiter.sleep(REST_S, IDLE):
+            self._read(checks=not self.is_deferred, rest=self._rest)
+
+    def _read(self, *, checks: bool, rest: Callable[[], bool]) -> None:
+        """Take the new lines of the history."""
+        with self._lock:
+            if self.anomaly is not None or self._broke:
+                return
+            try:
+                self._began_s = time.thread_time()
+                with self._live.path.open("rb") as file:
+                    file.seek(self._offset)
+                    *lines, _ = file.read().split(b"\n")
+                self._offset += sum(len(line) + 1 for line in lines)
+                events = [json.loads(line) for line in lines]
+                self._check_crashes(events)
+                self._check_terms(events)
+                self._take(events)
+                if checks:
+                    self._check(rest)
+            except Exception as error:  # a bug here must not stop the run
+                log.exception("the search for a first anomaly broke")
+                self._broke = in_words(error)
 
     def _rest(self) -> bool:
         self._waiter.sleep(REST_FACTOR * (time.thread_time() - self._began_s), IDLE)
@@ -159,20 +180,23 @@ class EarlyStop:
         """Return whether the whole history is legal after all: a prefix lacks some lines, such as those of leaders."""
         return checker.checker.check(replace(self._live.history(), truncated=True), BUDGET).valid is True
 
-    def _check(self, events: Sequence[Mapping[str, Any]]) -> None:
-        for checker in list(self._checkers):
-            for event in events:
+    def _take(self, events: Sequence[Mapping[str, Any]]) -> None:
+        for event in events:
+            self._last_ns = max(self._last_ns, int(event.get("time_ns", 0)))
+            for checker in self._checkers:
                 checker.event(event)
-            checker.check_now(self._rest)
+
+    def _check(self, rest: Callable[[], bool]) -> None:
+        for checker in list(self._checkers):
+            checker.check_now(rest)
             if checker.verdict is not None and checker.event_at is not None:
                 if self._is_explained(checker):
                     self._checkers.remove(checker)
                     continue
                 last, because = checker.event_at, checker.verdict.axes[Axis.SAFETY].because
-                seen_ns = max(int(event.get("time_ns", 0)) for event in events) if events else int(last["time_ns"])
                 self.anomaly = FirstAnomaly(
                     int(last["time_ns"]) / 1e9,
-                    seen_ns / 1e9,
+                    self._last_ns / 1e9,
                     int(last["index"]),
                     checker.row_at,
                     _answer(last),

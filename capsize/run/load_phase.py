@@ -80,12 +80,17 @@ class LoadPhase:
             seconds = config.time_limit_s - session.plan.random_share_s
         else:
             seconds = OPEN_ENDED_SCENARIOS_S
-        scenarios.start_scenarios(seconds)
+        early_stop = self._early_stop
+        if early_stop is not None:  # a scenario's objects are checked once, when it ends
+            early_stop.is_deferred = True
+        scenarios.start_scenarios(seconds, has_anomaly=bool if early_stop is None else early_stop.catch_up)
         while scenarios.is_playing:
             if not self._goes_on(POLL_S, "the scenarios"):
                 return False
             session.show("load", session.liveness.waits_for, scenario=scenarios.progress)
-        return scenarios.problem is None
+        if early_stop is not None:
+            early_stop.is_deferred = False
+        return self._goes_on(0.0, "the scenarios") and scenarios.problem is None
 
     def _random_s(self) -> float:
         """Return how long the random load lasts from now on."""

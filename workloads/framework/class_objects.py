@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -21,6 +22,8 @@ CASE_SHARE = 0.4
 """The share of objects that are then led to one of the class's cases."""
 REPEATS, MAX_DRAIN = 2, 8
 CYCLES = 3
+OUT_OF_TURN = 1e-6
+"""The weight of the commands that stand in if an object cannot take the wanted one."""
 
 
 @dataclass
@@ -40,6 +43,7 @@ class ClassObjects:
         self._workload = workload
         self._objects: dict[Any, _Object] = {}
         self._weights = {name: each.weight for name, each in workload.definition.methods.items() if not each.is_query}
+        self._turns = itertools.count()
         self.has_own_keys = not workload.definition.one_state
 
     @cached_property
@@ -68,7 +72,13 @@ class ClassObjects:
         return next(self._commands(key, self._weights, 1), None)
 
     def change(self, key: int) -> Iterator[Invocation]:
-        return self._commands(key, {name: 1 for name, weight in self._weights.items() if weight}, 1)
+        names = [name for name, weight in self._weights.items() if weight]
+        turn = names[next(self._turns) % len(names)] if names else None
+        return self._commands(key, {name: 1 if name == turn else OUT_OF_TURN for name in names}, 1)
+
+    def addition(self, key: int) -> Iterator[Invocation]:
+        growing = self._workload.growing_commands
+        return self._commands(key, {name: 1 if name in growing else OUT_OF_TURN for name in self._weights}, 1)
 
     def removal(self, key: int) -> Iterator[Invocation]:
         removing = self._workload.removing_commands or self._consuming

@@ -30,7 +30,6 @@ FILL = 5
 DRAIN = 8
 WEIGHTS = {"cas": 4, "write": 2, "put": 2}
 """A cas shows in its answer what the key held, and whether it was applied twice. Other commands have the weight 1."""
-EARLY_CAS_SHARE = 0.5
 
 
 @dataclass
@@ -72,9 +71,12 @@ class KeyObjects:
         return next(self._one(key, self._choose(key, without="delete")), None)
 
     def change(self, key: int) -> Iterator[Invocation]:
-        each, f = self._keys[key], self._choose(key)
-        if f != "cas" or each.value is None or each.rng.random() >= EARLY_CAS_SHARE:
-            yield from self._one(key, f)
+        return self._one(key, self._choose(key))
+
+    def addition(self, key: int) -> Iterator[Invocation]:
+        each = self._keys[key]
+        if "cas" not in each.commands or each.value is None:
+            yield from self._one(key, self._choose(key, without="delete"))
             return
         # The first one fails. Applied again, or in another order, it would succeed.
         following = next(self._numbers)

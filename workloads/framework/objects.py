@@ -33,7 +33,11 @@ class ObjectSource(Protocol):
         ...
 
     def change(self, key: int) -> Iterable[Invocation]:
-        """Yield a command of any kind, or two that belong together."""
+        """Yield a command, or two that belong together. All kinds get their turn."""
+        ...
+
+    def addition(self, key: int) -> Iterable[Invocation]:
+        """Yield commands that would leave another state if they were applied twice."""
         ...
 
     def removal(self, key: int) -> Iterable[Invocation]:

@@ -122,8 +122,8 @@ def _continue_command(finished: Finished, ignore: Sequence[str]) -> str | None:
     if not (left := scenarios_left(finished.verdict)):
         return None
     given = tuple(name for name in finished.config.given if name != "time_limit_s")
-    open_ended = {"time_limit_s": RunConfig(seed=0).time_limit_s, "given": given, "pattern": SchedulePattern()}
-    return _repeat(replace(finished.config, faults=tuple(left), schedule="", then={}, **open_ended), ignore)
+    config = replace(finished.config, time_limit_s=RunConfig(seed=0).time_limit_s, given=given)
+    return _repeat(replace(config, faults=tuple(left), schedule="", then={}, pattern=SchedulePattern()), ignore)
 
 
 def shrink_command(folder: Path, ignored: Ignored | None) -> str:

@@ -14,10 +14,11 @@ from capsize.run.scenarios.basics import Basics
 
 HOOK_S = 2.0
 """How long a snapshot may take to show after its request."""
-LATE_S = 0.3
+LATE_S = 0.15
 """How long a server may go on with a snapshot after it has answered the request."""
 MAX_ENTRIES, FILL_S = 1500, 6.0
 """The log is filled with at most this many commands, for at most this time."""
+PROVOKE_S = 2.0
 BATCH = 16
 ENTRIES_PER_RARE_OPERATION = 8
 """A file operation that comes more often than once for this many commands belongs to the log, not to a snapshot."""
@@ -115,8 +116,7 @@ class Compaction:
             request = session.beside(lambda: self._request(node))
             session.until(lambda: until() or request.done(), HOOK_S, "a snapshot")
             session.until(until, LATE_S, "a snapshot")
-            return
-        entries, end_s = 0, session.waiter.now_s() + FILL_S / 2
+        entries, end_s = 0, session.waiter.now_s() + PROVOKE_S
         while not until() and entries < MAX_ENTRIES and session.waiter.now_s() < end_s:
             entries += self._fill(BATCH)
 

@@ -39,8 +39,12 @@ class Objects:
         return self
 
     def change(self, via: Via = None, *, times: int = 1) -> int:
-        """Change each object. Every kind of command is as likely as any other."""
+        """Change each object. The kinds of commands take turns, whatever their weights."""
         return self._each(lambda key: (op for _ in range(times) for op in self._source.change(key)), via)
+
+    def add(self, via: Via = None, *, times: int = 1) -> int:
+        """Change each object in a way that would show if it happened twice, such as by appending to it."""
+        return self._each(lambda key: (op for _ in range(times) for op in self._source.addition(key)), via)
 
     def remove(self, via: Via = None) -> int:
         """Remove every second object, or parts of it. The last one is then used and emptied: it had the newest ids."""

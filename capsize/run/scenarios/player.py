@@ -67,11 +67,14 @@ class ScenarioPlayer:
         """The name of the scenario that is being played, and how many are left."""
         return None if self._current is None else (self._current, self._left)
 
-    def start_scenarios(self, seconds: float) -> None:
-        """Pause the random load, and play the scenarios. No optional one begins after `seconds`."""
+    def start_scenarios(self, seconds: float, has_anomaly: Callable[[], bool]) -> None:
+        """Pause the random load, and play the scenarios. No optional one begins after `seconds`.
+
+        `has_anomaly` is asked after each scenario, and ends them.
+        """
         load = self._session.paused_load = self._run.clients.loads[0]
         load.pause(self._session.passing)
-        self._thread = SupervisedThread("scenarios", self._play_all, self._waiter.now_s() + seconds)
+        self._thread = SupervisedThread("scenarios", self._play_all, self._waiter.now_s() + seconds, has_anomaly)
         self._thread.start()
 
     def look_at_every_node(self) -> None:
@@ -86,7 +89,7 @@ class ScenarioPlayer:
         if self._thread is not None:
             self._waiter.detached().join([self._thread], END_S, "the end of a scenario")
 
-    def _play_all(self, until_s: float) -> None:
+    def _play_all(self, until_s: float, has_anomaly: Callable[[], bool]) -> None:
         steps = self._steps
         for index, (number, step) in enumerate(steps):
             assert isinstance(step.fault, Scenario)
@@ -102,6 +105,8 @@ class ScenarioPlayer:
             self._session.rng = stream(self._run.plan.schedule.seed, "scenario", step.kind, step.nth)
             self._choose_subject(step)
             self._play(recording, number, function, step.duration_s or MAX_PLAY_S, tries=TRIES)
+            if has_anomaly():
+                self._waiter.cancel()
 
     def _choose_subject(self, step: Step) -> None:
         session, target = self._session, step.fault.target

@@ -10,10 +10,11 @@ from capsize.cluster.node import Node
 from capsize.nemesis.trigger import Failpoint, RecordedPoint
 from capsize.run.manual_nemesis import InjectedFault, NotLanded
 from capsize.run.scenarios.builtin.snapshots import leave_behind
-from capsize.run.scenarios.compaction import SWITCHES
+from capsize.run.scenarios.compaction import SWITCHES, SnapshotWatch
 from capsize.run.scenarios.session import Session
 
 MAX_CRASHES = 4
+MIN_ENTRIES = 5
 ARMING_S = 0.05
 RECEIVED_S = 2.0
 
@@ -43,12 +44,13 @@ def _arm(session: Session, node: Node, point: Failpoint) -> InjectedFault:
 
 
 def crash_in_own_snapshot(session: Session) -> None:
-    """A first snapshot shows its file operations. In further ones, the node dies between them."""
-    objects = session.objects().fill()
+    """Some commands and a snapshot show the rare file operations. When these come again, the node dies between them."""
     node = session.follower()
+    watch, objects = SnapshotWatch(session, node), session.objects().fill()
+    session.snapshot(node)
     crashed: list[str] = []
-    for point in points_between(session.snapshot(node))[:MAX_CRASHES]:
-        objects.change()
+    for point in points_between(watch.rare_operations(MIN_ENTRIES * len(objects)))[:MAX_CRASHES]:
+        objects.add()
         session.caught_up(node)
         armed = _arm(session, node, RecordedPoint(place=point))
         session.compaction.provoke(node, until=armed.has_begun)

@@ -23,7 +23,7 @@ def new_leader(session: Session) -> None:
     session.caught_up()
     old, last = session.leader(), objects[:4]
     acknowledged: list[int] = []
-    with session.delay(node), session.leadership.electing(node, lambda: acknowledged.append(last.change(old))) as new:
+    with session.delay(node), session.leadership.electing(node, lambda: acknowledged.append(last.add(old))) as new:
         session.require(new is node and any(acknowledged), f"{node.name} did not follow {old.name} as the leader")
         session.reached(node, "was elected before it knew that its last entries had committed")
         last.query(node)
@@ -55,7 +55,7 @@ def deaf_leader(session: Session) -> None:
             new = session.leader(without=old)
             session.reached(old, f"led while its last entries committed without it, under {new.name}")
             objects.query(new)
-            objects[3:].change(new)
+            objects[6:].change(new, times=5)  # it may need a snapshot, and never see its entries commit
     session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)
     objects.examine()
 

@@ -18,8 +18,11 @@ def restart(session: Session) -> None:
     """A node replays the last changes from its log."""
     objects = session.objects().fill()
     node = session.follower()
-    objects.change(times=3 if session.tries == 1 else 1)
-    objects.remove()
+    if session.status(node).base_index:  # so that no snapshot is due soon
+        session.compaction.request([node])
+    for _ in range(2 if session.tries == 1 else 1):
+        objects.add()
+        objects.change()
     session.caught_up(node)
     last, base = progress_of(session.status(node)), session.status(node).base_index
     if last is not None and base is not None and last - base < len(objects):
@@ -39,11 +42,11 @@ def restart_from_snapshot(session: Session) -> None:
             taken = session.beside(lambda: session.snapshot(node))
             session.until(lambda: is_held() or taken.done(), 10)
             if is_held():
-                objects[:-1].change(times=2)
+                objects[:-1].add(times=2)
                 session.sleep(0.15)  # until the node has applied these changes; its status may wait for the snapshot
     else:
         taken = session.beside(lambda: session.snapshot(node))
-        objects[:-1].change(times=2)
+        objects[:-1].add(times=2)
     taken.result()
     session.restart(node)
     session.reached(node, "restarted from a snapshot")

@@ -11,9 +11,9 @@ from capsize.run.scenarios.session import Session
 
 MISSED_ENTRIES = 48
 """Servers keep some entries behind a snapshot. The second try misses eight times as many."""
-DELAY_S = 0.12
-OPEN_FOR = (1.5, 2, 2.5, 3, 3.5, 4.5, 5.5)
-"""For how many delays the links are open between two breaks. The snapshot is on its way at the end of one of them."""
+DELAY_S = 0.2
+OPEN_FOR = (0, 0.4, 0.8, 1.2, 1.6, 2, 3)
+"""How many delays pass between the probe of a heal and the next break. One break meets the snapshot on its way."""
 
 
 class Behind(NamedTuple):

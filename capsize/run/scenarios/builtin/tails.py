@@ -18,7 +18,7 @@ APPEND_S = 0.1
 def _with_lost_tail(session: Session, node: Node, objects: Objects) -> Generator[Node, None, None]:
     """Cut the leader `node` off with commands in its log, and yield its successor. Afterwards `node` has caught up."""
     with session.cut(node):
-        before = session.status(node).last_index
+        before, old_base = session.status(node).last_index, session.status(node).base_index
         objects.submit(node)
         session.sleep(APPEND_S)
         yield session.leader(without=node)
@@ -28,7 +28,7 @@ def _with_lost_tail(session: Session, node: Node, objects: Objects) -> Generator
     )
     session.caught_up(node)
     base = session.status(node).base_index
-    if base is not None and before is not None and base > before:
+    if (base or 0) > (old_base or 0):
         raise HiddenBySnapshot(f"a snapshot replaced the log of {node.name}; let it take fewer")
 
 
@@ -49,7 +49,7 @@ def lost_tail(session: Session) -> None:
     objects = session.objects().fill()
     node = session.subject_leader()
     with _with_lost_tail(session, node, objects[:8]) as new:
-        objects[6:9].change(new)
+        objects[7:10].add(new)
     objects.query(new)
     session.restart(node)
     session.reached(node, "restarted after its last entries had been overwritten")
