@@ -11,13 +11,12 @@ import contextlib
 import logging
 import math
 import shlex
-from collections.abc import Generator, Mapping
+from collections.abc import Generator
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from capsize.checker.cluster.trouble import COPY_LACKS, PART_ENDED
 from capsize.checker.liveness.limits import ELECTIONS
@@ -268,7 +267,7 @@ class ClusterSession:
         self.nemesis = Nemesis(
             self.plan.schedule,
             active,
-            record=self._record_fault,
+            record=self.recorder.nemesis,
             leader=admin.leader,
             clock=self.clock,
             running_clock=self.watch,
@@ -293,12 +292,6 @@ class ClusterSession:
             self.recorder.nemesis(PART_ENDED, {"part": str(end.part), "reason": end.reason})
         self._cut_short_by = self._cut_short_by or "a failure of capsize"
         self.interruption.set()
-
-    def _record_fault(self, word: str, value: Mapping[str, Any]) -> None:
-        self.recorder.nemesis(word, value)
-        for load in self.clients.loads:
-            if load.aimed is not None:
-                load.aimed.on_fault(value)
 
     def _prepare_survival(self) -> None:
         assert self.clients.player is not None

@@ -9,6 +9,8 @@ from capsize.checker.cases.script import Event, Script
 from capsize.errors import no_such
 
 NO_AIM = "none"
+REGISTER_METHODS = ("write", "cas", "delete", "read")
+"""What --aim may name for the workload `register`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,6 +9,7 @@ from functools import cached_property
 from random import Random
 from typing import Any
 
+from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import Event, Script, Send
 from capsize.history.operation import Invocation, Outcome
 from capsize.seed import stream
@@ -24,6 +25,7 @@ REPEATS, MAX_DRAIN = 2, 8
 CYCLES = 3
 OUT_OF_TURN = 1e-6
 """The weight of the commands that stand in if an object cannot take the wanted one."""
+RACES = (Event.COLLISION, Event.DEADLINE)
 
 
 @dataclass
@@ -39,8 +41,8 @@ class _Object:
 class ClassObjects:
     """An `ObjectSource`."""
 
-    def __init__(self, workload: SpecWorkload) -> None:
-        self._workload = workload
+    def __init__(self, workload: SpecWorkload, aim: str = "") -> None:
+        self._workload, self._aim = workload, Aim.parse(aim)
         self._objects: dict[Any, _Object] = {}
         self._weights = {name: each.weight for name, each in workload.definition.methods.items() if not each.is_query}
         self._turns = itertools.count()
@@ -48,8 +50,11 @@ class ClassObjects:
 
     @cached_property
     def _scripts(self) -> list[Script]:
-        """The scripts that wait for no timer."""
-        scripts = self._workload.exploration.scripts(Event.RESTART).values() if self._workload.has_scripts else ()
+        """The scripts that --aim selects, and that wait for no timer. Races are left to the scenario `no-fault`."""
+        if not self._workload.has_scripts:
+            return []
+        events = [Event.RESTART] if self._aim.targets is None else [each for each in Event if each not in RACES]
+        scripts = [each for event in events for each in self._aim.scripts(self._workload.exploration, event).values()]
         return [each for each in scripts if all(isinstance(action, Send) for action in each.setup)]
 
     def new_keys(self, count: int) -> list[int]:

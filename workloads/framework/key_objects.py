@@ -51,11 +51,20 @@ class KeyObjects:
         self._numbers = itertools.count(FIRST_VALUE)
         self._lock = threading.Lock()
 
-    def new_keys(self, count: int) -> list[int]:
+    @property
+    def methods(self) -> list[str]:
+        """The kinds of requests that its keys can get."""
+        return [*dict.fromkeys(itertools.chain(*self._kinds)), *sorted(self._workload.reads)]
+
+    @property
+    def _kinds(self) -> list[list[str]]:
         workload = self._workload
         lacking = workload.lacks | workload.skipped_operations | (workload.optional - workload.confirmed)
         kinds = [[f for f in commands if f not in lacking] for commands in COMMANDS[workload.name]]
-        kinds = [commands for commands in kinds if commands] or [[]]
+        return [commands for commands in kinds if commands] or [[]]
+
+    def new_keys(self, count: int) -> list[int]:
+        workload, kinds = self._workload, self._kinds
         with self._lock:
             keys = list(range(FIRST_KEY + len(self._keys), FIRST_KEY + len(self._keys) + count))
             for key in keys:
@@ -69,6 +78,10 @@ class KeyObjects:
 
     def command(self, key: int) -> Invocation | None:
         return next(self._one(key, self._choose(key, without="delete")), None)
+
+    def request(self, key: int, f: str) -> Invocation | None:
+        """Return a request of one of the `methods`."""
+        return next(iter(self.queries(key)) if f in self._workload.reads else self._one(key, f), None)
 
     def change(self, key: int) -> Iterator[Invocation]:
         return self._one(key, self._choose(key))

@@ -72,8 +72,8 @@ def has_objects(workload: Workload) -> bool:
     return workload.name in COMMANDS and type(workload).__module__.startswith("capsize.workloads.")
 
 
-def source_of(workload: Workload) -> ObjectSource | None:
-    """Return a new source of objects; None if the workload has none."""
+def source_of(workload: Workload, aim: str = "") -> ObjectSource | None:
+    """Return a new source of objects; None if the workload has none. `aim` is the value of --aim."""
     if isinstance(workload, SpecWorkload):
-        return ClassObjects(workload)
+        return ClassObjects(workload, aim)
     return KeyObjects(workload) if has_objects(workload) else None

@@ -28,11 +28,6 @@ BORROWER = -2
 class SpecScripts(SpecRequests):
     """Safe from any thread."""
 
-    events: Collection[Event] = tuple(Event)
-    """The events that get scripts unless --aim names others."""
-    shares_rate = True
-    """Whether the scripts take their requests from those of the random load, or add to them."""
-
     @cached_property
     def exploration(self) -> Exploration:
         """The cases of the class, and their scripts."""
@@ -96,10 +91,6 @@ class SpecScripts(SpecRequests):
         last = (each.setup[-1] for each in self.exploration.scripts(Event.RESTART).values() if each.is_emptied)
         emptying = {action.method.name for action in last if isinstance(action, Send)}
         return emptying | {name for name, _ in self._rehearsal.ending}
-
-    def as_sent(self, op: Invocation) -> Invocation:
-        """Return a request as the clients expect it."""
-        return op
 
     def observations(self, target: ServerObject) -> list[Invocation]:
         """Return queries that the class judges, if possible with the values of the object's last command."""

@@ -58,7 +58,7 @@ class Load:
     `requests` are each thread's iterators of an earlier load, to continue them: no value is written twice.
     `election_s`: how much longer than `timeout_s` the workload's patient clients wait for an answer.
     `group_of` returns the Raft group of a key, if that is known; None for a system with one group.
-    `aimed` has the scripts of a class, which run beside these threads.
+    `aimed` has the scripts, which run beside these threads.
     """
 
     def __init__(

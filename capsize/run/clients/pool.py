@@ -18,12 +18,14 @@ from capsize.run.clients.lanes import Lanes
 from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.clients.routing import Routing, operations_of
+from capsize.run.clients.sender import Sender
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
-from capsize.run.plan.scripts import scripts_of
+from capsize.run.plan.scripts import script_clients
 from capsize.run.scripts.aimed_load import AimedLoad
 from capsize.run.scripts.player import Player
 from capsize.waiter import Waiter
+from capsize.workloads.framework.objects import ObjectSource, source_of
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 
@@ -60,13 +62,16 @@ class ClientPool:
         recorder.listeners.append(self.routing.note)
         self.player = self._new_player(plan.workload) if isinstance(plan.workload, SpecWorkload) else None
         """Sends the scripts of a class."""
+        self.objects: ObjectSource | None = source_of(plan.workload, plan.config.aim)
+        """Scenarios and scripts share it, so that no key is given out twice."""
 
     @cached_property
-    def _load_player(self) -> Player | None:
-        """Is made with the first load, when it is known whether registers can be deleted."""
-        if self.player is None and (scripts := scripts_of(self._plan, self._cluster)) and scripts.has_scripts:
-            return self._new_player(scripts)
-        return self.player
+    def _script_sender(self) -> Sender | None:
+        config = self._plan.config
+        if self.player is not None or not (per_node := script_clients(self._plan, self._cluster)):
+            return self.player
+        clients = self.new_lanes(per_node, config.timeout_s)
+        return Sender(self.workload, clients, self.routing, self._waiter or Waiter(), config.recovery_timeout_s)
 
     def _new_player(self, workload: SpecWorkload) -> Player:
         config, waiter = self._plan.config, self._waiter or Waiter()
@@ -87,8 +92,9 @@ class ClientPool:
         plan = self._plan
         rate = rate or plan.config.rate
         has_scenarios = any(isinstance(step.fault, Scenario) for step in plan.schedule.steps)
-        player = None if has_scenarios else self._load_player
-        aimed = None if player is None else AimedLoad(player, plan.config, self._clock, rate)
+        aimed = None
+        if not has_scenarios and (sender := self._script_sender) is not None:
+            aimed = AimedLoad(sender, self.objects, plan.config, self._recorder, self._clock, rate)
         load = Load(
             plan.workload,
             [node.name for node in self._cluster.client_nodes],

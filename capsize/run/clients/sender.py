@@ -37,7 +37,7 @@ class Sender:
         """Send a request to one node, once. The caller of two requests that go `together` paces them."""
         if together is None:
             self.pace()
-        answer = self.clients.perform(self._as_sent(op), node, self.waiter, together, ahead_s=self.ahead_s)
+        answer = self.clients.perform(op, node, self.waiter, together, ahead_s=self.ahead_s)
         if answer.outcome == "ok" and op.f not in self.workload.reads:
             self.cost.note(op.key, answer.seconds)
         self.workload.on_answer(-1, op, answer.outcome, answer.result)
@@ -67,6 +67,3 @@ class Sender:
         """Return whether the request must not be repeated: it may have happened, or a node that serves refused it."""
         serves = answer.node in self.routing.serving(is_query=op.f in self.workload.reads)
         return answer.outcome != "fail" or (answer.is_refused and serves)
-
-    def _as_sent(self, op: Invocation) -> Invocation:
-        return op

@@ -19,7 +19,7 @@ from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
 from capsize.run.clients.load import client_settings
 from capsize.run.plan.planner import RunPlan
-from capsize.run.plan.scripts import scripts_of
+from capsize.run.plan.scripts import script_clients
 
 log = logging.getLogger(__name__)
 
@@ -36,8 +36,7 @@ def warm_up_programs(plan: RunPlan, cluster: Cluster) -> None:
 def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStack) -> Iterator[Client]:
     nodes = [node.name for node in cluster.client_nodes]
     settings = client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s)
-    if (scripts := scripts_of(plan, cluster)) is not None:
-        settings += [(node, plan.config.timeout_s) for node in nodes] * scripts.script_clients
+    settings += [(node, plan.config.timeout_s) for node in nodes] * script_clients(plan, cluster)
     for node, timeout_s in settings:
         client = plan.system.client(cluster.node(node), READY_PROCESS)
         if client.reuses_program is not True:  # an older client may use the name for something else

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
 
-from capsize.checker.cases.aim import NO_AIM
+from capsize.checker.cases.aim import NO_AIM, REGISTER_METHODS, Aim
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for, backend_for_run, fallback_backend
 from capsize.cluster.cluster import Cluster
@@ -27,7 +27,7 @@ from capsize.cluster.node import names_of
 from capsize.cluster.roles import client_names
 from capsize.cluster.system import System, why_without
 from capsize.config import DEFAULT, RunConfig, is_given
-from capsize.errors import BackendError, Refused, UsageError
+from capsize.errors import BackendError, Refused, UsageError, no_such
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.store import read_given
@@ -50,7 +50,6 @@ from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
 from capsize.workloads.framework.spec_workload import SpecWorkload
 from capsize.workloads.register import Registers
-from capsize.workloads.register_scripts import RegisterScripts
 
 SEVERAL_GROUPS = "the cluster has several Raft groups"
 
@@ -127,7 +126,8 @@ def plan_run(config: RunConfig) -> RunPlan:
     if isinstance(workload, SpecWorkload):
         workload.check_aim(config.aim)
     elif config.aim and type(workload) is Registers:
-        RegisterScripts(workload).check_aim(config.aim)
+        if unknown := sorted(Aim.parse(config.aim).methods - set(REGISTER_METHODS)):
+            raise no_such("method", unknown[0], REGISTER_METHODS, flag="--aim")
     elif config.aim not in ("", NO_AIM):
         raise UsageError(f"--aim: needs a Spec class or the workload register, but the workload is {config.workload}")
     requirements.check_system(config, system, workload)

@@ -9,16 +9,20 @@ from capsize.run.plan.planner import RunPlan
 from capsize.workloads.framework.spec_workload import SpecWorkload
 from capsize.workloads.framework.workload import ROLES_FROM
 from capsize.workloads.register import Registers
-from capsize.workloads.register_scripts import RegisterScripts
+
+REGISTER_CLIENTS = 2
 
 
-def scripts_of(plan: RunPlan, cluster: Cluster) -> SpecWorkload | None:
-    """Return what supplies the scripts. A subclass of `Registers` gets none: it may have other values or checkers."""
+def script_clients(plan: RunPlan, cluster: Cluster) -> int:
+    """Return how many clients the scripts have on each node; 0 without scripts.
+
+    A subclass of `Registers` gets none: it may have other values or checkers.
+    """
     workload, config = plan.workload, plan.config
     if isinstance(workload, SpecWorkload):
-        return workload
+        return workload.script_clients
     if type(workload) is not Registers or config.aim == NO_AIM:
-        return None
+        return 0
     leaves_behind = config.nodes > 1 and any(fault_facts(step.fault.word).state for step in plan.schedule.steps)
     is_useful = leaves_behind and config.concurrency >= ROLES_FROM and not cluster.groups.are_named
-    return RegisterScripts(workload) if config.aim or is_useful else None
+    return REGISTER_CLIENTS if config.aim or is_useful else 0

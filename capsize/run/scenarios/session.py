@@ -26,7 +26,7 @@ from capsize.run.scenarios.recording import Recording
 from capsize.run.session import ClusterSession
 from capsize.seed import stream
 from capsize.waiter import Waiter
-from capsize.workloads.framework.objects import ObjectSource, source_of
+from capsize.workloads.framework.objects import ObjectSource
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 OBJECTS = 12
@@ -135,7 +135,7 @@ class Session(Basics):
         workload = self.run.plan.workload
         if not self.run.clients.loads and "delete" in workload.optional and can_delete(self.run.cluster):
             workload.confirmed = frozenset({"delete"})
-        if (source := source_of(workload)) is None:
+        if (source := self.run.clients.objects) is None:
             raise Refused(f"the workload {workload.name} has no separate objects; use a class, register or kv")
         return source
 

@@ -5,14 +5,12 @@ from __future__ import annotations
 import heapq
 import math
 from collections.abc import Collection, Generator, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from capsize.checker.cases.script import Action, AwaitTimer, Script, Send
-from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.run.clients.lanes import NOT_SENT, Answer
 from capsize.run.clients.sender import Sender
-from capsize.run.scripts.missed_changes import MissedChanges
 from capsize.workloads.framework.spec_objects import ServerObject
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
@@ -29,7 +27,6 @@ class Player(Sender):
 
     workload: SpecWorkload  # pyright: ignore[reportIncompatibleVariableOverride]
     recorder: Recorder
-    missed: MissedChanges = field(default_factory=MissedChanges)
 
     def new_objects(self, names: Sequence[str]) -> list[ServerObject]:
         """Return an unused object for each name of a script. A class with one state has only the object 0."""
@@ -37,9 +34,6 @@ class Player(Sender):
         if targets and not self.workload.definition.one_state:
             self.recorder.scripts(targets[0].key, names)
         return targets
-
-    def _as_sent(self, op: Invocation) -> Invocation:
-        return self.workload.as_sent(op)
 
     def act(
         self, target: ServerObject, action: Send, *, prefer: Collection[str] = (), without: str | None = None

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import math
 import threading
+from collections.abc import Callable, Sequence
 from random import Random
 
 from capsize.checker.cases.script import NEAR_DEADLINE_S, Script, Send
 from capsize.cluster.client import in_background
 from capsize.history.operation import Invocation
+from capsize.run.clients.sender import Sender
+from capsize.run.scripts.deck import Deck
 from capsize.run.scripts.player import USUAL_LATE_S, Play, Player
-from capsize.run.scripts.stock import Deck
+from capsize.run.scripts.prepared import PreparedKey
 from capsize.workloads.framework.spec_objects import ServerObject
 
 BATCH = 24
@@ -42,6 +45,17 @@ def play_shared_collisions(player: Player, rng: Random) -> None:
                 player.observe(target)
 
 
+def play_key_collisions(deal: Callable[[], Sequence[PreparedKey]], sender: Sender, rng: Random) -> None:
+    """Like `play_collisions`, on registers."""
+    for _ in sender.waiter.ticks(PAUSE_S):
+        for each in deal():
+            list(each.set_up())
+            first, second = each.source.command(each.key), each.action()
+            if first is not None and second is not None and not sender.waiter.is_cancelled:
+                _send_together(first, second, sender, rng)
+                list(each.finish())
+
+
 def play_deadlines(deck: Deck, player: Player, rng: Random) -> None:
     """Return when the player's waiter is cancelled. Many timers are due together, which widens a server's races."""
     for _ in player.waiter.ticks(PAUSE_S):
@@ -70,7 +84,7 @@ def _collision(script: Script, target: ServerObject, player: Player, rng: Random
                 player.observe(target)
 
 
-def _send_together(first: Invocation, second: Invocation, player: Player, rng: Random) -> None:
+def _send_together(first: Invocation, second: Invocation, player: Sender, rng: Random) -> None:
     player.pace()
     player.pace()
     if not (nodes := player.routing.serving()):

@@ -80,7 +80,7 @@ class SurvivalExperiment:
         self._show = show
         self._observer = Observer(plan, cluster, recorder, clock, waiter, show, has_crash)
         self._commands = Commands(self._workload, self._observer.requests, clock, waiter)
-        self._scripts = StepScripts(player, plan.config, clock)
+        self._scripts = StepScripts(player, plan.config)
         self._has_scripts = self._workload.has_scripts and plan.config.aim != NO_AIM
         self._unused = () if self._workload.definition.one_state else UNUSED_KEYS
         self._keys: list[Value] = []
@@ -144,8 +144,7 @@ class SurvivalExperiment:
         """Return objects to compare. After commands, answers must settle, so one setup serves all steps."""
         self._show("collisions")
         self._scripts.collide()
-        keys = [] if self._workload.is_fully_modelled else self._scripts.prepare(Step.RESTART)
-        return [*keys, *self._scripts.missed_keys()]
+        return [] if self._workload.is_fully_modelled else self._scripts.prepare(Step.RESTART)
 
     def _keys_of_scenarios(self) -> list[Value]:
         """Return some objects of the scenarios, if the model leaves a part of their answers unjudged."""

@@ -9,12 +9,11 @@ from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import AwaitTimer, Event
 from capsize.checker.survival.stages import Step
 from capsize.config import RunConfig
-from capsize.history.clock import Clock
 from capsize.history.operation import Value
-from capsize.run.scripts.player import Player
+from capsize.run.scripts.deck import Deck, batch_size
+from capsize.run.scripts.player import Play, Player
+from capsize.run.scripts.prepared import PreparedObject, deal_objects, newest_first
 from capsize.run.scripts.races import collide
-from capsize.run.scripts.spanning import finish_all
-from capsize.run.scripts.stock import Deck, Stock, stock_size
 from capsize.seed import stream
 
 EVENTS = {
@@ -36,22 +35,17 @@ MAX_S = 10.0
 class StepScripts:
     """Call `prepare` before a step, and `finish` after it."""
 
-    def __init__(self, player: Player, config: RunConfig, clock: Clock) -> None:
-        self._player, self._clock, self._aim = player, clock, Aim.parse(config.aim)
+    def __init__(self, player: Player, config: RunConfig) -> None:
+        self._player, self._aim = player, Aim.parse(config.aim)
         self._rng = stream(config.seed, "scripts", "steps")
         self._collisions_s = COLLISIONS_SHARE * config.time_limit_s
-        self._stock: Stock | None = None
+        self._prepared: list[PreparedObject] = []
 
     def collide(self) -> None:
         """Send collisions in bulk. Under faults there is little time for them, and a narrow race needs hundreds."""
         player = self._player
         deck = Deck(self._aim.scripts(player.workload.exploration, Event.COLLISION), self._rng)
         collide(deck, player, self._rng, COLLISIONS, player.waiter.now_s() + self._collisions_s)
-
-    def missed_keys(self) -> list[Value]:
-        """Return objects that changed while a node was away, if a local query can show that node's own copy."""
-        has_local = any(rule.local for rule in self._player.workload.query_rules.values())
-        return self._player.missed.keys() if has_local else []
 
     def prepare(self, step: Step) -> list[Value]:
         """Bring new objects into the states of all cases; return the keys of those with the most state."""
@@ -65,16 +59,19 @@ class StepScripts:
         if player.workload.is_fully_modelled and self._rng.random() < ALL_EMPTY_SHARE:
             scripts = {name: script for name, script in scripts.items() if script.is_emptied} or scripts
         deck, end_s = Deck(scripts, self._rng), player.waiter.now_s() + MAX_S
-        self._stock = Stock(deck, stock_size(deck, aim), self._clock)
-        player.run(self._stock.setups(player), until_s=end_s)
-        with_state = [each for each in self._stock.prepared if each.script.setup and not each.script.is_emptied]
+        player.run(map(self._set_up, deal_objects(deck, player, batch_size(deck, aim))), until_s=end_s)
+        with_state = [each for each in self._prepared if each.script.setup and not each.script.is_emptied]
         return [each.target.key for each in sorted(with_state, key=lambda each: -len(each.script.setup))[:COMPARED]]
 
     def finish(self) -> None:
         """Continue the scripts, with new connections."""
         self._player.clients.disconnect()
-        if self._stock is not None:
-            finish_all(self._stock.take(), self._player, self._rng, until_s=self._player.waiter.now_s() + MAX_S)
+        objects, self._prepared = newest_first(self._prepared, self._rng), []
+        self._player.run((each.finish() for each in objects), until_s=self._player.waiter.now_s() + MAX_S)
+
+    def _set_up(self, each: PreparedObject) -> Play:
+        if (yield from each.set_up()):
+            self._prepared.append(each)
 
     def close(self) -> None:
         """Disconnect."""

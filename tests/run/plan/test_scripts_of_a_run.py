@@ -5,17 +5,19 @@ import pytest
 from capsize.config import RunConfig
 from capsize.errors import UsageError
 from capsize.run.plan.planner import plan_run
-from capsize.run.plan.scripts import scripts_of
+from capsize.run.plan.scripts import script_clients
 
 
 def scripts(*, has_groups=False, **options):
     plan = plan_run(RunConfig(seed=1, **{"faults": ("partition",), **options}))
-    return scripts_of(plan, SimpleNamespace(groups=SimpleNamespace(are_named=has_groups)))
+    return script_clients(plan, SimpleNamespace(groups=SimpleNamespace(are_named=has_groups)))
 
 
-@pytest.mark.parametrize("options", [{}, {"faults": ("kill-leader",)}, {"faults": (), "aim": "collision"}])
+@pytest.mark.parametrize(
+    "options", [{}, {"faults": ("kill-leader",)}, {"faults": (), "aim": "collision,restart:cas#2.1"}]
+)
 def test_registers_have_scripts(options):
-    assert scripts(**options).has_scripts
+    assert scripts(**options) > 0
 
 
 @pytest.mark.parametrize(
@@ -31,11 +33,7 @@ def test_registers_have_scripts(options):
     ],
 )
 def test_a_run_has_no_scripts(options):
-    assert scripts(**options) is None
-
-
-def test_scripts_send_no_skipped_operation_and_no_delete_before_it_is_confirmed():
-    assert {case.method for case in scripts(skip_operations="cas").exploration.names} == {"read", "write"}
+    assert scripts(**options) == 0
 
 
 @pytest.mark.parametrize("options", [{"aim": "restart:renew"}, {"aim": "restart", "workload": "set"}])

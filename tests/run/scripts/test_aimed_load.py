@@ -20,18 +20,26 @@ from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.operation import Reply
 from capsize.history.recorder import Recorder
+from capsize.run.clients.sender import Sender
+from capsize.run.scripts import fault_loop
 from capsize.run.scripts.aimed_load import AimedLoad
+from capsize.run.scripts.deck import Deck
 from capsize.run.scripts.races import collide
-from capsize.run.scripts.stock import Deck
 from capsize.spec import Spec, command, query, seen
 from capsize.waiter import IDLE, Waiter
+from capsize.workloads.framework.objects import source_of
 from capsize.workloads.framework.spec_workload import workload_of
 from capsize.workloads.register import Registers
-from capsize.workloads.register_scripts import RegisterScripts
 
 pytestmark = pytest.mark.slow
 NODES = ("n1", "n2", "n3")
 HANG_S = 60
+
+
+@pytest.fixture(autouse=True)
+def only_faults_end_a_batch(monkeypatch):
+    monkeypatch.setattr(fault_loop, "QUIET_NS", HANG_S * 10**9)
+    monkeypatch.setattr(fault_loop, "MAX_AGE_NS", HANG_S * 10**9)
 
 
 class Lock(Spec):
@@ -70,8 +78,21 @@ class Nodes:
         self.workload, clock = self.new_workload(spec), MonotonicClock()
         self.recorder = Recorder(folder / "history.jsonl", clock)
         self.player = player_of(self.workload, NODES, self.connect, self.recorder, clock, Waiter())
-        self.player.observe(self.player.new_objects(["first"])[0])
-        self.load = AimedLoad(self.player, RunConfig(seed=1, nodes=3, aim=aim), clock, 2000)
+        self.objects, self.sender = source_of(self.workload), self.new_sender()
+        self.find_leader()
+        self.load = AimedLoad(
+            self.sender, self.objects, RunConfig(seed=1, nodes=3, aim=aim), self.recorder, clock, 2000
+        )
+
+    def new_sender(self):
+        return self.player
+
+    def find_leader(self):
+        """Stands in for the random load."""
+        (key,) = self.objects.new_keys(1)
+        if self.objects.has_own_keys:
+            self.recorder.scripts(key, ["other"])
+        self.sender.send(self.objects.command(key))
 
     def new_workload(self, spec):
         return workload_of(spec)(1, 9)
@@ -111,11 +132,13 @@ class Nodes:
     def fault(self, name, targets):
         facts = {"id": len(self.recorder.nemesis_lines), "targets": targets, "fault": {"fault": name}, "landed": True}
 
+        others = [node for node in NODES if node not in targets]
+        leader = self.leader if name == "kill" else targets[0]
+        detail = {"leader": leader, "cuts": dict.fromkeys(targets, others), "leaders_possible": others}
+
         def record(*phases):
             for phase in phases:
-                line = {**facts, "phase": phase, "detail": {"leader": targets[0]}}
-                self.recorder.nemesis(name, line)
-                self.load.on_fault(line)
+                self.recorder.nemesis(name, {**facts, "phase": phase, "detail": detail})
 
         record("intend", "inject", "probe")
         yield
@@ -142,14 +165,15 @@ class Nodes:
         missed = {key: token for key, token in before.items() if token and not self.tokens[key]}
         Waiter().sleep(0.5, IDLE)
         if self.bug == "merged":
-            self.tokens.update({key: missed[key] for key in self.player.missed.keys() & missed.keys()})
+            self.tokens.update({key: missed[key] for key in missed})
         self.leader = follower
-        self.player.observe(self.player.new_objects(["next"])[0])
+        self.recorder.nemesis("leader", {"leader": follower})
+        self.find_leader()
 
     def lose_answers(self):
         self.loses_answers = True
         with self.fault("lose-replies", [self.leader]):
-            Waiter().sleep(0.05, IDLE)
+            Waiter().sleep(0.2, IDLE)
             self.loses_answers = False
 
     def verdict(self):
@@ -175,7 +199,10 @@ class RegisterNodes(Nodes):
     def new_workload(self, spec):
         registers = Registers(1, 9)
         registers.confirmed = frozenset({"delete"})
-        return RegisterScripts(registers)
+        return registers
+
+    def new_sender(self):
+        return Sender(self.workload, self.player.clients, self.player.routing, Waiter(), 15.0)
 
     def answer(self, node, op):
         self.requests.append((node, op.f))
@@ -221,7 +248,37 @@ def test_registers_have_scripts_for_stale_nodes(tmp_path, bug, event):
     nodes = RegisterNodes(tmp_path, bug, "", None)
     nodes.run([event], lambda: nodes.verdict().valid is False)
     events = {name.partition(":")[0] for name in scripted_objects(Timeline(nodes.recorder.nemesis_lines)).values()}
-    assert events - {"first", "next"} == {"deposed-leader", "lagging-follower"}
+    assert events - {"other"} == {"deposed-leader", "lagging-follower"}
+
+
+@pytest.mark.parametrize("aim", ["collision:cas", "restart:delete#1.1", "lost-answer:write"])
+def test_an_aim_selects_the_event_and_the_method_for_registers(tmp_path, aim):
+    nodes, name = RegisterNodes(tmp_path, None, aim, None), aim.partition("#")[0]
+    nodes.run([Nodes.restart, Nodes.lose_answers], lambda: sum(f == "read" for _, f in nodes.requests) > 20)
+    assert set(scripted_objects(Timeline(nodes.recorder.nemesis_lines)).values()) == {name, "other"}
+    assert name.partition(":")[2] in {f for _, f in nodes.requests}
+    assert nodes.verdict().valid is True
+
+
+def test_registers_get_no_skipped_operation_and_no_delete_before_it_is_confirmed():
+    registers = Registers(1, 9)
+    registers.skip_operations("cas")
+    assert source_of(registers).methods == ["write", "read"]
+
+
+@pytest.mark.parametrize(
+    ("aim", "methods"),
+    [("", {"acquire", "release", "get"}), ("restart:get", {"get"}), ("collision", set()), ("none", set())],
+)
+def test_an_aim_selects_the_scripts_of_the_objects_of_scenarios(aim, methods):
+    source = source_of(workload_of(Lock)(1, 9), aim)
+    assert {script.case.method for script in source._scripts} == methods
+
+
+def test_a_deposed_leader_is_asked_about_the_only_object_of_a_class_with_one_state(tmp_path):
+    nodes = Nodes(tmp_path, None, "deposed-leader", OneLock)
+    nodes.run([Nodes.depose], lambda: {("n1", "get"), ("n2", "get")} <= set(nodes.requests))
+    assert nodes.verdict().valid is True
 
 
 def test_sound_registers_stay_valid_and_their_random_load_keeps_its_rate(tmp_path):
@@ -253,6 +310,12 @@ def test_collisions_find_the_leader_without_any_other_client(tmp_path):
     collide(Deck(without_setup, Random(1)), replace(nodes.player, timeout_s=5), Random(1), 3)
     nodes.recorder.close()
     assert nodes.requests.count(("n1", "acquire")) >= 3
+
+
+def test_a_batch_is_finished_even_if_no_fault_comes(tmp_path, monkeypatch):
+    monkeypatch.setattr(fault_loop, "QUIET_NS", 3 * 10**8)
+    nodes = RegisterNodes(tmp_path, None, "restart:delete", None)
+    nodes.run([lambda _: None], lambda: ("n1", "delete") in nodes.requests)
 
 
 def test_few_requests_go_to_followers(tmp_path):

@@ -8,7 +8,6 @@ import pytest
 from virtual_time import VirtualWaiter
 
 from capsize.checker.cases.script import AwaitTimer, Script
-from capsize.checker.survival.rules import QueryRule
 from capsize.checker.survival.stages import Step
 from capsize.config import RunConfig
 from capsize.run.scripts.player import Player
@@ -22,15 +21,14 @@ class NotingPlayer:
 
     run = Player.run
 
-    def __init__(self, names=SETUPS, *, takes_s=0.0, is_fully_modelled=True, local=False):
+    def __init__(self, names=SETUPS, *, takes_s=0.0, is_fully_modelled=True):
         scripts = {name: Script(Mock(), SETUPS[name], "get", is_emptied=name == "emptied") for name in names}
         self.workload = SimpleNamespace(
             exploration=SimpleNamespace(scripts=lambda event: scripts),
             is_fully_modelled=is_fully_modelled,
-            query_rules={"get": QueryRule(local=local)},
         )
         self.waiter, self.takes_s, self.numbers = VirtualWaiter(), takes_s, itertools.count()
-        self.clients, self.observe, self.missed = Mock(), Mock(), {7: "missed by n2"}
+        self.clients, self.observe = Mock(), Mock()
         self.begun, self.finished = [], []
 
     def new_objects(self, names):
@@ -53,7 +51,7 @@ def never_all_empty(monkeypatch):
 
 
 def scripts_of(player, aim=""):
-    return scripted.StepScripts(player, RunConfig(seed=1, aim=aim, time_limit_s=100.0), player.waiter)
+    return scripted.StepScripts(player, RunConfig(seed=1, aim=aim, time_limit_s=100.0))
 
 
 @pytest.mark.parametrize(
@@ -105,8 +103,3 @@ def test_collisions_get_their_share_of_the_time_limit(monkeypatch):
     player.waiter.advance(200)
     scripts_of(player).collide()
     assert collide.call_args.args[-1] == 200 + 100 * scripted.COLLISIONS_SHARE
-
-
-@pytest.mark.parametrize(("local", "keys"), [(True, [7]), (False, [])])
-def test_objects_that_a_node_missed_are_compared_only_if_it_answers_from_its_own_copy(local, keys):
-    assert list(scripts_of(NotingPlayer(local=local)).missed_keys()) == keys

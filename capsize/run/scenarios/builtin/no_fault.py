@@ -7,8 +7,8 @@ from dataclasses import replace
 from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import Event
 from capsize.run.scenarios.session import Session
+from capsize.run.scripts.deck import Deck
 from capsize.run.scripts.races import collide, meet_deadlines
-from capsize.run.scripts.stock import Deck
 
 LOAD_S = 1.0
 COLLISIONS, COLLISIONS_S = 400, 2.5
