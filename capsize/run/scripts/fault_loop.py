@@ -29,8 +29,8 @@ QUIET_NS, MAX_AGE_NS = 8 * 10**9, 25 * 10**9
 """A batch is finished at this age if no fault has come, and if the nodes that its fault hit do not serve."""
 RETURN_NS = 3 * 10**9
 """A node that was killed gets this time to accept connections again."""
-STRIKE_NS = 300_000_000
-"""Commands follow each other for this long after a fault has begun, until one gets no answer."""
+STRIKERS, STRIKE_NS = 2, 300_000_000
+"""So many clients send commands for this long after a fault has begun, each until one gets no answer."""
 
 Deal = Callable[[], Sequence[Prepared]]
 
@@ -123,7 +123,8 @@ class FaultLoop:
                     batch.fault, batch.hit = fault, nodes
                     leader = fault.detail("intend").get("leader")
                     node = str(leader) if leader in targets else targets[0]
-                    self._beside(partial(self._strike, list(batch.objects), node))
+                    for first in range(STRIKERS):
+                        self._beside(partial(self._strike, batch.objects[first::STRIKERS], node))
             elif is_new and fault.landed:
                 batch.fault, batch.hit = fault, nodes if batch.event is Event.LEADER_CHANGE else fault.targets
             if batch.fault is not None:
