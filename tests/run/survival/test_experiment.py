@@ -134,9 +134,6 @@ class Parts:
         if self.log.count("prepare") > self.log.count("finish"):
             self.log.append("finish")
 
-    def missed_keys(self):
-        return [40]
-
     # -- the checkers
     def of(self, change):
         return self.causes[0]
@@ -344,7 +341,7 @@ def test_the_settings_have_the_declared_delays_and_the_uncertain_objects(run, up
 
 def test_an_unused_object_is_compared_too_unless_the_server_has_one_state(run):
     keyed, single = run(has_scripts=True), run(one_state=True)
-    assert (keyed.asked_first, keyed.asked) == (list(module.UNUSED_KEYS), [keyed.settings.unused, 0, 2, 1, 30, 40])
+    assert (keyed.asked_first, keyed.asked) == (list(module.UNUSED_KEYS), [keyed.settings.unused, 0, 2, 1, 30])
     assert (single.asked_first, single.settings.unused) == ([0], None)
 
 
