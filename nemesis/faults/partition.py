@@ -310,19 +310,19 @@ def link_probe(plan: Plan, active: ActiveFaults, *, expected: bool) -> Probe:
         with ThreadPoolExecutor(max(1, len(senders))) as pool:  # each cut link takes 0.1 s
             blocked = list(pool.map(node.blocked_from, map(active.node, senders)))
         wrong = [sender for sender, is_blocked in zip(senders, blocked, strict=True) if is_blocked is not expected]
-        return not wrong, wrong
+        is_shaped = not expected and all(active.links.shape_now(receiver, sender) for sender in wrong)
+        return not wrong or is_shaped, wrong
 
     within_s = PROBE_WAIT_S if expected else OPEN_WAIT_S
     probe = probe_each([name for name, cut in plan.cuts.items() if cut], active, observe, within_s)
     if probe.holds and expected and (ports := _bypassed_ports(plan, active)):
         return Probe(False, {BYPASSED: ports})
-    if probe.holds:
-        return Probe(True, {"dropped" if expected else "open": drops(plan.cuts)})
     wrong = {receiver: senders for receiver, senders in probe.seen.items() if senders}
-    links = [(receiver, sender) for receiver, senders in wrong.items() for sender in senders]
-    if not expected and all(active.links.shape_now(*link) for link in links):
-        return Probe(True, {"open": drops(plan.cuts), "not_probed": [f"{sender}>{name}" for name, sender in links]})
-    return Probe(False, {"still_open" if expected else "still_dropped": wrong})
+    if not probe.holds:
+        return Probe(False, {"still_open" if expected else "still_dropped": wrong})
+    not_probed = [f"{sender}>{receiver}" for receiver, senders in wrong.items() for sender in senders]
+    seen = {"dropped" if expected else "open": drops(plan.cuts)}
+    return Probe(True, {**seen, "not_probed": not_probed} if not_probed else seen)
 
 
 def _bypassed_ports(plan: Plan, active: ActiveFaults) -> list[str]:

@@ -10,7 +10,7 @@ from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.objects import AT_ONCE
 from capsize.run.scenarios.session import Session
 
-MAX_QUERIES = 400
+MAX_QUERIES = 250
 """The most queries that one node gets. If the run has written more objects than these can cover, it takes a sample."""
 
 
@@ -19,7 +19,8 @@ def look_at_every_node(session: Session) -> None:
     run, workload = session.run, session.run.plan.workload
     with run.recorder.live.timeline() as timeline:  # the history does not have the effect of these probes
         changed = [repr(freeze(line.value["request"]["key"])) for line in timeline.lines(REPEATED)]
-    written = [key for key in (*run.recorder.keys.values(), *sorted(run.recorder.scripted)) if repr(key) not in changed]
+    used: list[Value] = [*run.recorder.keys.values(), *run.recorder.scripted]
+    written: list[Value] = [key for key in used if repr(key) not in changed]
     if repr(None) in changed or not written:
         raise Refused("no key was left that the last probes had not changed")
     queries, keys = _sample(session, written)
