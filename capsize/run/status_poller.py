@@ -24,7 +24,7 @@ from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.node import Node
 from capsize.cluster.runs_images import RunsImages
 from capsize.cluster.system import GroupStatus, NodeStatus
-from capsize.errors import BackendError, CapsizeError, StoreError
+from capsize.errors import BackendError, CapsizeError, Refused, StoreError
 from capsize.history.cluster.groups import GROUPS
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
@@ -179,7 +179,7 @@ class StatusPoller:
         system = self._cluster.system_of(node)
         if isinstance(system, DescribedSystem) and (key := system.repeated_entry_key(node)):
             value["repeats"] = key
-        with contextlib.suppress(BackendError):  # the supervisor reports a disk or an agent that is gone
+        with contextlib.suppress(BackendError, Refused):  # the disk is plain, or gone, which the supervisor reports
             if refused := node.disk.refused_calls():
                 value["refused_calls"] = refused
         self._recorder.nemesis("crash", {**value, "watched": self._cluster.is_on_this_machine(node)})

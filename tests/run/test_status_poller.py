@@ -13,6 +13,7 @@ from fake_cluster import FakeSystem, World, cluster_of
 
 from capsize.cluster.cluster import Cluster, Poll
 from capsize.cluster.system import NodeStatus
+from capsize.errors import Refused
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.run.status_poller import StatusPoller
@@ -128,3 +129,18 @@ def test_a_crash_is_recorded_with_the_calls_that_its_disk_refused(monkeypatch: p
     active = ActiveFaults(cluster.nodes, cluster.restart)
     StatusPoller(cluster, active, cast(Recorder, recorder), origin_ns=0).detect_crashes()
     assert [value["refused_calls"] for _, value in recorder.lines] == [["ioctl 0x1"]]
+
+
+def test_a_crash_is_recorded_if_the_node_has_a_plain_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse() -> list[str]:
+        raise Refused("n1: disks were switched off")
+
+    world, recorder = World(1), Lines()
+    cluster = cluster_of(world, FakeSystem())
+    cluster.system.nodes = cluster.nodes
+    cluster.start()
+    monkeypatch.setattr(cluster.nodes[0].disk, "refused_calls", refuse)
+    world.alive["n1"] = False
+    active = ActiveFaults(cluster.nodes, cluster.restart)
+    StatusPoller(cluster, active, cast(Recorder, recorder), origin_ns=0).detect_crashes()
+    assert [value["node"] for _, value in recorder.lines] == ["n1"]
