@@ -208,7 +208,10 @@ class Ending:
     def _look_at_every_node(self) -> None:
         """In a default run, let each voter lead and answer. This comes after all that an election might repair."""
         session, plan = self._session, self._session.plan
-        if self._scenarios is None or plan.default_faults is None or self._why_no_comparison():
+        if self._scenarios is None or self._why_no_comparison():
+            return
+        repeats_default = bool(plan.config.schedule) and self._scenarios.has_scenarios and plan.random_share_s > 0
+        if plan.default_faults is None and not repeats_default:
             return
         if "status" in plan.system.capabilities() and not plan.workload.settles_s and self._scenarios.problem is None:
             session.show("load", scenario=(EVERY_NODE, 0))
