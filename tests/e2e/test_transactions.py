@@ -11,6 +11,7 @@ from retry import expect_exit
 from capsize.cli import invoke
 from capsize.cluster.agent.polling import wait_until
 from capsize.run import runner
+from capsize.run.load_phase import LoadPhase
 from capsize.run.session import ClusterSession
 
 pytestmark = pytest.mark.realtime
@@ -24,7 +25,7 @@ def enough_transactions(monkeypatch: pytest.MonkeyPatch) -> None:
     def wait(session: ClusterSession, *_: object) -> None:
         wait_until(lambda: session.recorder.path.read_bytes().count(b'"type":"ok"') >= 500, 60.0, 0.1)
 
-    monkeypatch.setattr(runner, "_wait_for_first_write", wait)
+    monkeypatch.setattr(LoadPhase, "_wait_for_first_write", wait)
 
 
 @pytest.mark.slow

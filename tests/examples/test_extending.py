@@ -16,6 +16,7 @@ from retry import expect_exit, expect_verdict
 from capsize.cluster.agent.polling import wait_until
 from capsize.config import RunConfig
 from capsize.run import runner
+from capsize.run.load_phase import LoadPhase
 from capsize.run.plan.planner import CreatedCluster
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "how-to" / "extend.md").read_text()
@@ -55,7 +56,7 @@ def test_the_workload_of_the_page_is_green_on_a_sound_map_and_finds_transfers_th
     world = World()
     world.bugs = set(bugs)
     # The map loses each tenth write, so the time limit counts from when there have been enough.
-    monkeypatch.setattr(runner, "_wait_for_first_write", lambda *_: wait_until(lambda: world.writes >= 30, 60.0))
+    monkeypatch.setattr(LoadPhase, "_wait_for_first_write", lambda *_: wait_until(lambda: world.writes >= 30, 60.0))
     config = RunConfig(
         seed=7, system="fake_cluster:FakeSystem", workload="bank:Bank", faults=(), time_limit_s=2.0, timeout_s=0.5
     )

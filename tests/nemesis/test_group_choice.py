@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
 
-from capsize.campaign.finding.recorded_schedule import _pin_time
+from capsize.campaign.finding.recorded_schedule import pin_targets
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.config import RunConfig
 from capsize.errors import UsageError
@@ -144,9 +144,12 @@ def test_an_unknown_role_is_refused_before_the_start():
         plan_run(RunConfig(seed=1, faults=("kill@broker",)))
 
 
-def test_a_step_keeps_its_group_when_a_schedule_is_shrunk():
+def test_a_step_keeps_its_group_when_a_schedule_is_shrunk(monkeypatch):
     (fault,) = inject(active_on(Sharded()), kill("leader", role="controller"))
-    assert _pin_time(kill("leader"), fault).group == "meta"
+    timeline = Timeline({"time_ns": line.time_ns, "f": line.word, "value": line.value} for line in fault.lines)
+    monkeypatch.setattr("capsize.campaign.finding.recorded_schedule.read_timeline", lambda history: timeline)
+    (step,) = pin_targets(Schedule((kill("leader"),), 1), None).steps
+    assert step.group == "meta"
 
 
 def test_a_leader_stays_down_until_another_leads_although_writes_go_on():

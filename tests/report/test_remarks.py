@@ -12,7 +12,7 @@ def valid(**figures):
     return Verdict("run", {axis: Finding(True) for axis in Axis}, figures=figures)
 
 
-@pytest.mark.parametrize(("seconds", "is_shown"), [(14.9, False), (15, True)])
+@pytest.mark.parametrize(("seconds", "is_shown"), [(9.9, False), (10, True)])
 def test_only_a_long_stall_within_the_limit_is_shown_in_the_terminal(seconds, is_shown):
     verdict = valid(progress={"stalls": [{"seconds": seconds, "note": "No write succeeded"}]})
     text = render(verdict, workload="register", seed=1, report=Path("report.html"), repeat="capsize run")

@@ -28,7 +28,7 @@ from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule
-from capsize.run import runner
+from capsize.run import load_phase
 from capsize.run.early_stop import EarlyStop
 from capsize.run.ending import Ending
 
@@ -38,7 +38,7 @@ from .test_runner import execute
 @pytest.mark.slow
 @pytest.mark.realtime
 def test_a_run_of_a_stale_system_ends_at_its_first_anomaly_and_says_where(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(runner, "ENDING_S", 240.0)
+    monkeypatch.setattr(load_phase, "ENDING_S", 240.0)
     world = World()
     world.bugs = {"lossy"}
     finished = execute(tmp_path, world, faults=("partition",), time_limit_s=60.0, stop_at_anomaly=True)
@@ -117,7 +117,7 @@ def test_what_looks_wrong_to_the_early_stop_alone_is_never_valid(
 def test_after_the_anomaly_a_run_does_not_wait_for_a_broken_cluster(tmp_path, monkeypatch):
     world = World()
     world.bugs = {"lossy"}
-    monkeypatch.setattr(runner, "ENDING_S", 0.1)
+    monkeypatch.setattr(load_phase, "ENDING_S", 0.1)
     monkeypatch.setattr(Ending, "_recover", lambda ending: ending._waiter.sleep(60, "a leader"))
     finished = execute(tmp_path, world, faults=(), time_limit_s=60.0, stop_at_anomaly=True)
     assert finished.verdict.axes[Axis.SAFETY].valid is False
@@ -224,7 +224,7 @@ def test_both_commands_hand_the_option_on(command: str, monkeypatch: pytest.Monk
     [({}, True), ({"time_limit_s": 60}, False), ({"faults": ("kill",)}, False), ({"ignores_anomalies": True}, False)],
 )
 def test_a_run_stops_unasked_only_if_its_length_is_left_open(settings, stops) -> None:
-    assert runner._stops_at_anomaly(Mock(config=RunConfig(seed=7, **settings))) is stops
+    assert load_phase.LoadPhase(Mock(config=RunConfig(seed=7, **settings)), Mock())._stops_at_anomaly() is stops
 
 
 @pytest.mark.parametrize("is_explained", [False, True])
@@ -240,5 +240,5 @@ def test_an_illegal_prefix_ends_the_load_unless_the_whole_history_is_legal(tmp_p
         recorder.nemesis("leader", {"leader": "n2"})
     recorder.close()
     early_stop = EarlyStop(recorder.live, [KnowsLeaders(Counter())])
-    early_stop._check(list(map(json.loads, recorder.path.read_text().splitlines())))
+    early_stop.catch_up()
     assert (early_stop.anomaly is None) is is_explained

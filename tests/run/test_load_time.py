@@ -12,7 +12,7 @@ from capsize.campaign.finding.sources import config_of
 from capsize.config import LOAD_KEY, MAX_DEFAULT_LOAD_S, RunConfig
 from capsize.errors import Refused
 from capsize.history import store
-from capsize.run import runner
+from capsize.run import load_phase, runner
 from capsize.run.load_time import LATE_S, late_allowance_s
 from capsize.run.plan.planner import CreatedCluster, plan_run
 
@@ -61,7 +61,7 @@ def test_a_run_goes_on_for_its_faults_names_them_and_stores_its_length(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(RunConfig, "is_open_ended", True)  # so that a limit of 1 s stands for the usual 30 s
-    monkeypatch.setattr(runner, "LATE_S", 0.0)
+    monkeypatch.setattr(load_phase, "LATE_S", 0.0)
     config = RunConfig(seed=1, system="fake_cluster:FakeSystem", faults=("default-2",), time_limit_s=1.0)
     listener = Mock()
 

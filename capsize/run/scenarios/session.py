@@ -38,7 +38,7 @@ DELAY_MS = 80.0
 
 
 class Session(Basics):
-    """A running cluster with its clients and faults. docs/reference/scenarios.md describes the methods."""
+    """A running cluster with its clients and faults: what a scenario gets."""
 
     def __init__(self, run: ClusterSession) -> None:
         super().__init__(run)

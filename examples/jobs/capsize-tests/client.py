@@ -61,10 +61,23 @@ def answer(f, key, value):
     text = " ".join(f"{status} {body}".split())
     meaning = listed_meaning(f, text) or usual_meaning(f, key, value, status, body)
     if meaning == "ok":
-        return {"type": "ok", "result": json.loads(body.strip() or "null") if status < 300 else {"error": status}}
+        return {"type": "ok", "result": value_of(body) if status < 300 else {"error": status}}
     if meaning in ("fail", "not-leader"):
         return {"type": "fail", "error": text, "not_leader": meaning == "not-leader"}
     return {"type": "info", "error": text, "unlisted": None if meaning == "info" else "client.py"}
+
+
+def is_json(body):
+    try:
+        json.loads(body)
+    except ValueError:
+        return False
+    return True
+
+
+def value_of(body):
+    """Return the JSON value in a body; else its text, or None if it is empty."""
+    return json.loads(body) if is_json(body) else body.strip() or None
 
 
 def listed_meaning(f, text):
@@ -83,6 +96,8 @@ def usual_meaning(f, key, value, status, body):
     if status in (401, 405, 415):
         return "fail"
     if key is not None and "leader" in body.lower():
+        return None
+    if key is not None and body.strip() and not is_json(body):
         return None
     reports_error = re.search(r'"err(or)?":("[^"]|[{t1-9-])|"success":false', "".join(body.lower().split()))
     return "ok" if status < 300 and (status != 202 or key is None) and not reports_error else None
