@@ -10,9 +10,7 @@ from retry import expect_exit
 
 from capsize.cli import invoke
 from capsize.cluster.agent.polling import wait_until
-from capsize.run import runner
 from capsize.run.load_phase import LoadPhase
-from capsize.run.session import ClusterSession
 
 pytestmark = pytest.mark.realtime
 RUN = ["run", "--backend", "local", "--nodes", "3", "--faults", "none", "--time-limit", "1", "--quiet"]
@@ -22,8 +20,8 @@ RUN = ["run", "--backend", "local", "--nodes", "3", "--faults", "none", "--time-
 def enough_transactions(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the time limit count from the 500th answer, so that a busy machine has no less to show."""
 
-    def wait(session: ClusterSession, *_: object) -> None:
-        wait_until(lambda: session.recorder.path.read_bytes().count(b'"type":"ok"') >= 500, 60.0, 0.1)
+    def wait(phase: LoadPhase) -> None:
+        wait_until(lambda: phase._session.recorder.path.read_bytes().count(b'"type":"ok"') >= 500, 60.0, 0.1)
 
     monkeypatch.setattr(LoadPhase, "_wait_for_first_write", wait)
 

@@ -101,3 +101,17 @@ def test_a_scenario_that_does_not_end_is_given_up(tmp_path):
     schedule.write_text(json.dumps({"steps": [step]}))
     _, (scenario,) = play(tmp_path, World(3), "pass", schedule=str(schedule))
     assert "duration_s" in scenario.skipped
+
+
+def test_a_fault_of_a_scenario_that_did_not_land_costs_only_that_scenario(tmp_path):
+    world = World(3)
+    world.bugs.add("leaky")
+    body = """
+        import contextlib
+        session.objects(2).fill().examine()
+        with contextlib.suppress(Exception), session.cut("n3"):
+            pass
+    """
+    finished, (_, cut) = play(tmp_path, world, body)
+    assert cut.landed is False
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)

@@ -1,0 +1,60 @@
+"""What each voter is asked at the end of a default run."""
+
+from __future__ import annotations
+
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+from random import Random
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+from capsize.history.cluster.timeline import Timeline
+from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.every_node import MAX_QUERIES, look_at_every_node
+from capsize.workloads.register import Registers
+
+NODES = [SimpleNamespace(name=name) for name in ("n1", "n2", "n3")]
+
+
+def look(keys, lines=(), never_leads=None):
+    """Return the keys that each node was asked about while it led, and what was recorded."""
+    session, asked, leaders = Mock(rng=Random(1)), {}, [NODES[1]]
+
+    def lead(node):
+        if node.name == never_leads:
+            raise NotLanded("the system preferred n1")
+        leaders.append(node)
+
+    def send(op, node):
+        assert node is leaders[-1]
+        asked.setdefault(node.name, set()).add(op.key)
+
+    session.run.plan.workload = Registers(1, 3)
+    session.run.recorder.keys, session.run.recorder.scripted = {repr(key): key for key in keys[:3]}, set(keys[3:])
+    session.run.recorder.live.timeline = lambda: contextlib.nullcontext(Timeline(lines))
+    session.leader, session.others = lambda: leaders[-1], lambda one: [node for node in NODES if node is not one]
+    with ThreadPoolExecutor(1) as pool:
+        session.lead, session.send, session.beside = lead, send, pool.submit
+        look_at_every_node(session)
+    return asked, session.reached.call_args.kwargs
+
+
+def test_each_voter_leads_and_is_asked_about_every_key_the_present_leader_first():
+    asked, recorded = look(range(10))
+    assert asked == {node.name: set(range(10)) for node in NODES}
+    assert recorded["asked"] == ["n2", "n1", "n3"]
+
+
+def test_many_keys_are_sampled():
+    asked, recorded = look(range(1000))
+    assert (len(asked["n1"]), recorded["keys"], recorded["written"]) == (MAX_QUERIES, MAX_QUERIES, 1000)
+
+
+def test_a_key_that_an_unrecorded_probe_has_changed_is_not_read():
+    asked, _ = look(range(5), [{"f": "repeated", "value": {"request": {"f": "write", "key": 2, "value": 7}}}])
+    assert asked["n3"] == {0, 1, 3, 4}
+
+
+def test_a_node_that_never_led_is_not_claimed():
+    _, recorded = look(range(5), never_leads="n3")
+    assert (recorded["asked"], recorded["unasked"]) == (["n2", "n1"], {"n3": "the system preferred n1"})

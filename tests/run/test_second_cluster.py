@@ -1,0 +1,37 @@
+"""Which scenarios a default run plays again, with the adapter's own options."""
+
+from __future__ import annotations
+
+import contextlib
+from unittest.mock import Mock
+
+from capsize.config import RunConfig
+from capsize.history.cluster.timeline import Timeline
+from capsize.run.second_cluster import second_config
+
+OPTIONS = {"snapshot_every": "20", "fsync": "on"}
+
+
+def session_after(*skips, chosen=("snapshot_every",), **settings):
+    events = [
+        {"f": name, "value": {"id": number, "step": "scenario", "phase": "skip", "detail": detail}}
+        for number, (name, detail) in enumerate(skips)
+    ]
+    session = Mock(config=RunConfig(seed=1, options=OPTIONS, **settings))
+    session.plan.chosen_options = {name: OPTIONS[name] for name in chosen}
+    session.record.metadata = {}
+    session.interruption.is_set.return_value = session.liveness.has_stalled = False
+    session.recorder.live.timeline = lambda: contextlib.nullcontext(Timeline(events))
+    return session
+
+
+def test_only_what_a_snapshot_has_hidden_is_played_again_and_the_users_options_stay():
+    config = second_config(session_after(("restart", {"hidden": True}), ("join", {"reason": "no leader"})))
+    assert (config.faults, config.options) == (("restart",), {"fsync": "on"})
+
+
+def test_there_is_no_second_cluster_if_it_would_be_the_same_or_the_time_is_limited():
+    hidden = ("restart", {"hidden": True})
+    assert second_config(session_after(hidden, chosen=())) is None
+    assert second_config(session_after(hidden, time_limit_s=20)) is None
+    assert second_config(session_after(("join", {}))) is None
