@@ -20,7 +20,7 @@ from capsize.checker.linearizability.object_search import searched, searched_on
 from capsize.checker.linearizability.outcome import Illegal, Legal, Outcome
 from capsize.checker.linearizability.transitions import SpecTransitions
 from capsize.checker.models.model import SpecError, TooManyStates
-from capsize.checker.spec.call import Step
+from capsize.checker.spec.call import DecidedCall
 from capsize.checker.spec.definition import error_in
 from capsize.checker.spec.model import SpecModel
 from capsize.checker.spec.ordinary import Replay
@@ -143,7 +143,7 @@ def _transitions(search: Search) -> SpecTransitions:
     return search.transitions
 
 
-def _repeat(search: Search, model: SpecModel, *, is_guarded: bool) -> list[Step]:
+def _repeat(search: Search, model: SpecModel, *, is_guarded: bool) -> list[DecidedCall]:
     """Return the steps of the best order, if an ordinary instance gives their answers."""
     steps = _transitions(search).steps_along(search.path())
     try:
@@ -155,7 +155,7 @@ def _repeat(search: Search, model: SpecModel, *, is_guarded: bool) -> list[Step]
     return steps
 
 
-def _repeat_refusals(search: Search, model: SpecModel, steps: list[Step]) -> None:
+def _repeat_refusals(search: Search, model: SpecModel, steps: list[DecidedCall]) -> None:
     """Check that an ordinary instance, too, gives other answers than the server at the end of the best order."""
     transitions = _transitions(search)
     machine = model.ordinary_machine(transitions.machine.table)
@@ -188,7 +188,7 @@ def _search_again(search: Search, history: History, model: SpecModel, budget: Bu
         raise _Disagreement(str(error_in(request.method.function, f"{problem}; {ADVICE}")))
 
 
-def _disagreement(step: Step, ordinary: str, copied: str) -> _Disagreement:
+def _disagreement(step: DecidedCall, ordinary: str, copied: str) -> _Disagreement:
     assert step.request is not None
     problem = f"{step.request} {ordinary} on an ordinary instance, but {copied} on capsize's copies"
     return _Disagreement(str(error_in(step.request.method.function, f"{problem}; {ADVICE}")))

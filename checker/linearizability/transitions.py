@@ -7,7 +7,7 @@ from collections.abc import Collection, Hashable, Iterable, Sequence
 from typing import Any
 
 from capsize.checker.models.model import Inconsistent, Model, typed
-from capsize.checker.spec.call import Request, Step
+from capsize.checker.spec.call import DecidedCall, Request
 from capsize.checker.spec.machine import Machine, State
 from capsize.checker.spec.model import SpecModel
 from capsize.history.operation import Operation, thaw
@@ -113,8 +113,8 @@ class SpecTransitions(Transitions):
         super().__init__(machine.start())
         self._model, self.machine = model, machine
         self._calls: dict[int, tuple[Request, Any]] = {}
-        self._latest: list[Step] = []
-        self._steps: dict[tuple[int, int, int], Step] = {}
+        self._latest: list[DecidedCall] = []
+        self._steps: dict[tuple[int, int, int], DecidedCall] = {}
 
     def call(self, kind: int) -> tuple[Request, Any]:
         """Return the request and the answer of the operations of a kind."""
@@ -127,7 +127,7 @@ class SpecTransitions(Transitions):
         state: State = self._states[number]
         return state
 
-    def steps_along(self, path: Iterable[tuple[int, int]]) -> list[Step]:
+    def steps_along(self, path: Iterable[tuple[int, int]]) -> list[DecidedCall]:
         """Return the steps from `__init__` on, given the kind of each operation and the state after it."""
         steps, before = [self._states[0].step], 0
         for kind, after in path:

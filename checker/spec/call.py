@@ -47,7 +47,7 @@ class Choice(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Step:
+class DecidedCall:
     """A call with all decisions of the server, so that it can be repeated. Without a request, it is `__init__`.
 
     `bindings` are the ids that became known in it, and `ledger` is what was known at its end.
@@ -59,7 +59,7 @@ class Step:
     new_ids: Sequence[UnknownId]
     bindings: Bindings
     ledger: Ledger
-    previous: Step | None = field(repr=False)
+    previous: DecidedCall | None = field(repr=False)
 
 
 class Call:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from capsize.checker.spec.answers import ANY, leaves
-from capsize.checker.spec.call import MAX_CHOICES, Call, Choice, Request, Step
+from capsize.checker.spec.call import MAX_CHOICES, Call, Choice, DecidedCall, Request
 from capsize.checker.spec.definition import Definition, Spec, error_in, raised_in
 from capsize.checker.spec.ids import Bindings, IdTable, IdValue, Substitution, as_id
 from capsize.checker.spec.ledger import Ledger
@@ -36,7 +36,7 @@ class State:
     snapshot: Snapshot
     ledger: Ledger
     size: int = field(compare=False)
-    step: Step = field(compare=False, repr=False)
+    step: DecidedCall = field(compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,13 +79,13 @@ class Machine:
         instance = self.definition.new_instance()
         call = Call(None, Ledger(self.table), (), {}, is_guarded=self.is_guarded)
         call.run(self.definition, instance)
-        return self._save(instance, Step(None, ANY, (), call.new_ids, {}, call.ledger, None))
+        return self._save(instance, DecidedCall(None, ANY, (), call.new_ids, {}, call.ledger, None))
 
     def successors(self, state: State, request: Request, actual: Any) -> list[State]:
         """Return the states after a request that got the answer `actual`, which is `ANY` if it was lost."""
         return [after for _, after in self.moves(state, request, actual)]
 
-    def moves(self, state: State, request: Request, actual: Any) -> list[tuple[Step, State]]:
+    def moves(self, state: State, request: Request, actual: Any) -> list[tuple[DecidedCall, State]]:
         """Return the successors, each with the step that leads there."""
         return self.matching(state, self.branches(state, request), actual)
 
@@ -94,7 +94,9 @@ class Machine:
         for bindings, ledger in self._meanings(state.ledger, request):
             yield from self._branches(state, request, bindings, ledger)
 
-    def move(self, state: State, branch: Branch, bindings: Bindings, actual: Any = ANY) -> tuple[Step, State] | None:
+    def move(
+        self, state: State, branch: Branch, bindings: Bindings, actual: Any = ANY
+    ) -> tuple[DecidedCall, State] | None:
         """End a branch in which these ids are known; return None if they cannot have these values.
 
         A query changes only what is known about ids.
@@ -105,14 +107,14 @@ class Machine:
         ledger = call.ledger.with_values(new)
         if ledger is None:
             return None
-        step = Step(call.request, actual, call.choices, call.new_ids, bindings, ledger, self._previous(state))
+        step = DecidedCall(call.request, actual, call.choices, call.new_ids, bindings, ledger, self._previous(state))
         if call.request.method.is_query and ledger == state.ledger:
             return step, state
         return step, self._save(self._instance_after(state, branch, step), step)
 
-    def matching(self, state: State, branches: Iterable[Branch], actual: Any) -> list[tuple[Step, State]]:
+    def matching(self, state: State, branches: Iterable[Branch], actual: Any) -> list[tuple[DecidedCall, State]]:
         """Return the steps and the states of those branches that give the answer `actual`."""
-        moves: list[tuple[Step, State] | None] = []
+        moves: list[tuple[DecidedCall, State] | None] = []
         for branch in branches:
             ways = [branch.bindings]
             if actual is not ANY:
@@ -140,7 +142,7 @@ class Machine:
                 raise error_in(request.method.function, f"{request} has more than {MAX_CHOICES:,} choices; use ANY")
             yield Branch(self.table.marked(answer) if call.ledger.unknown else answer, instance, bindings, call)
 
-    def _previous(self, state: State) -> Step | None:
+    def _previous(self, state: State) -> DecidedCall | None:
         """Return what a step remembers of the way to `state`."""
         return None
 
@@ -153,11 +155,11 @@ class Machine:
         saver = Saver(self._unordered, self.shared.constants, Substitution(self.table, bindings))
         return restore(self.definition.cls, saver.save(instance))
 
-    def _instance_after(self, state: State, branch: Branch, step: Step) -> Spec:
+    def _instance_after(self, state: State, branch: Branch, step: DecidedCall) -> Spec:
         assert step.request is not None
         return restore(self.definition.cls, state.snapshot) if step.request.method.is_query else branch.instance
 
-    def _save(self, instance: Spec, step: Step) -> State:
+    def _save(self, instance: Spec, step: DecidedCall) -> State:
         substitution = Substitution(self.table, step.bindings) if step.ledger.unknown else None
         saver = Saver(self._unordered, self.shared.constants, substitution)
         try:

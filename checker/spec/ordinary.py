@@ -14,7 +14,7 @@ from typing import Any
 
 from capsize.checker.models.model import SpecError
 from capsize.checker.spec.answers import ANY, leaves
-from capsize.checker.spec.call import Call, Request, Step
+from capsize.checker.spec.call import Call, DecidedCall, Request
 from capsize.checker.spec.definition import Definition, Spec
 from capsize.checker.spec.ids import Bindings, IdTable, IdValue, UnknownId, as_id, unguarded
 from capsize.checker.spec.machine import CALL_COST, Branch, Machine, State
@@ -31,7 +31,7 @@ MAX_GUESSES = 60
 class Mismatch:
     """The ordinary instance gave `answer` in a step that had another one."""
 
-    step: Step
+    step: DecidedCall
     answer: Any
 
 
@@ -45,7 +45,7 @@ class Replay:
         self,
         definition: Definition,
         shared: SharedState,
-        steps: Sequence[Step],
+        steps: Sequence[DecidedCall],
         bindings: Bindings,
         *,
         is_guarded: bool,
@@ -92,7 +92,7 @@ class Replay:
         return None
 
     @staticmethod
-    def _fits(step: Step, answer: Any) -> bool:
+    def _fits(step: DecidedCall, answer: Any) -> bool:
         return step.actual is ANY or bool(Matcher(step.ledger).match(answer, step.actual, {}))
 
     def _run(self, instance: Spec, index: int) -> Any:
@@ -109,7 +109,7 @@ class Replay:
 class _RepeatedCall(Call):
     """Makes the decisions of a step again."""
 
-    def __init__(self, step: Step, replay: Replay, *, is_guarded: bool) -> None:
+    def __init__(self, step: DecidedCall, replay: Replay, *, is_guarded: bool) -> None:
         filled = step.ledger.table.filled
         script = [choice._replace(likeness=filled(choice.likeness, replay.values)) for choice in step.choices]
         super().__init__(step.request, step.ledger, script, replay.values, is_guarded=is_guarded)
@@ -128,11 +128,11 @@ class _RepeatedCall(Call):
         return bool(first < second)
 
 
-def _is_query(step: Step) -> bool:
+def _is_query(step: DecidedCall) -> bool:
     return step.request is not None and step.request.method.is_query
 
 
-def linked(steps: Iterable[Step]) -> Step:
+def linked(steps: Iterable[DecidedCall]) -> DecidedCall:
     """Return the last of the steps, as one that remembers the others."""
     last = None
     for step in steps:
@@ -141,8 +141,8 @@ def linked(steps: Iterable[Step]) -> Step:
     return last
 
 
-def _steps_to(last: Step | None) -> list[Step]:
-    steps: list[Step] = []
+def _steps_to(last: DecidedCall | None) -> list[DecidedCall]:
+    steps: list[DecidedCall] = []
     while last is not None:
         steps.append(last)
         last = last.previous
@@ -156,15 +156,15 @@ class OrdinaryMachine(Machine):
 
     def __init__(self, definition: Definition, shared: SharedState, table: IdTable) -> None:
         super().__init__(definition, shared, table, any_argument_may_be_id=True)
-        self._spare: tuple[Step, Spec] | None = None
+        self._spare: tuple[DecidedCall, Spec] | None = None
         """The latest instance and its step, while no call has changed it."""
 
-    def state_after(self, steps: Sequence[Step]) -> State:
+    def state_after(self, steps: Sequence[DecidedCall]) -> State:
         """Return the state at the end of the steps of any machine with the same table."""
         last = linked(steps)
         return self._save(self._replayed(last, {}), last)
 
-    def moves(self, state: State, request: Request, actual: Any) -> list[tuple[Step, State]]:
+    def moves(self, state: State, request: Request, actual: Any) -> list[tuple[DecidedCall, State]]:
         """Return the successors. If stand-ins lead to none, try the values of the answer as the unknown ids."""
         branches = list(self.branches(state, request))
         moves = self.matching(state, branches, actual)
@@ -204,7 +204,7 @@ class OrdinaryMachine(Machine):
                 is_same = self._save(branch.instance, replace(state.step, bindings={})).snapshot == state.snapshot
                 self._spare = (state.step, branch.instance) if is_same else None
 
-    def _previous(self, state: State) -> Step:
+    def _previous(self, state: State) -> DecidedCall:
         return state.step
 
     def _instance(self, state: State, bindings: Bindings) -> Spec:
@@ -213,15 +213,15 @@ class OrdinaryMachine(Machine):
             return spare[1]
         return self._replayed(state.step, {each: bindings[each] for each in bindings.keys() & state.ledger.unknown})
 
-    def _instance_after(self, state: State, branch: Branch, step: Step) -> Spec:
+    def _instance_after(self, state: State, branch: Branch, step: DecidedCall) -> Spec:
         return self._replayed(step, {}) if _is_query(step) or step.bindings != branch.bindings else branch.instance
 
-    def _save(self, instance: Spec, step: Step) -> State:
+    def _save(self, instance: Spec, step: DecidedCall) -> State:
         state = super()._save(instance, step)
         self._spare = step, instance
         return state
 
-    def _replayed(self, last: Step, bindings: Bindings) -> Spec:
+    def _replayed(self, last: DecidedCall, bindings: Bindings) -> Spec:
         steps = _steps_to(last)
         self.cost += 3 * CALL_COST * len(steps)
         return Replay(self.definition, self.shared, steps, bindings, is_guarded=False).instance()

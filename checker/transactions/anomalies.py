@@ -11,7 +11,7 @@ from capsize.checker.explain.anomalies.phrases import where_it_differs
 from capsize.checker.models.model import kind_of, plain, typed
 from capsize.checker.transactions import versions as v
 from capsize.checker.transactions.edges import KNOWN, RW, SESSION, TIME, WR, WW
-from capsize.checker.transactions.forbidden_cycles import Step
+from capsize.checker.transactions.forbidden_cycles import Dependency
 from capsize.checker.transactions.levels import BY_KNOWLEDGE, Level
 from capsize.checker.transactions.table import READS, Transactions
 from capsize.history.columns import History
@@ -44,7 +44,7 @@ HEADLINES: Mapping[str, str] = {
 """The first sentence of each anomaly."""
 
 
-def name_of(cycle: Sequence[Step], level: Level) -> str:
+def name_of(cycle: Sequence[Dependency], level: Level) -> str:
     """Return the established name of this cycle."""
     kinds = [step.kind for step in cycle]
     if level.name not in BY_KNOWLEDGE:
@@ -80,7 +80,7 @@ class Explainer:
         """Return the whole operation."""
         return self._history[int(self._table.row[transaction])]
 
-    def of_cycle(self, cycle: Sequence[Step], level: Level) -> Anomaly:
+    def of_cycle(self, cycle: Sequence[Dependency], level: Level) -> Anomaly:
         """Return the anomaly that a cycle proves."""
         name = name_of(cycle, level)
         transactions = list(dict.fromkeys(step.first for step in cycle))
@@ -129,7 +129,7 @@ class Explainer:
             because += [warning for one in transactions for warning in recorded_as_certain(self.operation(one))][:1]
         return Anomaly(name, tuple(because), tuple(self.operation(one) for one in transactions), key=key)
 
-    def _step(self, step: Step, level: Level) -> str:
+    def _step(self, step: Dependency, level: Level) -> str:
         first, then = self.number(step.first), self.number(step.then)
         if step.kind == TIME:
             about = f"; both use {_key(self._table.keys[step.key])}" if step.key >= 0 else ""

@@ -23,7 +23,7 @@ MAX_STARTS = 2_000
 """Transactions from which a smaller cycle is searched."""
 
 
-class Step(NamedTuple):
+class Dependency(NamedTuple):
     """One transaction must come before another one: the kind of reason, and its key (-1: none)."""
 
     first: int
@@ -59,7 +59,7 @@ class Forbidden:
             return np.empty(0, dtype=np.int64)
         return np.flatnonzero(self.graph.latest(self._calls) > self._returns)
 
-    def smallest(self, starts: int = MAX_STARTS) -> list[Step]:
+    def smallest(self, starts: int = MAX_STARTS) -> list[Dependency]:
         """Return a smallest cycle among those found from `starts` transactions; [] if there is none."""
         if not self.graph.acyclic:
             return self._steps(_smallest_cycle(self.graph, starts))
@@ -68,7 +68,7 @@ class Forbidden:
 
     def _closed_by_time(
         self, nodes: int, source: Ints, target: Ints, late: Ints, calls: Ints | None, returns: Ints | None
-    ) -> list[Step]:
+    ) -> list[Dependency]:
         """Return the shortest path to a late node from a node that was called after the return of the late one."""
         best: list[int] = []
         if calls is None or returns is None or not len(late):
@@ -80,17 +80,17 @@ class Forbidden:
             if len(best) == 1:
                 break
         steps = self._steps(best)
-        return [*steps, Step(steps[-1].then, steps[0].first, TIME, -1)] if steps else []
+        return [*steps, Dependency(steps[-1].then, steps[0].first, TIME, -1)] if steps else []
 
-    def _steps(self, path: list[int]) -> list[Step]:
+    def _steps(self, path: list[int]) -> list[Dependency]:
         """Return the edges of a path as steps between transactions, without the nodes in between."""
-        steps: list[Step] = []
+        steps: list[Dependency] = []
         edges = self.edges
         for edge in path:
             edge = edge % len(edges.source) if edge >= len(edges.source) and self.doubled else edge
             if edge >= len(edges.source):
                 continue
-            step = Step(*(int(column[edge]) for column in (edges.source, edges.target, edges.kind, edges.key)))
+            step = Dependency(*(int(column[edge]) for column in (edges.source, edges.target, edges.kind, edges.key)))
             if steps and step.kind == TIME == steps[-1].kind:
                 steps[-1] = steps[-1]._replace(then=step.then)
             else:
@@ -166,7 +166,7 @@ class OneReplacement(Forbidden):
         twice = Graph(2 * count, source, target)
         return np.flatnonzero(twice.latest(calls) > returns), (2 * count, source, target, calls, returns)
 
-    def smallest(self, starts: int = MAX_STARTS) -> list[Step]:
+    def smallest(self, starts: int = MAX_STARTS) -> list[Dependency]:
         """Return a smallest cycle among those found from `starts` `RW` edges; [] if there is none."""
         best: list[int] = []
         for edge in self._back[:starts]:

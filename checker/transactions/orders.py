@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 import numpy as np
 
 from capsize.checker.transactions.edges import KINDS, KNOWN, RW, WW, Edges
-from capsize.checker.transactions.forbidden_cycles import Step
+from capsize.checker.transactions.forbidden_cycles import Dependency
 from capsize.checker.transactions.graph import Graph
 from capsize.checker.transactions.levels import Level
 from capsize.checker.transactions.table import Ints
@@ -76,7 +76,7 @@ class Inference:
         """Return the source and target nodes of the edges."""
         return in_two(self.level, edges, self.nodes) if self.two else (edges.source, edges.target)
 
-    def undecided(self, known: Known, cycle: Sequence[Step]) -> tuple[int, int, int] | None:
+    def undecided(self, known: Known, cycle: Sequence[Dependency]) -> tuple[int, int, int] | None:
         """Return (first, then, key): two writers whose order this cycle only assumes; None if there are none."""
         for step in cycle:
             first = step.first if step.kind == WW else self.saw.get((step.first, step.key), -1)

@@ -9,7 +9,7 @@ import numpy as np
 
 from capsize.checker.transactions.causal_levels import Commits
 from capsize.checker.transactions.edges import RW, SESSION, TIME, WR
-from capsize.checker.transactions.forbidden_cycles import Step
+from capsize.checker.transactions.forbidden_cycles import Dependency
 from capsize.checker.transactions.graph import Graph
 from capsize.checker.transactions.versions import Versions
 
@@ -17,7 +17,7 @@ MAX_READS = 50
 """Reads whose cycles are compared."""
 
 
-def ignored_cycle(commits: Commits, level: str) -> list[Step]:
+def ignored_cycle(commits: Commits, level: str) -> list[Dependency]:
     """Return a smallest cycle of a read that refutes `level`.
 
     Returns [] if the order of versions does not show that the write is newer than the value that was read. Then several
@@ -25,7 +25,7 @@ def ignored_cycle(commits: Commits, level: str) -> list[Step]:
     """
     accesses, position = commits.accesses, commits.position
     reads, newer = commits.ignored
-    best: list[Step] = []
+    best: list[Dependency] = []
     closest = np.argsort(position[accesses.reader[reads]] - position[newer], kind="stable")
     for at in closest[:MAX_READS].tolist():
         read, writer = int(reads[at]), int(newer[at])
@@ -34,7 +34,7 @@ def ignored_cycle(commits: Commits, level: str) -> list[Step]:
             continue
         way = _way(commits, writer, reader) if level == "causal" else [_step(commits, writer, reader)]
         if not best or len(way) + 1 < len(best):
-            best = [Step(reader, writer, RW, key), *way]
+            best = [Dependency(reader, writer, RW, key), *way]
         if len(best) == 2:
             break
     return best
@@ -53,23 +53,23 @@ def _replaced(versions: Versions, key: int, old: int, new: int) -> bool:
     return block == wanted
 
 
-def _step(commits: Commits, first: int, then: int) -> Step:
+def _step(commits: Commits, first: int, then: int) -> Dependency:
     """Return why `then` knows of `first` directly."""
     accesses = commits.accesses
     span = slice(int(accesses.first_read[then]), int(accesses.first_read[then + 1]))
     read = np.flatnonzero(accesses.writer[span] == first)
     if len(read):
-        return Step(first, then, WR, int(accesses.read[span][read[0]]))
-    return Step(first, then, SESSION if commits.clients == "session" else TIME, -1)
+        return Dependency(first, then, WR, int(accesses.read[span][read[0]]))
+    return Dependency(first, then, SESSION if commits.clients == "session" else TIME, -1)
 
 
-def _way(commits: Commits, first: int, then: int) -> list[Step]:
+def _way(commits: Commits, first: int, then: int) -> list[Dependency]:
     """Return the shortest chain of reads and clients by which `then` knows of `first`."""
     table, position, known = commits.versions.table, commits.position, commits.known
 
-    def steps(edges: list[int]) -> list[Step]:
+    def steps(edges: list[int]) -> list[Dependency]:
         columns = known.source, known.target, known.kind, known.key
-        return [Step(*(int(column[edge]) for column in columns)) for edge in edges]
+        return [Dependency(*(int(column[edge]) for column in columns)) for edge in edges]
 
     back = _nearest(
         commits.past.before, then, lambda node: node == first, lambda node: position[node] >= position[first]
@@ -83,7 +83,7 @@ def _way(commits: Commits, first: int, then: int) -> list[Step]:
     after = Graph(table.count, known.source, known.target)
     onward = _nearest(after, first, lambda node: table.ret[node] < table.call[later]) or []
     earlier = int(known.target[onward[-1]]) if onward else first
-    return [*steps(onward), Step(earlier, later, TIME, -1), *steps(back[::-1])]
+    return [*steps(onward), Dependency(earlier, later, TIME, -1), *steps(back[::-1])]
 
 
 def _nearest(

@@ -46,7 +46,7 @@ class Program(ctypes.Structure):
     _fields_ = (("length", ctypes.c_ushort), ("steps", ctypes.c_char_p))
 
 
-class Step(NamedTuple):
+class Instruction(NamedTuple):
     """struct sock_filter: one instruction of a filter. A jump counts the instructions that it leaves out."""
 
     code: int
@@ -55,25 +55,25 @@ class Step(NamedTuple):
     value: int
 
 
-def sync_steps() -> list[Step]:
+def sync_steps() -> list[Instruction]:
     """Return the filter for the two system calls."""
     if os.uname().machine not in SECCOMP:
         raise OSError(errno.ENOSYS, f"not supported on {os.uname().machine}")
-    steps: list[Step] = []
+    steps: list[Instruction] = []
     for machine, sync, syncfs in CALLS[os.uname().machine]:
         steps += [
-            Step(LOAD, 0, 0, 4),
-            Step(IF_EQUAL, 0, 5, machine),
-            Step(LOAD, 0, 0, 0),
-            Step(IF_EQUAL, 2, 0, sync),
-            Step(IF_EQUAL, 1, 0, syncfs),
-            Step(RETURN, 0, 0, ALLOW),
-            Step(RETURN, 0, 0, NOTIFY),
+            Instruction(LOAD, 0, 0, 4),
+            Instruction(IF_EQUAL, 0, 5, machine),
+            Instruction(LOAD, 0, 0, 0),
+            Instruction(IF_EQUAL, 2, 0, sync),
+            Instruction(IF_EQUAL, 1, 0, syncfs),
+            Instruction(RETURN, 0, 0, ALLOW),
+            Instruction(RETURN, 0, 0, NOTIFY),
         ]
-    return [*steps, Step(RETURN, 0, 0, ALLOW)]
+    return [*steps, Instruction(RETURN, 0, 0, ALLOW)]
 
 
-def install(steps: list[Step] | None = None) -> int:
+def install(steps: list[Instruction] | None = None) -> int:
     """Install a filter for this thread and the programs that it starts from now on; return the descriptor for `listen`.
 
     Raises OSError if the kernel or the container does not allow it.

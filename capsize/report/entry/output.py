@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.report.entry.trace import PHASES, EntryTrace
-from capsize.report.html.sequence.steps import Diagram, Step, connect
+from capsize.report.html.sequence.steps import Diagram, DiagramRow, connect
 from capsize.report.html.sequence.svg import as_svg
 from capsize.report.templates import templates
 from capsize.trace.marks import Mark
@@ -116,7 +116,7 @@ def diagram(trace: EntryTrace) -> str:
         Mark(number, step.node, step.kind, step.label, step.message, step.to, phase=step.phase)
         for number, step in enumerate(trace.steps)  # their order counts, not their clocks
     ]
-    steps = [Step([mark]) for mark in marks]
+    steps = [DiagramRow([mark]) for mark in marks]
     connect(steps, [mark for mark in marks if mark.kind == "recv"])
     words = [f"{step.node} {step.text}" for step in trace.steps]
     return as_svg(Diagram(list(trace.nodes), steps, leader=trace.leader), summary(trace), words)

@@ -38,7 +38,7 @@ Configuration = tuple[int, int, Used]
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class CounterOperation:
     """One operation: it needs the number `needs` (None: any) and adds `amount`."""
 
     op: Operation
@@ -53,7 +53,7 @@ class Step:
 
 def decide_counter(operations: Sequence[Operation], initial: int, budget: Budget) -> Answer:
     """Decide one counter that starts at `initial`; None if an operation is not one of a counter."""
-    steps: list[Step] = []
+    steps: list[CounterOperation] = []
     for op in operations:
         if op.outcome == "fail" or (op.f == "read" and op.outcome != "ok"):
             continue
@@ -76,18 +76,18 @@ def decide_counter(operations: Sequence[Operation], initial: int, budget: Budget
     return answer
 
 
-def _step(op: Operation) -> Step | None:
+def _step(op: Operation) -> CounterOperation | None:
     """Return what an operation needs and adds; None if a counter has no such operation."""
     result = op.result if op.outcome == "ok" else None
     if result is not None and not _is_number(result):
         return None
     if op.f == "read":
-        return Step(op, result or 0, 0)  # type: ignore[arg-type]
+        return CounterOperation(op, result or 0, 0)  # type: ignore[arg-type]
     amount = 1 if op.value is None else op.value
     if op.f not in ("add", "incr", "decr") or type(amount) is not int:
         return None
     change = -amount if op.f == "decr" else amount
-    return Step(op, None if result is None else result - change, change)  # type: ignore[operator]
+    return CounterOperation(op, None if result is None else result - change, change)  # type: ignore[operator]
 
 
 def _is_number(value: Value) -> bool:
@@ -103,7 +103,7 @@ class _Search:
 
     nothing_used: Used = ()
 
-    def __init__(self, steps: Sequence[Step], initial: int, most: int) -> None:
+    def __init__(self, steps: Sequence[CounterOperation], initial: int, most: int) -> None:
         self.history, self.initial, self.most = steps, initial, most
         self.steps = 0
         self.forgot = False
@@ -113,7 +113,7 @@ class _Search:
         self.free: list[int] = []
         self.bits = 0
         self.bit_of: dict[int, int] = {}
-        self.showing: dict[int, Step] = {}
+        self.showing: dict[int, CounterOperation] = {}
         """Bit -> an open operation that shows the number."""
         self.adding: dict[int, list[tuple[int, int]]] = {}
         """Amount -> (return, bit) of the open additions without a result, sorted."""
@@ -142,7 +142,9 @@ class _Search:
                 return Contradiction("no-configuration", tuple(shown))
         return Legal(steps=self.steps)
 
-    def _call(self, number: int, step: Step, frontier: dict[Configuration, None]) -> dict[Configuration, None]:
+    def _call(
+        self, number: int, step: CounterOperation, frontier: dict[Configuration, None]
+    ) -> dict[Configuration, None]:
         if step.op.ret is None:
             self._time_out(step.amount)
             return frontier
@@ -165,7 +167,9 @@ class _Search:
     def _time_out(self, amount: int) -> None:
         self.timed_out[amount] = self.timed_out.get(amount, 0) + 1
 
-    def _return(self, number: int, step: Step, frontier: dict[Configuration, None]) -> dict[Configuration, None]:
+    def _return(
+        self, number: int, step: CounterOperation, frontier: dict[Configuration, None]
+    ) -> dict[Configuration, None]:
         """Return the configurations in which the operation took effect, and forget its bit."""
         bit = self.bit_of[number]
         after: dict[Configuration, None] = {}
@@ -371,7 +375,7 @@ class _Postponed(_Search):
 
     nothing_used: Used = 0
 
-    def __init__(self, steps: Sequence[Step], initial: int, most: int) -> None:
+    def __init__(self, steps: Sequence[CounterOperation], initial: int, most: int) -> None:
         super().__init__(steps, initial, most)
         self.sums = Sums()
 

@@ -22,7 +22,7 @@ from capsize.cluster.disk.sync_calls import (
     RECEIVE,
     RETURN,
     SEND,
-    Step,
+    Instruction,
     sync_steps,
 )
 
@@ -32,7 +32,7 @@ FUTEX_WAIT_BITSET, FUTEX_PRIVATE, FUTEX_REALTIME = 9, 128, 256
 ABSOLUTE = 1
 AND, IF_ANY_BIT = 0x54, 0x45
 NUMBER, ARCHITECTURE, FIRST_ARGUMENT = 0, 4, 16
-LET_PASS, INTERCEPT = Step(RETURN, 0, 0, ALLOW), Step(RETURN, 0, 0, NOTIFY)
+LET_PASS, INTERCEPT = Instruction(RETURN, 0, 0, ALLOW), Instruction(RETURN, 0, 0, NOTIFY)
 IS_VALID = 0x80082102
 SIGNED = struct.Struct("=6q")
 
@@ -80,7 +80,7 @@ def receive(listener: int) -> Call | None:
     return Call(listener, number, thread, which, architecture, instruction, SIGNED.unpack(buffer[-SIGNED.size :]))
 
 
-def filter_steps(*, skips: bool, syncs: bool) -> list[Step]:
+def filter_steps(*, skips: bool, syncs: bool) -> list[Instruction]:
     """Return the filter. Without `skips`, only deadlines by the wall clock matter.
 
     Go's runtime makes none of these calls after its start: it only waits for durations, and asks for no remainder.
@@ -90,28 +90,28 @@ def filter_steps(*, skips: bool, syncs: bool) -> list[Step]:
     rules = {
         EXECVE: [INTERCEPT],
         EXECVEAT: [INTERCEPT],
-        FUTEX: [_load_argument(1), Step(AND, 0, 0, 0xFFFFFFFF & ~ignored), *timed_wait, LET_PASS],
+        FUTEX: [_load_argument(1), Instruction(AND, 0, 0, 0xFFFFFFFF & ~ignored), *timed_wait, LET_PASS],
         CLOCK_NANOSLEEP: [INTERCEPT] if skips else _if_absolute(),
         TIMERFD_SETTIME: _if_absolute(),
         **({NANOSLEEP: _if_pointer(1)} if skips else {}),
     }
-    own = [Step(LOAD, 0, 0, NUMBER), *(step for number, rule in rules.items() for step in _when(number, rule))]
+    own = [Instruction(LOAD, 0, 0, NUMBER), *(step for number, rule in rules.items() for step in _when(number, rule))]
     others = sync_steps() if syncs else [LET_PASS]
-    return [Step(LOAD, 0, 0, ARCHITECTURE), *_when(X86_64, own), *others]
+    return [Instruction(LOAD, 0, 0, ARCHITECTURE), *_when(X86_64, own), *others]
 
 
-def _when(value: int, steps: list[Step]) -> list[Step]:
-    return [Step(IF_EQUAL, 0, len(steps), value), *steps]
+def _when(value: int, steps: list[Instruction]) -> list[Instruction]:
+    return [Instruction(IF_EQUAL, 0, len(steps), value), *steps]
 
 
-def _load_argument(index: int, half: int = 0) -> Step:
-    return Step(LOAD, 0, 0, FIRST_ARGUMENT + 8 * index + 4 * half)
+def _load_argument(index: int, half: int = 0) -> Instruction:
+    return Instruction(LOAD, 0, 0, FIRST_ARGUMENT + 8 * index + 4 * half)
 
 
-def _if_pointer(index: int) -> list[Step]:
+def _if_pointer(index: int) -> list[Instruction]:
     low, high = _load_argument(index), _load_argument(index, 1)
-    return [low, Step(IF_EQUAL, 0, 3, 0), high, Step(IF_EQUAL, 0, 1, 0), LET_PASS, INTERCEPT]
+    return [low, Instruction(IF_EQUAL, 0, 3, 0), high, Instruction(IF_EQUAL, 0, 1, 0), LET_PASS, INTERCEPT]
 
 
-def _if_absolute() -> list[Step]:
-    return [_load_argument(1), Step(IF_ANY_BIT, 1, 0, ABSOLUTE), LET_PASS, INTERCEPT]
+def _if_absolute() -> list[Instruction]:
+    return [_load_argument(1), Instruction(IF_ANY_BIT, 1, 0, ABSOLUTE), LET_PASS, INTERCEPT]

@@ -17,7 +17,7 @@ from capsize.report.html.anomaly.drawings import MAX_PICTURES, diagram_for
 from capsize.report.html.anomaly.witness import shown_anomalies
 from capsize.report.html.sequence.selection import Traces
 from capsize.report.html.sequence.stepping import step_data
-from capsize.report.html.sequence.steps import Diagram, Step
+from capsize.report.html.sequence.steps import Diagram, DiagramRow
 from capsize.report.html.sequence.svg import as_svg
 from capsize.trace.node_timeline import NodeTimeline
 
@@ -106,7 +106,7 @@ class Picture:
         return [(self.lanes[line.get("x2")], float(line.get("y2"))) for line in lines]
 
 
-def _of_words(step: Step, run: WatchedRun, traces: Traces) -> Iterator[str]:
+def _of_words(step: DiagramRow, run: WatchedRun, traces: Traces) -> Iterator[str]:
     for mark in step.marks:
         state = run.after_event.get((mark.node, *mark.order))
         if state is not None and state.at_ns != mark.at_ns:
@@ -153,7 +153,7 @@ def _of_arrows(diagram: Diagram, number: int, picture: Picture, run: WatchedRun)
             yield f"the arrow of {flight.sent.text!r} ends in the wrong row: it reached {node} at {real}"
 
 
-def _of_walls(nodes: list[str], walls: list[tuple[set[str], str]], run: WatchedRun, step: Step) -> Iterator[str]:
+def _of_walls(nodes: list[str], walls: list[tuple[set[str], str]], run: WatchedRun, step: DiagramRow) -> Iterator[str]:
     def fits(cut: frozenset[tuple[str, str]]) -> bool:
         crossed = set()
         for left, kind in walls:
@@ -171,13 +171,13 @@ def _of_walls(nodes: list[str], walls: list[tuple[set[str], str]], run: WatchedR
         yield f"walls {walls}, but cut were {sorted(run.outages(step.at_ns)[1].cut)}"
 
 
-def _states(node: str, step: Step, run: WatchedRun) -> list[Inside]:
+def _states(node: str, step: DiagramRow, run: WatchedRun) -> list[Inside]:
     """Return the states that a step may show: that after its own event, or any of that instant."""
     exact = run.after_event.get((node, *step.marks[-1].order)) if node == step.node else None
     return [exact] if exact else run.states(node, step.at_ns)
 
 
-def _of_state(node: str, shown: Any, columns: Any, step: Step, run: WatchedRun) -> Iterator[str]:
+def _of_state(node: str, shown: Any, columns: Any, step: DiagramRow, run: WatchedRun) -> Iterator[str]:
     outage, *facts, cells = shown
     real = {"down" * (node in one.down) + "paused" * (node in one.paused) for one in run.outages(step.at_ns)}
     if outage not in real and not (node == step.node and not outage):  # it can start and die within an instant
@@ -211,7 +211,7 @@ def _of_lane(node: str, standing: tuple[str, str], shown: Any) -> Iterator[str]:
         yield f"the lane of {node} has {standing}, but it is {outage or role} in term {term}"
 
 
-def _of_letters(nodes: list[str], shown: list[Any], columns: Any, step: Step, run: WatchedRun) -> Iterator[str]:
+def _of_letters(nodes: list[str], shown: list[Any], columns: Any, step: DiagramRow, run: WatchedRun) -> Iterator[str]:
     """Cells with letters are equal exactly if their entries are."""
     for place, index in enumerate(columns):
         cells = [(node, its[-1].split(",")[place]) for node, its in zip(nodes, shown, strict=True)]

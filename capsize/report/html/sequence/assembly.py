@@ -7,7 +7,16 @@ from dataclasses import replace
 from itertools import count, pairwise
 from math import ceil
 
-from capsize.report.html.sequence.steps import ARRIVAL, LATE_NS, OUTAGE, Diagram, Step, connect, in_order, steps_of
+from capsize.report.html.sequence.steps import (
+    ARRIVAL,
+    LATE_NS,
+    OUTAGE,
+    Diagram,
+    DiagramRow,
+    connect,
+    in_order,
+    steps_of,
+)
 from capsize.trace.marks import Mark
 from capsize.trace.outages import Outage, cut_text, listed, outage_at
 from capsize.trace.replay import LATEST, Known
@@ -81,7 +90,7 @@ def _with_senders(traces: Traces, marks: Sequence[Mark]) -> list[Mark]:
 # -- outages -----------------------------------------------------------------------------------------------------------
 
 
-def _with_outages(steps: list[Step], outages: Sequence[Outage], centre_ns: int) -> list[Step]:
+def _with_outages(steps: list[DiagramRow], outages: Sequence[Outage], centre_ns: int) -> list[DiagramRow]:
     """Return the steps, each with its outage, and with new steps for the changes that are nearest to the centre.
 
     Within one instant, what breaks comes after the nodes' events, and what is healed before them.
@@ -90,7 +99,7 @@ def _with_outages(steps: list[Step], outages: Sequence[Outage], centre_ns: int) 
         before, outage = outage_at(outages, step.at_ns - 1), outage_at(outages, step.at_ns)
         step.outage = before if _breaks(before, outage) else outage
     involved = {mark.node for step in steps for mark in step.marks if mark.rank <= CAUSE}
-    changes: list[tuple[int, int, Step]] = []
+    changes: list[tuple[int, int, DiagramRow]] = []
     for before, outage in pairwise([Outage(), *outages]):
         at_ns, side = outage.since_ns, 1 if _breaks(before, outage) else -1
         rows = (*steps, *(step for *_, step in changes))
@@ -99,7 +108,7 @@ def _with_outages(steps: list[Step], outages: Sequence[Outage], centre_ns: int) 
         if parts and (steps[0].at_ns, 0) < (at_ns, side) < (steps[-1].at_ns, 0):
             node = parts[0][1] if len(parts) == 1 else ""
             mark = Mark(at_ns, "", OUTAGE, "; ".join(text for text, _ in parts), peer=node)
-            changes.append((at_ns, side, Step([mark], outage=outage)))
+            changes.append((at_ns, side, DiagramRow([mark], outage=outage)))
     changes = sorted(changes, key=lambda change: abs(change[0] - centre_ns))[:MAX_OUTAGES]
     return [step for *_, step in sorted([*changes, *((s.at_ns, 0, s) for s in steps)], key=lambda row: row[:2])]
 
@@ -158,7 +167,7 @@ def _add_knowledge(diagram: Diagram, traces: Traces) -> None:
                 step.entries[node] = [traces.replays[node].entry(known, index) for index in columns]
 
 
-def _add_terms(steps: Sequence[Step]) -> None:
+def _add_terms(steps: Sequence[DiagramRow]) -> None:
     """Add its term to the words of each message that is offending, or goes to a node in another term."""
     named = {mark.message for step in steps for mark in step.marks if mark.offending}
     for number, step in enumerate(steps):
@@ -174,9 +183,9 @@ def _end(known: Known) -> int:
     return (known.state.applied if known.last is None else known.last) or 0
 
 
-def _columns(diagram: Diagram) -> Iterator[tuple[list[Step], tuple[int, ...]]]:
+def _columns(diagram: Diagram) -> Iterator[tuple[list[DiagramRow], tuple[int, ...]]]:
     """Yield runs of steps with the indices that they show: the diagram's entries and the end of every log."""
-    runs: list[tuple[list[Step], set[int]]] = []
+    runs: list[tuple[list[DiagramRow], set[int]]] = []
     for step in diagram.steps:
         ends = {*diagram.indices, *map(_end, step.known.values())} - {0}
         if not runs or len(runs[-1][1] | ends) > COLUMNS - 2:

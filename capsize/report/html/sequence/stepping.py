@@ -6,7 +6,7 @@ import json
 from collections.abc import Hashable, Mapping
 from typing import Any
 
-from capsize.report.html.sequence.steps import Diagram, Step, sentence
+from capsize.report.html.sequence.steps import Diagram, DiagramRow, sentence
 from capsize.text.formatting import visible
 from capsize.trace.events import ROLES, Entry
 from capsize.trace.outages import cut_text
@@ -60,7 +60,7 @@ def as_attribute(data: Mapping[str, Any]) -> str:
     return text.translate({ord(sign): f"\\u{ord(sign):04x}" for sign in "<>&'"})
 
 
-def _state(step: Step, node: str, hashes: Mapping[tuple[int, int], list[str]]) -> tuple[Any, ...]:
+def _state(step: DiagramRow, node: str, hashes: Mapping[tuple[int, int], list[str]]) -> tuple[Any, ...]:
     """Return outage, role, term, vote, commit index, last applied, last and last durable index, and the cells."""
     known, role = step.known[node], step.role(node)
     cells = (_cell(known, *column, hashes) for column in zip(step.columns, step.entries[node], strict=True))

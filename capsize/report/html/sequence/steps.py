@@ -36,7 +36,7 @@ class Flight:
 
 
 @dataclass(slots=True)
-class Step:
+class DiagramRow:
     """One row, and the state of the cluster after it."""
 
     marks: list[Mark]
@@ -78,7 +78,7 @@ class Diagram:
     """The lanes and steps in their order. `indices` are the log entries that it is about."""
 
     nodes: list[str]
-    steps: list[Step]
+    steps: list[DiagramRow]
     indices: tuple[int, ...] = ()
     leader: str = ""
 
@@ -119,18 +119,18 @@ def _arrives(mark: Mark) -> bool:
     return mark.kind in ("recv", ARRIVAL)
 
 
-def steps_of(marks: Iterable[Mark]) -> list[Step]:
+def steps_of(marks: Iterable[Mark]) -> list[DiagramRow]:
     """Return marks that are in order as steps. Arrivals that lead to nothing shown get no step."""
-    steps: list[Step] = []
+    steps: list[DiagramRow] = []
     for mark in marks:
         if steps and _continues(steps[-1], mark):
             steps[-1].marks.append(mark)
         else:
-            steps.append(Step([mark]))
+            steps.append(DiagramRow([mark]))
     return [step for step in steps if step.worded]
 
 
-def _continues(step: Step, mark: Mark) -> bool:
+def _continues(step: DiagramRow, mark: Mark) -> bool:
     """Return whether a mark fits into a step: first arrivals, then events, then one message to any nodes."""
     if (step.node, step.at_ns) != (mark.node, mark.at_ns):
         return False
@@ -146,7 +146,7 @@ def _continues(step: Step, mark: Mark) -> bool:
     return sum(len(one.text) + 3 for one in worded) + len(mark.text) <= LONGEST
 
 
-def connect(steps: Sequence[Step], arrivals: Iterable[Mark]) -> None:
+def connect(steps: Sequence[DiagramRow], arrivals: Iterable[Mark]) -> None:
     """Give each message of the steps a flight to each of its `arrivals`, or one without an arrival."""
     arrived: dict[tuple[str, str], dict[tuple[int, int, int], Mark]] = {}
     for mark in arrivals:
@@ -158,7 +158,7 @@ def connect(steps: Sequence[Step], arrivals: Iterable[Mark]) -> None:
             step.flights += flights or [Flight(sent, None)]
 
 
-def _lands(steps: Sequence[Step], sent: int, arrival: Mark) -> float:
+def _lands(steps: Sequence[DiagramRow], sent: int, arrival: Mark) -> float:
     for number, step in enumerate(steps[sent + 1 :], sent + 1):
         if step.node == arrival.node and step.at_ns == arrival.at_ns and step.marks[-1].order >= arrival.order:
             return number
@@ -167,7 +167,7 @@ def _lands(steps: Sequence[Step], sent: int, arrival: Mark) -> float:
     return len(steps)
 
 
-def label(mark: Mark, step: Step) -> str:
+def label(mark: Mark, step: DiagramRow) -> str:
     """Return the words of a mark in its row."""
     if mark.kind == "recv":
         return f"receives {mark.text}{' again' if mark.again else ''}"
@@ -178,7 +178,7 @@ def label(mark: Mark, step: Step) -> str:
     return mark.text
 
 
-def sentence(steps: Sequence[Step], number: int) -> str:
+def sentence(steps: Sequence[DiagramRow], number: int) -> str:
     """Return all that happens in a step, with the senders and the fate of its messages."""
     step = steps[number]
     if step.marks[0].kind == OUTAGE:
@@ -199,7 +199,7 @@ def _received(mark: Mark, sender: str) -> str:
     return f"receives “{mark.text}” from {visible(sender, 16)}{' again' if mark.again else ''}"
 
 
-def _fates(step: Step) -> str:
+def _fates(step: DiagramRow) -> str:
     first = {flight.sent.peer: flight for flight in reversed(step.flights)}
     took = {peer: flight.took_ns for peer, flight in reversed(first.items()) if flight.arrival is not None}
     times = (duration(ns) + (f" at {visible(peer, 16)}" if len(first) > 1 else "") for peer, ns in took.items())

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from html import escape
 from itertools import accumulate, groupby
 
-from capsize.report.html.sequence.steps import OUTAGE, Diagram, Flight, Step, label
+from capsize.report.html.sequence.steps import OUTAGE, Diagram, DiagramRow, Flight, label
 from capsize.text.formatting import visible
 from capsize.trace.events import ROLES
 from capsize.trace.outages import Link
@@ -103,17 +103,17 @@ def _plate(name: str, colour: str) -> str:
     )
 
 
-def _owner(step: Step) -> str:
+def _owner(step: DiagramRow) -> str:
     """Return the node that a step is about."""
     return step.marks[0].peer if step.marks[0].kind == OUTAGE else step.node
 
 
-def _classes(step: Step) -> str:
+def _classes(step: DiagramRow) -> str:
     names = " ".join(filter(None, (step.marks[0].phase, "offending" if step.offending else "")))
     return f' class="{names}"' if names else ""
 
 
-def _standing(step: Step, node: str) -> tuple[str, int | None]:
+def _standing(step: DiagramRow, node: str) -> tuple[str, int | None]:
     """Return the role and term on a node's lane; no term for a node that is down or has no role."""
     role = step.role(node)
     return role, None if role in ("down", "") else step.known.get(node, Known()).term
