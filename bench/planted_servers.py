@@ -13,7 +13,7 @@ more often, `after` is a unique line above it. `replace` may have several lines,
 that the unchanged server has shown in campaigns outside this program; a campaign's later runs never count them.
 
 The figures are written after each bug to bench/planted/figures/, or to the file of `--figures`. Only this program
-writes those files. `make pages` copies them to docs/track-record-servers.md.
+writes those files. `make pages` copies them to bench/planted/README.md.
 """
 
 from __future__ import annotations

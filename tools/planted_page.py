@@ -1,4 +1,4 @@
-"""Write docs/track-record-servers.md from the recipes and the figures in bench/planted/."""
+"""Write bench/planted/README.md from the recipes and the figures in bench/planted/."""
 
 from __future__ import annotations
 
@@ -12,15 +12,16 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "bench"))
 from findings_pages import ROOT, linked
 from planted_servers import PlantedBug, Server, excluded, found_by, found_by_campaign, recipes, recorded
 
-PAGE = ROOT / "docs" / "track-record-servers.md"
+PAGE = ROOT / "bench" / "planted" / "README.md"
 HEAD = """# Regression suite: bugs planted in etcd and NATS
 
 Each row is one bug, planted alone in a released server. A model chose the bugs from published reports about this or
 another system. **capsize was tuned on them**, so the scores show that it still finds these bugs, and not how likely it
-is to find yours. For that, see [the bugs that it was not tuned on](results.md#bugs-that-capsize-was-not-tuned-on).
+is to find yours. For that, see
+[the bugs that it was not tuned on](../../docs/results.md#bugs-that-capsize-was-not-tuned-on).
 
 The rows show which check finds each bug, in one measurement with release 0.5 or earlier.
-[Results](results.md#regression-suites) has the totals, which were measured later.
+[Results](../../docs/results.md#regression-suites) has the totals, which were measured later.
 
 ```
 $ python bench/planted_servers.py --only {example} --campaign
@@ -28,8 +29,7 @@ $ python bench/planted_servers.py --only {example} --campaign
 This builds the server and makes up to three default runs, with the seeds 1, 2 and 3. It also makes a default campaign.
 A bug counts as found if a run is invalid, with an anomaly that the unchanged server did not show in such runs.
 The table names the anomalies, and the time to find them. capsize found a `library-…` anomaly by simulating the server's
-Raft library. Runs find less on a busy machine. The recipes are in
-[bench/planted](../bench/planted).
+Raft library. Runs find less on a busy machine. The recipes are in this folder.
 """
 
 
