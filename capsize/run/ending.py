@@ -35,7 +35,7 @@ from capsize.workloads.framework.spec_workload import SpecWorkload
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class EndingStep:
     """One step of the end. After a signal, only those run that are `always` needed."""
 
     take: Callable[[], object]
@@ -75,28 +75,28 @@ class Ending:
         session.connect()
         return Steps(session)
 
-    def steps(self) -> list[Step]:
+    def steps(self) -> list[EndingStep]:
         """Return the steps in their order."""
         return [
-            Step(self._session.quiesce, "the last heal", always=True),
-            Step(self._recover, "a leader"),
-            Step(self._send_failing_changes, "the duties"),
-            Step(self._await_events, "events"),
-            Step(self._let_settle, "the workload to settle"),
-            Step(self._read_finally, "the final reads"),
-            Step(self._ask_for_duties, "the duties"),
-            Step(self._compare_replicas, "the replicas to agree"),
-            Step(self._compare_members, "the members to agree"),
-            Step(self._look_at_every_node, "each node to lead"),
-            Step(self._report_unreachable_nodes, "the hosts", always=True),
-            Step(self._detect_hidden_retries, "the test for hidden retries"),
-            Step(self._session.poller.detect_restart_loops, "the test for restart loops"),
-            Step(self._stop_watching, "the clients to close", always=True),
-            Step(self._compare_state, "the comparison of the state", always=True),
-            Step(self._test_deadlines, "timers"),
-            Step(self._send_remaining_changes, "the duties"),
-            Step(self._close_history, "the history to close", always=True),
-            Step(self._collect_evidence, "the logs", always=True),
+            EndingStep(self._session.quiesce, "the last heal", always=True),
+            EndingStep(self._recover, "a leader"),
+            EndingStep(self._send_failing_changes, "the duties"),
+            EndingStep(self._await_events, "events"),
+            EndingStep(self._let_settle, "the workload to settle"),
+            EndingStep(self._read_finally, "the final reads"),
+            EndingStep(self._ask_for_duties, "the duties"),
+            EndingStep(self._compare_replicas, "the replicas to agree"),
+            EndingStep(self._compare_members, "the members to agree"),
+            EndingStep(self._look_at_every_node, "each node to lead"),
+            EndingStep(self._report_unreachable_nodes, "the hosts", always=True),
+            EndingStep(self._detect_hidden_retries, "the test for hidden retries"),
+            EndingStep(self._session.poller.detect_restart_loops, "the test for restart loops"),
+            EndingStep(self._stop_watching, "the clients to close", always=True),
+            EndingStep(self._compare_state, "the comparison of the state", always=True),
+            EndingStep(self._test_deadlines, "timers"),
+            EndingStep(self._send_remaining_changes, "the duties"),
+            EndingStep(self._close_history, "the history to close", always=True),
+            EndingStep(self._collect_evidence, "the logs", always=True),
         ]
 
     def run(self) -> None:
@@ -108,7 +108,7 @@ class Ending:
                     self._take(step)
         session.show_only("checking")
 
-    def _take(self, step: Step) -> None:
+    def _take(self, step: EndingStep) -> None:
         session = self._session
         with session.surviving_bugs(), self._waiter.measure(step.waits_for):
             step.take()
