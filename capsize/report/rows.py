@@ -13,7 +13,7 @@ from capsize.diagnosis.recorded import row_of
 from capsize.diagnosis.root_cause.consequences import ENDS
 from capsize.diagnosis.root_cause.parts import short_key
 from capsize.diagnosis.traces.failure_steps import crash_steps, stall_steps
-from capsize.diagnosis.traces.step import Step, step_of
+from capsize.diagnosis.traces.step import FailureStep, step_of
 from capsize.diagnosis.traces.violation_steps import violation_steps
 from capsize.history.cluster.active_faults import faults_between
 from capsize.history.cluster.clock_changes import skips_in
@@ -179,14 +179,16 @@ def _event_rows(anomaly: Anomaly, traces: Traces) -> list[Row]:
     return list(rows.values())
 
 
-def _steps(anomaly: Anomaly, traces: Traces) -> Iterator[Step]:
+def _steps(anomaly: Anomaly, traces: Traces) -> Iterator[FailureStep]:
     for cut in JsonObject(anomaly.details).children("truncations"):  # there a write was lost
         if cut.text("node"):
-            yield Step(cut.text("node"), round((cut.number("at_s") or 0) * 1e9), "context", "truncates its log")
+            yield FailureStep(cut.text("node"), round((cut.number("at_s") or 0) * 1e9), "context", "truncates its log")
     if stall := JsonObject(anomaly.details).child("stall"):
         yield from _stall_steps(stall)
     elif worded := [event for event in anomaly.events if "shown_as" in event]:  # the checker chose and worded them
-        yield from (Step(each["node"], round(each["at_s"] * 1e9), each["shown_as"], each["ev"]) for each in worded)
+        yield from (
+            FailureStep(each["node"], round(each["at_s"] * 1e9), each["shown_as"], each["ev"]) for each in worded
+        )
     elif events := traces.on_run_clock(anomaly.events):
         shown = events if anomaly.name == "violation" else events[-MAX_EVENTS:]  # a core chose each of its own
         yield from violation_steps(anomaly, shown, Trail(traces))
@@ -203,7 +205,7 @@ def _steps(anomaly: Anomaly, traces: Traces) -> Iterator[Step]:
         yield from crash_steps(anomaly, Trail(traces))
 
 
-def _stall_steps(stall: JsonObject) -> Iterator[Step]:
+def _stall_steps(stall: JsonObject) -> Iterator[FailureStep]:
     """Yield the last write before a stall, its most frequent error, and its end."""
     steps, errors, start_ns = list(stall_steps(stall)), stall.child("errors"), stall.whole("start_ns") or 0
     writes = [step for step in steps if step.kind == "context" and step.at_ns <= start_ns]
@@ -215,7 +217,7 @@ def _stall_steps(stall: JsonObject) -> Iterator[Step]:
     setting = f" ({stall.text('setting')})" if "setting" in stall else ""
     for step in steps:
         if step.kind == "violation":
-            yield Step(step.node, start_ns, "proof", began)
+            yield FailureStep(step.node, start_ns, "proof", began)
             text = step.text if len(stall.texts("nodes")) == 1 else f"each {step.text}"
             yield replace(step, text=text if limit_s is None else f"{text}; the limit is {limit_s:g} s{setting}")
 

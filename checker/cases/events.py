@@ -9,7 +9,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from capsize.checker.cases.script import Event
-from capsize.checker.survival.stages import RESTARTS, STEP, Step
+from capsize.checker.survival.stages import RESTARTS, STEP, SurvivalStep
 from capsize.history.cluster.fault_table import FaultFacts
 from capsize.history.cluster.node_status import Status, integer
 from capsize.history.cluster.timeline import RecordedFault, Timeline, names
@@ -154,12 +154,12 @@ def _restarts(faults: list[RecordedFault]) -> Iterator[Occurrence]:
 def _idle_steps(timeline: Timeline) -> Iterator[Occurrence]:
     """Yield the steps after the load. The line of each is written when it is over."""
     events = dict.fromkeys(RESTARTS, Event.RESTART) | {
-        Step.LEADER_CHANGE: Event.LEADER_CHANGE,
-        Step.UPGRADE: Event.UPGRADE,
+        SurvivalStep.LEADER_CHANGE: Event.LEADER_CHANGE,
+        SurvivalStep.UPGRADE: Event.UPGRADE,
     }
     for before, line in pairwise(timeline.lines(STEP)):
         if (step := line.value.get("step")) in events and "skipped" not in line.value:
-            yield Occurrence(events[Step(step)], names(line.value.get("nodes")), before.time_ns, line.time_ns)
+            yield Occurrence(events[SurvivalStep(step)], names(line.value.get("nodes")), before.time_ns, line.time_ns)
 
 
 def _snapshots(
@@ -170,7 +170,7 @@ def _snapshots(
         if fault.facts.snapshots:
             yield from ((fault.start_ns, fault.start_ns, node) for node in fault.targets)
     for before, line in pairwise(timeline.lines(STEP)):
-        if line.value.get("step") == Step.SNAPSHOT:
+        if line.value.get("step") == SurvivalStep.SNAPSHOT:
             yield from ((before.time_ns, line.time_ns, node) for node in names(line.value.get("nodes")))
     of_leaders = [each for each in statuses if each.role == "leader" and _index(each)]
     bases: dict[str, int] = {}

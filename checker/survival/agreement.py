@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Sequence
 from itertools import takewhile
 
 from capsize.checker.survival.observations import Mismatch, Observations
-from capsize.checker.survival.stages import WITH_COMMANDS, Settings, Stage, Step
+from capsize.checker.survival.stages import WITH_COMMANDS, Settings, Stage, SurvivalStep
 from capsize.history.operation import Invocation
 
 
@@ -40,7 +40,7 @@ def leaders_to_return(seen: Observations, change: Mismatch) -> list[str] | None:
     """
     stage, settings = change.stage, seen.settings
     old, new = change.left_round.leader, stage.last.leader
-    if stage.step is not Step.LEADER_CHANGE or old is None or new is None or old == new:
+    if stage.step is not SurvivalStep.LEADER_CHANGE or old is None or new is None or old == new:
         return None
     # A field of all objects, or of the only one, may name the leader. Two releases may answer differently.
     if settings.unused is None or seen.is_common(change) or len({old, new} & {*(settings.upgraded or ())}) == 1:
@@ -50,7 +50,9 @@ def leaders_to_return(seen: Observations, change: Mismatch) -> list[str] | None:
         for leader, (heard, node, _) in zip((old, new), change.sides, strict=True)
     }
     missing = [old, new]
-    for later in takewhile(lambda each: each.step is Step.LEADER_CHANGE, seen.stages[seen.stages.index(stage) + 1 :]):
+    for later in takewhile(
+        lambda each: each.step is SurvivalStep.LEADER_CHANGE, seen.stages[seen.stages.index(stage) + 1 :]
+    ):
         leader = later.last.leader
         if leader is None or leader not in own or change.query not in later.last.answers:
             continue

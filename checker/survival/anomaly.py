@@ -9,7 +9,7 @@ from capsize.checker.spec.text import call_text
 from capsize.checker.survival.comparison import Comparison
 from capsize.checker.survival.differences import MISSING, Difference
 from capsize.checker.survival.observations import Mismatch
-from capsize.checker.survival.stages import STEP_NAMES, Refusal, Step, query_to_json
+from capsize.checker.survival.stages import STEP_NAMES, Refusal, SurvivalStep, query_to_json
 from capsize.history.operation import thaw
 from capsize.history.verdict import Anomaly, Facts
 from capsize.text.formatting import count, value_text
@@ -17,11 +17,11 @@ from capsize.text.joining import joined
 
 DIVERGED, CHANGED = "state-diverged", "state-changed"
 STEP_EVENTS = {
-    Step.LEADER_CHANGE: "takes over as leader",
-    Step.RESTART: "killed and restarted",
-    Step.SNAPSHOT: "asked for a snapshot",
-    Step.SNAPSHOT_RESTART: "killed and restarted, after a snapshot",
-    Step.UPGRADE: "upgraded",
+    SurvivalStep.LEADER_CHANGE: "takes over as leader",
+    SurvivalStep.RESTART: "killed and restarted",
+    SurvivalStep.SNAPSHOT: "asked for a snapshot",
+    SurvivalStep.SNAPSHOT_RESTART: "killed and restarted, after a snapshot",
+    SurvivalStep.UPGRADE: "upgraded",
 }
 MAX_VALUE = 60
 MAX_FIELDS, MAX_STORED_FIELDS = 4, 100
@@ -156,5 +156,5 @@ def _extent(
     if queries > 1 or len(fields) > 1:
         shown = [*fields[:MAX_FIELDS], *(["more"] if len(fields) > MAX_FIELDS else [])]
         yield f"In {queries:,} of {count(len(stage.last.answers), 'answer')}: {joined(shown)}."
-    if upgraded and stage.step is not Step.UPGRADE:
+    if upgraded and stage.step is not SurvivalStep.UPGRADE:
         yield f"{joined(upgraded)} had been upgraded during the load."

@@ -18,7 +18,7 @@ from capsize.checker.survival.differences import BLANKS, MISSING, Difference, di
 from capsize.checker.survival.exemptions import Exemptions
 from capsize.checker.survival.observations import Mismatch, Observations
 from capsize.checker.survival.rules import Why
-from capsize.checker.survival.stages import Refusal, Round, Stage, Step
+from capsize.checker.survival.stages import Refusal, Round, Stage, SurvivalStep
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Value, thaw
 
@@ -280,7 +280,9 @@ class Comparison:
         if has_caught_up is not None:
             return not has_caught_up
         # Some libraries replay their log only when the next entry commits. A linearizable answer rules that out.
-        return stage.step is Step.RESTART and all(self._settings.rule(query).local for query in stage.last.answers)
+        return stage.step is SurvivalStep.RESTART and all(
+            self._settings.rule(query).local for query in stage.last.answers
+        )
 
     # -- what the stage is worth -------------------------------------------------------------------------------------
     def queries_with_state(self, heard: Round) -> list[Invocation]:

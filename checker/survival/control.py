@@ -21,7 +21,7 @@ from capsize.checker.survival.differences import MISSING, parts_of
 from capsize.checker.survival.exemptions import has_other_keys
 from capsize.checker.survival.observations import Field, Mismatch, Observations
 from capsize.checker.survival.rules import Why
-from capsize.checker.survival.stages import Refusal, Round, Stage, Step
+from capsize.checker.survival.stages import Refusal, Round, Stage, SurvivalStep
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value, freeze, thaw
 
@@ -72,7 +72,7 @@ class Causes:
         self._causes: dict[Mismatch, Cause | Why] = {}
         self._added = {change.field for change in changes if self._is_added_by_release(change)}
         self._rising = {
-            each.field for each in changes if each.stage.step is Step.LEADER_CHANGE and _rises_a_little(each)
+            each.field for each in changes if each.stage.step is SurvivalStep.LEADER_CHANGE and _rises_a_little(each)
         }
 
     def of(self, change: Mismatch) -> Cause | Why:
@@ -129,7 +129,7 @@ class Causes:
 
     def _controls(self, change: Mismatch) -> list[Stage]:
         later = self._seen.stages[self._seen.stages.index(change.stage) :]
-        return [each for each in later if each.step is Step.CONTROL]
+        return [each for each in later if each.step is SurvivalStep.CONTROL]
 
     # -- fields that belong to no object ------------------------------------------------------------------------------
     def _of_common_field(self, change: Mismatch) -> Cause | Why | None:
@@ -160,7 +160,7 @@ class Causes:
     def _is_added_by_release(self, change: Mismatch) -> bool:
         """Return whether the upgrade added a key that the new release also gives to a new object."""
         clone, difference = self.clone_of(change), change.difference
-        if clone is None or clone.key == change.query.key or change.stage.step is not Step.UPGRADE:
+        if clone is None or clone.key == change.query.key or change.stage.step is not SurvivalStep.UPGRADE:
             return False
         if difference.left is not MISSING or not has_other_keys(difference):
             return False
@@ -168,7 +168,7 @@ class Causes:
 
     def _meets_new_release(self, change: Mismatch) -> bool:
         """In a mixed cluster, any step may hand the queries to a leader of the other release."""
-        if change.stage.step is Step.UPGRADE:
+        if change.stage.step is SurvivalStep.UPGRADE:
             return change.difference.left is MISSING
         return bool(self._settings.upgraded)
 
@@ -187,7 +187,7 @@ class Causes:
         has_timers = watch.has_moved() or change.field in self._moved_fields(control)
         if not (has_timers or needs_repeat or clone.watch_s > MAX_WATCH_S):
             return self._by_still_clone(change, watch, clone)
-        if watch.has_moved(within_s=control.watched_s / 2) or change.stage.step is Step.UPGRADE:
+        if watch.has_moved(within_s=control.watched_s / 2) or change.stage.step is SurvivalStep.UPGRADE:
             cause = Cause.UNCLEAR
         else:
             cause = self._by_repeat(change, watch, control)
@@ -195,7 +195,7 @@ class Causes:
 
     def _by_still_clone(self, change: Mismatch, watch: _Watch, clone: Clone) -> Cause:
         """A bug need not show again in the clone: it may depend on a snapshot, or on a fault during the load."""
-        cannot_repeat = clone.key == change.query.key or change.stage.step is Step.UPGRADE
+        cannot_repeat = clone.key == change.query.key or change.stage.step is SurvivalStep.UPGRADE
         if cannot_repeat or clone.watch_s >= PERIODIC_S or self._comparison.exemptions.is_declared_state(change):
             return Cause.STEP
         cause = self._by_repeat(change, watch, clone.control)

@@ -13,7 +13,7 @@ from itertools import combinations, pairwise
 from capsize.checker.survival.differences import MISSING, Difference, Path, field_of, is_scalar
 from capsize.checker.survival.observations import Field, Mismatch, Observations
 from capsize.checker.survival.rules import Why
-from capsize.checker.survival.stages import WITH_COMMANDS, Refusal, Round, Stage, Step
+from capsize.checker.survival.stages import WITH_COMMANDS, Refusal, Round, Stage, SurvivalStep
 from capsize.checker.survival.version_4 import Version4Rules
 from capsize.history.operation import Invocation
 
@@ -201,7 +201,7 @@ class Exemptions:
     def _is_between_releases(self, mismatch: Mismatch) -> bool:
         """Return whether old and new nodes differ as releases may. They are compared again after the upgrade."""
         stages = self._seen.stages
-        if any(each.step is Step.UPGRADE for each in stages[: stages.index(mismatch.stage) + 1]):
+        if any(each.step is SurvivalStep.UPGRADE for each in stages[: stages.index(mismatch.stage) + 1]):
             return False
         left, right = (node in (self._settings.upgraded or ()) for _, node, _ in mismatch.sides)
         if left == right:

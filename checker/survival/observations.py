@@ -8,7 +8,7 @@ from typing import Any
 
 from capsize.checker.spec.answers import without_ignored
 from capsize.checker.survival.differences import MISSING, ORDER, Difference, Path, differences, field_of, places
-from capsize.checker.survival.stages import RESTARTS, WITH_COMMANDS, Refusal, Round, Settings, Stage, Step
+from capsize.checker.survival.stages import RESTARTS, WITH_COMMANDS, Refusal, Round, Settings, Stage, SurvivalStep
 from capsize.history.operation import Invocation, Value
 
 Field = tuple[str, Path]
@@ -71,7 +71,7 @@ class Observations:
     def add(self, stage: Stage) -> Stage:
         """Return the stage as it is compared. A skipped step is left out."""
         own = replace(stage, rounds=[])
-        if stage.step is Step.START:
+        if stage.step is SurvivalStep.START:
             self.start = self._as_compared(stage.last)
         elif "skipped" not in stage.facts:
             self.stages.append(own)

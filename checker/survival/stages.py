@@ -22,7 +22,7 @@ Answers = Mapping[Invocation, Mapping[str, Any]]
 """For each query, the JSON answer or the `Refusal` of each node that gave one."""
 
 
-class Step(StrEnum):
+class SurvivalStep(StrEnum):
     """What happened just before a stage."""
 
     START = "start"
@@ -39,16 +39,16 @@ class Step(StrEnum):
 
 
 STEP_NAMES = {
-    Step.LOAD: "the load",
-    Step.LEADER_CHANGE: "a change of leader",
-    Step.RESTART: "a restart",
-    Step.SNAPSHOT: "a snapshot",
-    Step.SNAPSHOT_RESTART: "a restart from a snapshot",
-    Step.UPGRADE: "the upgrade",
-    Step.COMMANDS: "further commands",
+    SurvivalStep.LOAD: "the load",
+    SurvivalStep.LEADER_CHANGE: "a change of leader",
+    SurvivalStep.RESTART: "a restart",
+    SurvivalStep.SNAPSHOT: "a snapshot",
+    SurvivalStep.SNAPSHOT_RESTART: "a restart from a snapshot",
+    SurvivalStep.UPGRADE: "the upgrade",
+    SurvivalStep.COMMANDS: "further commands",
 }
-RESTARTS = (Step.RESTART, Step.SNAPSHOT_RESTART, Step.UPGRADE)
-WITH_COMMANDS = (Step.LOAD, Step.COMMANDS)
+RESTARTS = (SurvivalStep.RESTART, SurvivalStep.SNAPSHOT_RESTART, SurvivalStep.UPGRADE)
+WITH_COMMANDS = (SurvivalStep.LOAD, SurvivalStep.COMMANDS)
 """The steps after which the answers may differ from those before."""
 
 
@@ -192,7 +192,7 @@ class Round:
 class Stage:
     """A step, and the rounds that followed it."""
 
-    step: Step
+    step: SurvivalStep
     time_ns: int
     """When the step was over."""
     facts: JsonObject = field(default_factory=JsonObject)
@@ -212,7 +212,7 @@ class Stage:
     @property
     def is_experiment(self) -> bool:
         """Whether it only searches for the cause of an earlier change."""
-        return self.step is Step.CONTROL or "repeat" in self.facts
+        return self.step is SurvivalStep.CONTROL or "repeat" in self.facts
 
     def since_s(self, earlier: Round) -> float:
         """Return the time from a round to the last one."""
@@ -247,7 +247,7 @@ def read_stages(timeline: Timeline) -> list[Stage]:
     answers: Answers = {}
     for line in sorted([*timeline.lines(STEP), *timeline.lines(ANSWERS)], key=lambda line: line.time_ns):
         if line.word == STEP:
-            stages.append(Stage(Step(line.value["step"]), line.time_ns, JsonObject.of(line.value)))
+            stages.append(Stage(SurvivalStep(line.value["step"]), line.time_ns, JsonObject.of(line.value)))
         else:
             stages[-1].rounds.append(Round.from_line(line, answers))
             answers = stages[-1].last.answers

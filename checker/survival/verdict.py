@@ -30,7 +30,7 @@ from capsize.checker.survival.stages import (
     Refusal,
     Settings,
     Stage,
-    Step,
+    SurvivalStep,
     read_stages,
 )
 from capsize.history.cluster.timeline import Timeline
@@ -71,8 +71,8 @@ def check_survival(
 
 def _stands_for_snapshot(stage: Stage) -> bool:
     """Return whether a stage is that of the snapshot, has filled the log for one, or leaves it to the scenarios."""
-    is_left = Step.SNAPSHOT in stage.facts.texts("by_scenarios")
-    return stage.step is Step.SNAPSHOT or "snapshots" in stage.facts or is_left
+    is_left = SurvivalStep.SNAPSHOT in stage.facts.texts("by_scenarios")
+    return stage.step is SurvivalStep.SNAPSHOT or "snapshots" in stage.facts or is_left
 
 
 def blame_steps(verdict: Verdict, history: History, rules: Mapping[str, QueryRule] | None, model: SpecModel) -> Verdict:
@@ -264,8 +264,8 @@ class _Judgement:
         survived, unchecked = [each.step for each in self._survived], self._unseen_nodes(agreeing)
         unchecked = self._unchecked | {what: why for what, why in unchecked.items() if what not in self._unchecked}
         if any(restored := self._restored_nodes()):
-            del unchecked[_subject_of(Step.SNAPSHOT)]
-            survived += [Step.SNAPSHOT_RESTART] if all(restored) else []
+            del unchecked[_subject_of(SurvivalStep.SNAPSHOT)]
+            survived += [SurvivalStep.SNAPSHOT_RESTART] if all(restored) else []
         return {
             "queries": len(agreeing),
             "nodes": nodes,
@@ -277,7 +277,7 @@ class _Judgement:
 
     def _unseen_nodes(self, agreeing: Sequence[set[str]]) -> dict[str, str]:
         """Return the nodes whose own state no query has shown, each with the reason."""
-        if not self._survived or Step.LEADER_CHANGE in self._seen.stages[0].facts.texts("by_scenarios"):
+        if not self._survived or SurvivalStep.LEADER_CHANGE in self._seen.stages[0].facts.texts("by_scenarios"):
             return {}
         first = self._survived[0].last
         asked = {*first.errors, *(node for by_node in first.answers.values() for node in by_node)}
@@ -290,9 +290,9 @@ class _Judgement:
 
     def _restored_nodes(self) -> list[bool]:
         """If capsize could take no snapshot, return for each node whether it restarted from one of its own."""
-        restart = next((each for each in self._survived if each.step is Step.RESTART), None)
-        has_snapshot = any(each.step is Step.SNAPSHOT for each in self._seen.stages)
-        if restart is None or has_snapshot or _subject_of(Step.SNAPSHOT) not in self._unchecked:
+        restart = next((each for each in self._survived if each.step is SurvivalStep.RESTART), None)
+        has_snapshot = any(each.step is SurvivalStep.SNAPSHOT for each in self._seen.stages)
+        if restart is None or has_snapshot or _subject_of(SurvivalStep.SNAPSHOT) not in self._unchecked:
             return []
         events = (each for each in spanned_events(Timeline.of(self._history)) if each.end_ns == restart.time_ns)
         restored = {node for each in events if each.event is Event.SNAPSHOT_RESTART for node in each.nodes}
@@ -303,7 +303,7 @@ def _subject(stage: Stage) -> str:
     return _subject_of(stage.step)
 
 
-def _subject_of(step: Step) -> str:
+def _subject_of(step: SurvivalStep) -> str:
     return f"the state after {STEP_NAMES[step]}"
 
 

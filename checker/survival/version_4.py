@@ -14,7 +14,7 @@ from typing import Any
 from capsize.checker.survival.differences import BLANKS, EACH, MISSING, Difference, is_scalar
 from capsize.checker.survival.observations import Mismatch, Observations
 from capsize.checker.survival.rules import Why
-from capsize.checker.survival.stages import Round, Stage, Step
+from capsize.checker.survival.stages import Round, Stage, SurvivalStep
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Invocation
 
@@ -36,9 +36,9 @@ class Version4Rules:
         self._seen, self._names, self._addresses = seen, set(settings.texts("names")), settings.texts("addresses")
         self._learned: dict[tuple[str, Shape], Why] = {}
         for stage in seen.stages:
-            if stage.step in (Step.LOAD, Step.CONTROL):
+            if stage.step in (SurvivalStep.LOAD, SurvivalStep.CONTROL):
                 self._learn_changes(stage)
-            if stage.step is Step.LOAD:
+            if stage.step is SurvivalStep.LOAD:
                 self._learn_own_values(stage.last)
 
     def why(self, mismatch: Mismatch) -> Why | None:
@@ -79,7 +79,7 @@ class Version4Rules:
             return False
         if isinstance(difference.left, str) and OF_RELEASES.fullmatch(_plain(name)):
             return True
-        if mismatch.stage.step is Step.UPGRADE:
+        if mismatch.stage.step is SurvivalStep.UPGRADE:
             return difference.left is MISSING
         return difference.is_presence and bool(upgraded)
 

@@ -12,7 +12,7 @@ from scripted import player_of
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable
-from capsize.checker.survival.stages import Step
+from capsize.checker.survival.stages import SurvivalStep
 from capsize.checker.survival.verdict import blame_steps, check_survival
 from capsize.cluster.client import Client
 from capsize.cluster.system import NodeStatus
@@ -151,7 +151,7 @@ class VirtualSteps:
         return list(NODES)
 
     def change_leader(self, heirs):
-        self._require(Step.LEADER_CHANGE)
+        self._require(SurvivalStep.LEADER_CHANGE)
         replicas, old = self._replicas, self._replicas.leader_name
         replicas.leader_name = min({*NODES} - {old}, key=lambda node: (node not in heirs, node < old, node))
         replicas.append("failed_over")
@@ -159,7 +159,7 @@ class VirtualSteps:
         return {"nodes": [replicas.leader_name], "old_leader": old}
 
     def snapshot(self, may_send):
-        self._require(Step.SNAPSHOT)
+        self._require(SurvivalStep.SNAPSHOT)
         replicas = self._replicas
         if replicas.fills and not may_send:
             raise Declined("no hook")

@@ -8,7 +8,7 @@ from dataclasses import replace
 from capsize.checker.liveness.stall import KEY_STALLED, LEFT_BEHIND, READS_STALLED
 from capsize.diagnosis.traces.circumstances import ROUNDED_NS, at_its_start
 from capsize.diagnosis.traces.event_text import state_text
-from capsize.diagnosis.traces.step import Step, step_of
+from capsize.diagnosis.traces.step import FailureStep, step_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, facts_of
 from capsize.text.formatting import visible
@@ -18,17 +18,17 @@ from capsize.trace.outages import outage_at
 from capsize.trace.replay import LATEST
 
 
-def crash_steps(anomaly: Anomaly, trail: Trail) -> Iterator[Step]:
+def crash_steps(anomaly: Anomaly, trail: Trail) -> Iterator[FailureStep]:
     """Yield the end of a server, and its last sync and last event before that."""
     node, at_ns = visible(JsonObject(anomaly.details).text("node")), facts_of(anomaly).time_ns
     if at_ns is None:
         return
     if at_its_start(node, at_ns, trail.traces):
-        yield Step(node, at_ns, "violation", "cannot start again: it stops at once")
+        yield FailureStep(node, at_ns, "violation", "cannot start again: it stops at once")
         if node not in outage_at(trail.traces.outages, at_ns - 1_000_000).down:  # the time may be rounded
-            yield Step(node, at_ns, "context", "is ended and started again", order=(LATEST, 0))
+            yield FailureStep(node, at_ns, "context", "is ended and started again", order=(LATEST, 0))
     else:
-        yield Step(node, at_ns, "violation", "has stopped by itself")
+        yield FailureStep(node, at_ns, "violation", "has stopped by itself")
     end_ns = at_ns + ROUNDED_NS
     if sync := trail.until(node, end_ns, lambda event: event.ev == "persist"):
         yield replace(step_of(sync, "context"), facts="its last sync before that")
@@ -51,18 +51,18 @@ def _acknowledges_too_much(arrival: TraceEvent) -> bool:
     return bool(message.get("ok")) and state.last is not None and (message.whole("idx") or 0) > state.last[0]
 
 
-def stall_steps(stall: JsonObject) -> Iterator[Step]:
+def stall_steps(stall: JsonObject) -> Iterator[FailureStep]:
     """Yield the last write of each stalled node, and where each node stood when the stall was last seen."""
     end_ns, standing, stalled = stall.whole("end_ns") or 0, stall.child("standing"), stall.texts("nodes")
     for node in dict.fromkeys([*stalled, *standing]):
         if (written_ns := stall.child("last_write_ns").whole(node)) is not None:
-            yield Step(node, written_ns, "context", "acknowledges its last write")
+            yield FailureStep(node, written_ns, "context", "acknowledges its last write")
         indexes = ((name, standing.child(node).whole(f"{name}_index")) for name in ("commit", "applied"))
         facts = ", ".join(f"{name} {index}" for name, index in indexes if index is not None)
         if node in stalled:
-            yield Step(node, end_ns, "violation", _still(stall), facts)
+            yield FailureStep(node, end_ns, "violation", _still(stall), facts)
         else:
-            yield Step(node, end_ns, "proof", "runs", facts)
+            yield FailureStep(node, end_ns, "proof", "runs", facts)
 
 
 def _still(stall: JsonObject) -> str:

@@ -13,7 +13,7 @@ Kind = Literal["violation", "proof", "context"]
 
 
 @dataclass(frozen=True)
-class Step:
+class FailureStep:
     """One thing that happened on a node, at a time of the run. A wrong response is a "violation", too."""
 
     node: str
@@ -29,8 +29,8 @@ class Step:
     sends: bool = False
 
 
-def step_of(event: TraceEvent, kind: Kind) -> Step:
+def step_of(event: TraceEvent, kind: Kind) -> FailureStep:
     text, message = event_text(event), event.message.text("id")
-    return Step(
+    return FailureStep(
         visible(event.node), event.at_ns, kind, text, state_text(event), event.order, message, event.ev == "send"
     )

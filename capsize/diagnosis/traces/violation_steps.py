@@ -9,7 +9,7 @@ from capsize.diagnosis.root_cause.parts import hash_names
 from capsize.diagnosis.traces.apply import OF_DATA
 from capsize.diagnosis.traces.circumstances import command_of, is_replayed
 from capsize.diagnosis.traces.event_text import entries_text, state_text, went_back
-from capsize.diagnosis.traces.step import Step, step_of
+from capsize.diagnosis.traces.step import FailureStep, step_of
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import duration, visible
@@ -24,7 +24,7 @@ SEEN_LATER = frozenset({"ignored-a-newer-term"})
 OF_ROUNDS = frozenset({"unsafe-read", "lease-broken"})
 
 
-def violation_steps(anomaly: Anomaly, events: Sequence[TraceEvent], trail: Trail) -> Iterator[Step]:
+def violation_steps(anomaly: Anomaly, events: Sequence[TraceEvent], trail: Trail) -> Iterator[FailureStep]:
     """Yield the steps for these events of an anomaly, in no order."""
     name, letters = anomaly.name, hash_names(anomaly)
     violation = events[0 if name in SEEN_LATER else -1]
@@ -61,7 +61,7 @@ def _index(position: Position | None) -> int:
     return position[0] if position else 0
 
 
-def _with_delivery(step: Step, arrival: TraceEvent, sent: TraceEvent, trail: Trail) -> Step:
+def _with_delivery(step: FailureStep, arrival: TraceEvent, sent: TraceEvent, trail: Trail) -> FailureStep:
     """Return the step of an arrival, with a remark if the message is a duplicate or late."""
     if trail.came_before(arrival, sent):
         step = replace(step, text=f"{step.text}, the same message again")
@@ -70,7 +70,7 @@ def _with_delivery(step: Step, arrival: TraceEvent, sent: TraceEvent, trail: Tra
     return step
 
 
-def _with_command(step: Step, applied: TraceEvent, first_ns: int, trail: Trail) -> Step:
+def _with_command(step: FailureStep, applied: TraceEvent, first_ns: int, trail: Trail) -> FailureStep:
     """Return the step of an applied entry with its command, the node's role, and whether a restart replayed it."""
     entry, start = applied.entries()[0], trail.before(applied, lambda event: event.ev in STARTS)
     how: list[str] = []
@@ -165,13 +165,13 @@ def _effect(applied: TraceEvent, trail: Trail) -> Iterator[str]:
         yield f"it applied {len(changed):,} entries in this turn, and {sum(changed.values()):,} changed its data"
 
 
-def _copies(details: JsonObject, commit: TraceEvent, trail: Trail) -> Iterator[Step]:
+def _copies(details: JsonObject, commit: TraceEvent, trail: Trail) -> Iterator[FailureStep]:
     """Yield what the leader knew about each node's copy of the entry that it committed."""
     entry = f"entry {details.whole('index')}"
     for node in details.texts("holders"):
-        yield Step(visible(node), commit.at_ns, "context", f"has {entry}")
+        yield FailureStep(visible(node), commit.at_ns, "context", f"has {entry}")
     for node, why in details.child("missing").items():
-        yield Step(visible(node), commit.at_ns, "context", f"must not count for {entry}", visible(str(why), 120))
+        yield FailureStep(visible(node), commit.at_ns, "context", f"must not count for {entry}", visible(str(why), 120))
         if claim := _acknowledgement(node, details.whole("index") or 0, commit, trail):
             request = trail.before(claim, lambda event: event.ev == "recv", SAME_INSTANT)
             yield from (step_of(event, "context") for event in (request, claim) if event)

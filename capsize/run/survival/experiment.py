@@ -10,7 +10,7 @@ from capsize.checker.survival.agreement import leaders_to_return
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Cause, Causes, repeat_s
 from capsize.checker.survival.observations import Mismatch
-from capsize.checker.survival.stages import RESTARTS, WITH_COMMANDS, Settings, Stage, Step
+from capsize.checker.survival.stages import RESTARTS, WITH_COMMANDS, Settings, Stage, SurvivalStep
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.errors import Declined
@@ -41,7 +41,11 @@ SCENARIO_OBJECTS = 16
 """This many of the objects of scenarios are compared, too."""
 TRIES_PER_VOTER = 2
 """Without a transfer, an election may choose a node that has led already."""
-REPLACED_BY = {Step.LEADER_CHANGE: EVERY_NODE, Step.RESTART: "restart", Step.SNAPSHOT: "restart:snapshot"}
+REPLACED_BY = {
+    SurvivalStep.LEADER_CHANGE: EVERY_NODE,
+    SurvivalStep.RESTART: "restart",
+    SurvivalStep.SNAPSHOT: "restart:snapshot",
+}
 """The scenario that asks all that a step would, if the class describes every answer."""
 
 
@@ -51,7 +55,7 @@ class TakesSteps(Protocol):
     def voters(self) -> list[str]: ...
     def change_leader(self, heirs: Sequence[str]) -> dict[str, Any]: ...
     def snapshot(self, *, may_send: bool) -> dict[str, Any]: ...
-    def restart(self, step: Step) -> dict[str, Any]: ...
+    def restart(self, step: SurvivalStep) -> dict[str, Any]: ...
     def upgrade(self, wait_for_service: Callable[[Node], object]) -> dict[str, Any]: ...
 
 
@@ -84,7 +88,7 @@ class SurvivalExperiment:
         self._has_scripts = self._workload.has_scripts and plan.config.aim != NO_AIM
         self._unused = () if self._workload.definition.one_state else UNUSED_KEYS
         self._keys: list[Value] = []
-        self._taken: list[Step] = []
+        self._taken: list[SurvivalStep] = []
         self._leaders: list[str | None] = []
         """The leader at the end of each stage since the last commands."""
         self._changes: list[Mismatch] = []
@@ -96,7 +100,7 @@ class SurvivalExperiment:
 
     def skip(self, reason: str) -> None:
         """Record why the state is not compared."""
-        self._observer.begin(Step.LOAD, skipped=reason)
+        self._observer.begin(SurvivalStep.LOAD, skipped=reason)
 
     @property
     def is_over(self) -> bool:
@@ -121,7 +125,7 @@ class SurvivalExperiment:
         observer.ask_about([*self._unused[:1], *self._keys, *arranged])
         try:
             facts = {"by_scenarios": [step.value for step in replaced]} if replaced else {}
-            is_fit = self._compare(observer.begin(Step.LOAD, queries=observer.kinds_of_queries(), **facts))
+            is_fit = self._compare(observer.begin(SurvivalStep.LOAD, queries=observer.kinds_of_queries(), **facts))
             for step in self._order(replaced):
                 if not is_fit:
                     break
@@ -144,39 +148,39 @@ class SurvivalExperiment:
         """Return objects to compare. After commands, answers must settle, so one setup serves all steps."""
         self._show("collisions")
         self._scripts.collide()
-        return [] if self._workload.is_fully_modelled else self._scripts.prepare(Step.RESTART)
+        return [] if self._workload.is_fully_modelled else self._scripts.prepare(SurvivalStep.RESTART)
 
     def _keys_of_scenarios(self) -> list[Value]:
         """Return some objects of the scenarios, if the model leaves a part of their answers unjudged."""
         keys = [] if self._workload.is_fully_modelled else sorted(self._recorder.scripted, key=str)
         return keys[:: len(keys) // SCENARIO_OBJECTS + 1]
 
-    def _order(self, replaced: Sequence[Step]) -> Iterable[Step]:
+    def _order(self, replaced: Sequence[SurvivalStep]) -> Iterable[SurvivalStep]:
         """The first restart replays the log. After a snapshot it would not, and could show no bug of the replay."""
-        if Step.LEADER_CHANGE not in replaced:
+        if SurvivalStep.LEADER_CHANGE not in replaced:
             yield from self._leader_changes()
-        yield from (step for step in (Step.RESTART, Step.SNAPSHOT) if step not in replaced)
-        if Step.SNAPSHOT in self._taken:
-            yield Step.SNAPSHOT_RESTART
+        yield from (step for step in (SurvivalStep.RESTART, SurvivalStep.SNAPSHOT) if step not in replaced)
+        if SurvivalStep.SNAPSHOT in self._taken:
+            yield SurvivalStep.SNAPSHOT_RESTART
         cluster = self._cluster
         if cluster.then is None:
             return
         if len(cluster.upgraded) < len(cluster.nodes):
             if (leader := cluster.leader()[0]) is not None and leader.name in cluster.upgraded:
-                yield Step.LEADER_CHANGE  # so that the answers before the upgrade come from the old release
-            yield Step.UPGRADE
+                yield SurvivalStep.LEADER_CHANGE  # so that the answers before the upgrade come from the old release
+            yield SurvivalStep.UPGRADE
         elif not all(rule.is_checked_under_load for rule in self._workload.query_rules.values()):
-            self._observer.begin(Step.UPGRADE, skipped="all nodes were upgraded during the load")
+            self._observer.begin(SurvivalStep.UPGRADE, skipped="all nodes were upgraded during the load")
 
-    def _leader_changes(self) -> Iterable[Step]:
+    def _leader_changes(self) -> Iterable[SurvivalStep]:
         """Change the leader until each voter has led, and so shown its own state. For local queries, once is enough."""
-        yield Step.LEADER_CHANGE
+        yield SurvivalStep.LEADER_CHANGE
         if all(rule.local for rule in self._workload.query_rules.values()) or not any(self._leaders):
             return
         for changes in range(1, TRIES_PER_VOTER * (len(self._steps.voters()) + 2)):  # two may have to lead again
             is_allowed = self._changes or changes < TRIES_PER_VOTER * len(self._steps.voters())
-            if is_allowed and self._taken.count(Step.LEADER_CHANGE) == changes and self._yet_to_lead():
-                yield Step.LEADER_CHANGE
+            if is_allowed and self._taken.count(SurvivalStep.LEADER_CHANGE) == changes and self._yet_to_lead():
+                yield SurvivalStep.LEADER_CHANGE
 
     def _yet_to_lead(self) -> list[str]:
         """Return the voters that have not led; after them, one that must lead again because an answer has changed."""
@@ -200,7 +204,7 @@ class SurvivalExperiment:
             upgraded=None if cluster.then is None else sorted(cluster.upgraded),
         )
 
-    def _take(self, step: Step, **facts: Any) -> Stage | None:
+    def _take(self, step: SurvivalStep, **facts: Any) -> Stage | None:
         """Take a step, and begin its stage; None if there is nothing to compare."""
         self._show("the next step that the state must survive")
         observer, requests = self._observer, self._recorder.outcomes.total()
@@ -213,21 +217,23 @@ class SurvivalExperiment:
             facts["skipped"] = str(reason)
         finally:
             observer.disconnect()
-        has_filled = step is Step.SNAPSHOT and self._recorder.outcomes.total() > requests and "repeat" not in facts
+        has_filled = (
+            step is SurvivalStep.SNAPSHOT and self._recorder.outcomes.total() > requests and "repeat" not in facts
+        )
         stage = observer.begin(step, **facts) if "skipped" in facts or not has_filled else None
         if has_filled:  # the answers may have changed with the commands
-            return observer.begin(Step.COMMANDS, keys=[], snapshots=facts.get("nodes", []))
+            return observer.begin(SurvivalStep.COMMANDS, keys=[], snapshots=facts.get("nodes", []))
         return None if "skipped" in facts else stage
 
-    def _perform(self, step: Step) -> dict[str, Any]:
-        if step is Step.LEADER_CHANGE:
+    def _perform(self, step: SurvivalStep) -> dict[str, Any]:
+        if step is SurvivalStep.LEADER_CHANGE:
             return self._steps.change_leader(self._yet_to_lead())
-        if step is Step.SNAPSHOT:  # a server with one state needs its state for the search of a cause
-            is_first = Step.SNAPSHOT not in self._taken
+        if step is SurvivalStep.SNAPSHOT:  # a server with one state needs its state for the search of a cause
+            is_first = SurvivalStep.SNAPSHOT not in self._taken
             return self._steps.snapshot(
                 may_send=not (is_first and self._changes and self._workload.definition.one_state)
             )
-        if step is Step.UPGRADE:
+        if step is SurvivalStep.UPGRADE:
             return self._steps.upgrade(self._observer.wait_for_service)
         return self._steps.restart(step)
 
@@ -240,18 +246,18 @@ class SurvivalExperiment:
         self._leaders = [*(() if stage.step in WITH_COMMANDS else self._leaders), stage.last.leader]
         return assessment.result in SETTLED and not self._observer.is_over
 
-    def _prepare(self, step: Step) -> bool:
+    def _prepare(self, step: SurvivalStep) -> bool:
         """Give the objects state that the step could lose; return whether further steps make sense."""
         if not (self._has_scripts and self._workload.is_fully_modelled):
             return self._fill()
         # New commands would disturb the search for the cause of a change, and the comparison of the leaders.
-        if step is Step.SNAPSHOT_RESTART or step in self._taken or self._changes:
+        if step is SurvivalStep.SNAPSHOT_RESTART or step in self._taken or self._changes:
             return True
         self._show("scripts")
         self._scripts.finish()
         keys = self._scripts.prepare(step)
         self._observer.ask_about(keys)
-        return self._compare(self._observer.begin(Step.COMMANDS, keys=thaw(keys)))
+        return self._compare(self._observer.begin(SurvivalStep.COMMANDS, keys=thaw(keys)))
 
     def _fill(self) -> bool:
         """Send commands while there is no state to lose, and once if some kind of query shows none."""
@@ -270,7 +276,7 @@ class SurvivalExperiment:
         with_state = {query.key for query in self._observer.queries_with_state()}
         keys = self._commands.send_further(sorted(self._keys, key=lambda key: key not in with_state))
         self._observer.ask_about(keys)
-        return self._observer.begin(Step.COMMANDS, keys=thaw(keys))
+        return self._observer.begin(SurvivalStep.COMMANDS, keys=thaw(keys))
 
     # -- why all nodes changed alike ----------------------------------------------------------------------------------
     def _proves_a_change(self) -> bool:
@@ -307,7 +313,7 @@ class SurvivalExperiment:
         self._watch([{"of": thaw(key), "key": thaw(clone), "watch_s": PERIODIC_S} for key, clone in keys.items()])
 
     def _watch(self, clones: Sequence[Mapping[str, Any]]) -> None:
-        control = self._observer.begin(Step.CONTROL, twins=clones)
+        control = self._observer.begin(SurvivalStep.CONTROL, twins=clones)
         longest_s = max((min(clone["watch_s"], MAX_WATCH_S) for clone in clones), default=TICK_S)
         self._observer.watch_until(control, self._has_watched_enough, longest_s)
 
@@ -315,10 +321,13 @@ class SurvivalExperiment:
         causes = self._causes().values()
         return Cause.STEP in causes or Cause.WATCHING not in causes
 
-    def _repeat(self, step: Step) -> None:
+    def _repeat(self, step: SurvivalStep) -> None:
         comparison = self._observer.comparison()
         needs_s = max((repeat_s(comparison, change) for change in self._pending(Cause.NEEDS_REPEAT)), default=0.0)
-        if step is Step.SNAPSHOT_RESTART and (snapshot := self._take(Step.SNAPSHOT, repeat=True)) is not None:
+        if (
+            step is SurvivalStep.SNAPSHOT_RESTART
+            and (snapshot := self._take(SurvivalStep.SNAPSHOT, repeat=True)) is not None
+        ):
             self._observer.watch_until(snapshot, lambda: bool(snapshot.last.answers), 0.0)
         if (again := self._take(step, repeat=True)) is not None:
             self._observer.watch_until(again, lambda: again.watched_s >= needs_s, needs_s)

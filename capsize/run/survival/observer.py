@@ -24,7 +24,7 @@ from capsize.checker.survival.stages import (
     Round,
     Settings,
     Stage,
-    Step,
+    SurvivalStep,
     frozen,
 )
 from capsize.cluster.cluster import Cluster
@@ -82,7 +82,7 @@ class Observer:
         """Record one round before the first command."""
         self._queries = self._plan.workload.state_queries(keys)[:MAX_QUERIES]
         try:
-            start = Stage(Step.START, self._record(STEP, {"step": Step.START.value}))
+            start = Stage(SurvivalStep.START, self._record(STEP, {"step": SurvivalStep.START.value}))
             self._empty = [replace(start, rounds=[self._ask()])]
         finally:
             self._queries = []
@@ -120,11 +120,11 @@ class Observer:
             has_trouble = trouble_after_heal(timeline) is not None
         return Comparison(self._seen, None if self._modelled is None else self._modelled.model, has_trouble=has_trouble)
 
-    def begin(self, step: Step, **facts: Any) -> Stage:
+    def begin(self, step: SurvivalStep, **facts: Any) -> Stage:
         """Record that a step is over, or was `skipped`."""
         line = {"step": step.value, **facts}
         self.requests.begin_stage()
-        if self._modelled is not None and step in (Step.COMMANDS, Step.CONTROL):
+        if self._modelled is not None and step in (SurvivalStep.COMMANDS, SurvivalStep.CONTROL):
             self._modelled.after_commands()
         return self._seen.add(Stage(step, self._record(STEP, line), JsonObject(line)))
 
@@ -157,7 +157,7 @@ class Observer:
         self._has_failed = assessment.result is Result.DIVERGED
         if not self.is_over:
             self._record_answers(())
-        if stage.step is Step.LOAD:  # each further round would wait for their timeouts
+        if stage.step is SurvivalStep.LOAD:  # each further round would wait for their timeouts
             self._queries = [query for query in self._queries if frozen(query) in stage.last.answers]
         return assessment
 

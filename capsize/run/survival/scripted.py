@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import AwaitTimer, Event
-from capsize.checker.survival.stages import Step
+from capsize.checker.survival.stages import SurvivalStep
 from capsize.config import RunConfig
 from capsize.history.operation import Value
 from capsize.run.scripts.deck import Deck, batch_size
@@ -17,10 +17,10 @@ from capsize.run.scripts.races import collide
 from capsize.seed import stream
 
 EVENTS = {
-    Step.LEADER_CHANGE: Event.LEADER_CHANGE,
-    Step.RESTART: Event.RESTART,
-    Step.SNAPSHOT: Event.SNAPSHOT_RESTART,
-    Step.UPGRADE: Event.UPGRADE,
+    SurvivalStep.LEADER_CHANGE: Event.LEADER_CHANGE,
+    SurvivalStep.RESTART: Event.RESTART,
+    SurvivalStep.SNAPSHOT: Event.SNAPSHOT_RESTART,
+    SurvivalStep.UPGRADE: Event.UPGRADE,
 }
 """By the step before which the scripts reach their states."""
 COMPARED = 4
@@ -47,7 +47,7 @@ class StepScripts:
         deck = Deck(self._aim.scripts(player.workload.exploration, Event.COLLISION), self._rng)
         collide(deck, player, self._rng, COLLISIONS, player.waiter.now_s() + self._collisions_s)
 
-    def prepare(self, step: Step) -> list[Value]:
+    def prepare(self, step: SurvivalStep) -> list[Value]:
         """Bring new objects into the states of all cases; return the keys of those with the most state."""
         player, event = self._player, EVENTS[step]
         aim = self._aim if self._aim.has(event) else Aim()

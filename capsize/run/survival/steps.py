@@ -10,7 +10,7 @@ import contextlib
 from collections.abc import Callable, Generator, Mapping, Sequence
 from typing import Any
 
-from capsize.checker.survival.stages import Step
+from capsize.checker.survival.stages import SurvivalStep
 from capsize.cluster.node import Node
 from capsize.errors import BackendError, Declined, Refused, in_words
 from capsize.history.json_object import JsonObject
@@ -27,11 +27,11 @@ LEADER_S = 2.0
 SNAPSHOT_S = 1.0
 """How long a snapshot gets if nothing shows when it is done."""
 FAULTS = {
-    Step.LEADER_CHANGE: TransferLeadership.word,
-    Step.RESTART: Kill.word,
-    Step.SNAPSHOT: TakeSnapshot.word,
-    Step.SNAPSHOT_RESTART: Kill.word,
-    Step.UPGRADE: Upgrade.word,
+    SurvivalStep.LEADER_CHANGE: TransferLeadership.word,
+    SurvivalStep.RESTART: Kill.word,
+    SurvivalStep.SNAPSHOT: TakeSnapshot.word,
+    SurvivalStep.SNAPSHOT_RESTART: Kill.word,
+    SurvivalStep.UPGRADE: Upgrade.word,
 }
 """For each step, the name with which --skip-faults leaves it out."""
 
@@ -52,7 +52,7 @@ class Steps:
     def change_leader(self, heirs: Sequence[str]) -> dict[str, Any]:
         """Let another node lead, one of `heirs` if possible. A kill would mix this step with a restart."""
         session = self._session
-        with self._taking(Step.LEADER_CHANGE) as facts:
+        with self._taking(SurvivalStep.LEADER_CHANGE) as facts:
             if not session.has("status"):
                 raise Declined("the adapter has no `status`")
             old = session.leader(within_s=LEADER_S)
@@ -64,7 +64,7 @@ class Steps:
     def snapshot(self, *, may_send: bool) -> dict[str, Any]:
         """Let all nodes take a snapshot: by the hook, or else by filling the log if the step `may_send` commands."""
         session = self._session
-        with self._taking(Step.SNAPSHOT):
+        with self._taking(SurvivalStep.SNAPSHOT):
             watches = {node: SnapshotWatch(session, node) for node in session.nodes}
             if session.has("snapshot"):
                 return {"nodes": self._request_snapshots(watches)}
@@ -72,7 +72,7 @@ class Steps:
                 raise Declined("the adapter has no `snapshot`, and further commands would hide an earlier change")
             return {"nodes": self._fill_log(watches)}
 
-    def restart(self, step: Step = Step.RESTART, before: Callable[[], object] = bool) -> dict[str, Any]:
+    def restart(self, step: SurvivalStep = SurvivalStep.RESTART, before: Callable[[], object] = bool) -> dict[str, Any]:
         """Kill all nodes at once, so that none can hand its memory to the others, and start them again."""
         with self._taking(step) as facts:
             self._require_kept_state()
@@ -82,7 +82,7 @@ class Steps:
 
     def upgrade(self, wait_for_service: Callable[[Node], object]) -> dict[str, Any]:
         """Upgrade the remaining nodes, one at a time."""
-        with self._taking(Step.UPGRADE) as facts:
+        with self._taking(SurvivalStep.UPGRADE) as facts:
             self._require_kept_state()
             pending = [node for node in self._session.nodes if node.name not in self._cluster.upgraded]
             for node in pending:
@@ -91,7 +91,7 @@ class Steps:
             return facts | {"nodes": [node.name for node in pending]}
 
     @contextlib.contextmanager
-    def _taking(self, step: Step) -> Generator[dict[str, Any], None, None]:
+    def _taking(self, step: SurvivalStep) -> Generator[dict[str, Any], None, None]:
         """Yield facts that get the probes of the step's faults."""
         run, probes = self._session.run, list[dict[str, Any]]()
         if FAULTS[step] in run.config.skipped_faults:

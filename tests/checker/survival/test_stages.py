@@ -4,7 +4,7 @@ import json
 
 from recorded_stages import GET, OWN, SILENT, at
 
-from capsize.checker.survival.stages import ANSWERS, Refusal, Round, Stage, Step
+from capsize.checker.survival.stages import ANSWERS, Refusal, Round, Stage, SurvivalStep
 from capsize.history.cluster.timeline import Line
 from capsize.history.json_object import JsonObject
 
@@ -23,5 +23,5 @@ def test_a_node_without_an_answer_borrows_that_of_another():
 
 
 def test_a_repeated_step_is_an_experiment_and_has_no_answers_at_first():
-    first, again = (Stage(Step.RESTART, 0, JsonObject(facts)) for facts in ({}, {"repeat": True}))
+    first, again = (Stage(SurvivalStep.RESTART, 0, JsonObject(facts)) for facts in ({}, {"repeat": True}))
     assert (first.is_experiment, again.is_experiment, again.last.answers) == (False, True, {})

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from capsize.checker.survival.stages import Round, Stage, Step
+from capsize.checker.survival.stages import Round, Stage, SurvivalStep
 from capsize.history.columns import History
 from capsize.history.operation import Invocation, Operation, freeze, thaw
 from capsize.run.survival.commands import FURTHER_COMMANDS, FURTHER_S, MAX_CLONES_S, SLACK_S, Commands
@@ -55,7 +55,7 @@ def operation(key, at_s, f, *, result=None, outcome="ok", until_s=None, **argume
 def change_at_20_s(key):
     asked = Invocation("count", key)
     rounds = [Round(at_s * S, {asked: {"n1": answer}}) for at_s, answer in ((19, 1), (20, 0), (25, 0))]
-    return SimpleNamespace(query=asked, right_nodes=("n1",), stage=Stage(Step.RESTART, 0, rounds=rounds))
+    return SimpleNamespace(query=asked, right_nodes=("n1",), stage=Stage(SurvivalStep.RESTART, 0, rounds=rounds))
 
 
 def test_a_clone_gets_the_commands_that_succeeded_before_the_change_with_its_own_ids():

@@ -9,7 +9,7 @@ import pytest
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import PERIODIC_S, Cause
 from capsize.checker.survival.rules import QueryRule, Why
-from capsize.checker.survival.stages import Step
+from capsize.checker.survival.stages import SurvivalStep
 from capsize.config import RunConfig
 from capsize.errors import Declined
 from capsize.history.operation import Invocation
@@ -82,7 +82,7 @@ class Parts:
         return SimpleNamespace(result=result, changes=changes)
 
     def watch_until(self, stage, is_done, expected_s):
-        if stage.step is not Step.SNAPSHOT:
+        if stage.step is not SurvivalStep.SNAPSHOT:
             self.causes.pop(0)
         self.enough.append(is_done())
 
@@ -97,7 +97,7 @@ class Parts:
 
     def change_leader(self, heirs):
         self.heirs.append(" ".join(heirs))
-        self.restart(Step.LEADER_CHANGE)
+        self.restart(SurvivalStep.LEADER_CHANGE)
         if self.leaders[1:] == ["declined"]:
             raise Declined("no node took over")
         self.leaders = self.leaders[1:] or self.leaders
@@ -107,13 +107,13 @@ class Parts:
         if self.fills and not may_send:
             raise Declined("no hook")
         self.outcomes["ok"] += self.fills
-        return self.restart(Step.SNAPSHOT)
+        return self.restart(SurvivalStep.SNAPSHOT)
 
     def upgrade(self, wait_for_service):
         return {}
 
     def leader(self):
-        return None if Step.LEADER_CHANGE in self.declined else SimpleNamespace(name="n1"), 1
+        return None if SurvivalStep.LEADER_CHANGE in self.declined else SimpleNamespace(name="n1"), 1
 
     # -- the commands and scripts
     def send_further(self, keys):

@@ -8,7 +8,7 @@ from virtual_time import VirtualWaiter
 
 from capsize.checker.liveness.limits import ELECTIONS
 from capsize.checker.survival.comparison import Result
-from capsize.checker.survival.stages import Refusal, Round, Settings, Step, frozen
+from capsize.checker.survival.stages import Refusal, Round, Settings, SurvivalStep, frozen
 from capsize.config import RunConfig
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation, freeze, thaw
@@ -119,8 +119,8 @@ class IdleCluster:
         self.observer.ask_about(keys)
 
     def begin(self, step, **behaviour):
-        if step is not Step.LOAD:
-            self.watch(Step.LOAD, at_once=True)
+        if step is not SurvivalStep.LOAD:
+            self.watch(SurvivalStep.LOAD, at_once=True)
         self.waiter.advance(1)
         vars(self.nodes).update(behaviour, step_s=self.waiter.now_s())
         return self.observer.begin(step)
@@ -152,20 +152,20 @@ def about(seconds):
 
 
 SOUND = {
-    "late effects of commands get some time": (Open, Step.LOAD, {}, 2),
-    "unless nothing follows": (Open, Step.LOAD, {"at_once": True}, 0),
-    "and more after each effect": (Open, Step.LOAD, {"answer": until(1, 7, nodes=ALL)}, 3),
-    "a linearizable answer needs no time after a restart": (Open, Step.RESTART, {}, 0),
-    "a local one does": (OpenLocal, Step.RESTART, {}, 2),
-    "but not after a change of leader": (OpenLocal, Step.LEADER_CHANGE, {}, 0),
-    "a node may apply its log": (OpenLocal, Step.LEADER_CHANGE, {"applied": until(1, 4, 5)}, 1),
-    "but not for ever": (OpenLocal, Step.LEADER_CHANGE, {"applied": until(FOREVER, 4, 5)}, SETTLE_S),
-    "a follower need not answer": (Open, Step.LOAD, {"answer": until(FOREVER, SILENT)}, 2),
-    "but a local query waits for it": (OpenLocal, Step.LOAD, {"answer": until(FOREVER, SILENT)}, SETTLE_S),
-    "a node that answered before the step is awaited": (Open, Step.RESTART, {"answer": until(5, SILENT)}, 5),
-    "but only for its time to catch up": (Open, Step.RESTART, {"answer": until(FOREVER, SILENT)}, CATCH_UP_S),
-    "the whole cluster may start slowly": (Open, Step.RESTART, {"answer": until(40, SILENT, nodes=ALL)}, 40),
-    "a stale local answer may pass": (ModelledLocal, Step.RESTART, {"answer": until(4, 7)}, 4),
+    "late effects of commands get some time": (Open, SurvivalStep.LOAD, {}, 2),
+    "unless nothing follows": (Open, SurvivalStep.LOAD, {"at_once": True}, 0),
+    "and more after each effect": (Open, SurvivalStep.LOAD, {"answer": until(1, 7, nodes=ALL)}, 3),
+    "a linearizable answer needs no time after a restart": (Open, SurvivalStep.RESTART, {}, 0),
+    "a local one does": (OpenLocal, SurvivalStep.RESTART, {}, 2),
+    "but not after a change of leader": (OpenLocal, SurvivalStep.LEADER_CHANGE, {}, 0),
+    "a node may apply its log": (OpenLocal, SurvivalStep.LEADER_CHANGE, {"applied": until(1, 4, 5)}, 1),
+    "but not for ever": (OpenLocal, SurvivalStep.LEADER_CHANGE, {"applied": until(FOREVER, 4, 5)}, SETTLE_S),
+    "a follower need not answer": (Open, SurvivalStep.LOAD, {"answer": until(FOREVER, SILENT)}, 2),
+    "but a local query waits for it": (OpenLocal, SurvivalStep.LOAD, {"answer": until(FOREVER, SILENT)}, SETTLE_S),
+    "a node that answered before the step is awaited": (Open, SurvivalStep.RESTART, {"answer": until(5, SILENT)}, 5),
+    "but only for its time to catch up": (Open, SurvivalStep.RESTART, {"answer": until(FOREVER, SILENT)}, CATCH_UP_S),
+    "the whole cluster may start slowly": (Open, SurvivalStep.RESTART, {"answer": until(40, SILENT, nodes=ALL)}, 40),
+    "a stale local answer may pass": (ModelledLocal, SurvivalStep.RESTART, {"answer": until(4, 7)}, 4),
 }
 
 
@@ -192,7 +192,7 @@ def test_a_lasting_difference_ends_the_stage_and_a_proved_one_the_check(
     start, spec, behaviour, result, seconds, is_over
 ):
     idle = start(spec)
-    assert idle.watch(Step.RESTART, **behaviour) == (result, about(seconds))
+    assert idle.watch(SurvivalStep.RESTART, **behaviour) == (result, about(seconds))
     assert idle.observer.is_over is is_over
 
 
@@ -201,31 +201,37 @@ def test_after_trouble_of_the_machine_a_node_without_an_index_may_only_be_behind
     idle = start(OpenLocal)
     if has_trouble:
         idle.recorder.nemesis("stood-still", {"for_s": 5.0})
-    assert idle.watch(Step.LOAD, answer=until(FOREVER, 7), applied=always(None))[0] is result
+    assert idle.watch(SurvivalStep.LOAD, answer=until(FOREVER, 7), applied=always(None))[0] is result
 
 
 def test_a_query_that_lost_its_answer_is_asked_for_twice_the_longest_limit(start):
-    assert start(Open, keys=[0, 1]).watch(Step.RESTART, unanswered={1}) == (Result.UNANSWERED, about(2 * CATCH_UP_S))
+    assert start(Open, keys=[0, 1]).watch(SurvivalStep.RESTART, unanswered={1}) == (
+        Result.UNANSWERED,
+        about(2 * CATCH_UP_S),
+    )
 
 
 def test_wrong_answers_that_never_settle_get_twice_that_time(start):
     def in_turns(node, at_s):
         return int(node == ALL[round(at_s) % 3])
 
-    assert start(ModelledLocal).watch(Step.RESTART, answer=in_turns) == (Result.UNSETTLED, about(4 * CATCH_UP_S))
+    assert start(ModelledLocal).watch(SurvivalStep.RESTART, answer=in_turns) == (
+        Result.UNSETTLED,
+        about(4 * CATCH_UP_S),
+    )
 
 
 def test_nodes_without_a_duty_and_queries_without_an_answer_after_the_load_are_left_out(start):
     idle = start(Open, keys=[0, 1], without=["n2"])
-    idle.watch(Step.LOAD, unanswered={1})
-    idle.observer.watch(idle.observer.begin(Step.RESTART))
+    idle.watch(SurvivalStep.LOAD, unanswered={1})
+    idle.observer.watch(idle.observer.begin(SurvivalStep.RESTART))
     assert (idle.nodes.nodes, [asked.key for asked in idle.nodes.asked]) == (["n1", "n3"], [0])
 
 
 def test_of_too_many_queries_those_about_the_unused_object_are_kept(start, monkeypatch):
     monkeypatch.setattr(module, "MAX_QUERIES", 1)
     idle = start(Open, keys=range(20))
-    idle.watch(Step.LOAD)
+    idle.watch(SurvivalStep.LOAD)
     assert [asked.key for asked in idle.nodes.asked] == [UNUSED]
 
 
@@ -233,13 +239,13 @@ def test_of_too_many_queries_those_about_the_unused_object_are_kept(start, monke
 def test_a_crash_is_searched_for_only_after_an_error_and_ends_the_check(start, answer, is_over):
     idle = start(Open)
     idle.has_crash = True
-    assert idle.watch(Step.RESTART, answer=answer) == (Result.UNANSWERED if is_over else Result.SAME, 0)
+    assert idle.watch(SurvivalStep.RESTART, answer=answer) == (Result.UNANSWERED if is_over else Result.SAME, 0)
     assert idle.observer.is_over is is_over
 
 
 def test_a_crash_that_a_step_has_recorded_ends_the_check(start):
     idle = start(Open)
-    stage = idle.begin(Step.RESTART)
+    stage = idle.begin(SurvivalStep.RESTART)
     idle.recorder.nemesis("crash", {"node": "n3"})
     idle.observer.watch(stage)
     assert idle.observer.is_over
@@ -250,26 +256,26 @@ def test_right_local_answers_become_operations_unless_the_run_is_interrupted(sta
     idle = start(ModelledLocal)
     if is_interrupted:
         idle.waiter.cancel()
-    idle.watch(Step.LOAD)
+    idle.watch(SurvivalStep.LOAD)
     assert (idle.recorded(), idle.observer.is_over) == (recorded, is_interrupted)
 
 
 def test_the_model_learns_of_further_commands(start):
     idle = start(ModelledLocal)
-    idle.watch(Step.LOAD)
+    idle.watch(SurvivalStep.LOAD)
     add = frozen(Invocation("add", 0, {}))
     idle.waiter.advance(1)
     idle.recorder.invoke(0, add, "n1")
     idle.recorder.complete(0, add, "n1", "ok")
     idle.nodes.answer = always(1)
-    assert idle.observer.watch(stage := idle.observer.begin(Step.COMMANDS)).result is Result.SAME
+    assert idle.observer.watch(stage := idle.observer.begin(SurvivalStep.COMMANDS)).result is Result.SAME
     assert not stage.rounds[0].unexplained
 
 
 @pytest.mark.parametrize(("done_s", "seconds"), [(4, 4), (FOREVER, START_S + 2 * 5)])
 def test_the_answers_of_an_experiment_are_only_watched(start, done_s, seconds):
     idle = start(Modelled)
-    control = idle.begin(Step.CONTROL, answer=always(7))
+    control = idle.begin(SurvivalStep.CONTROL, answer=always(7))
     idle.observer.watch_until(control, lambda: control.watched_s >= done_s, 5)
     assert (idle.recorded(), control.last.unexplained) == ([0, 0, 0], {})
     assert idle.waiter.times.to_json()["run"] == {"a clone to change": about(seconds)}
@@ -289,6 +295,6 @@ def test_the_answers_of_an_experiment_are_only_watched(start, done_s, seconds):
 )
 def test_an_upgrade_goes_on_when_the_node_is_back_and_the_cluster_serves(start, behaviour, is_alive, seconds):
     idle = start(Open)
-    idle.begin(Step.UPGRADE, **behaviour)
+    idle.begin(SurvivalStep.UPGRADE, **behaviour)
     idle.observer.wait_for_service(SimpleNamespace(name="n2", process=lambda: SimpleNamespace(alive=is_alive)))
     assert idle.nodes.since_step_s == about(seconds)

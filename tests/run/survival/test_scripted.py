@@ -8,7 +8,7 @@ import pytest
 from virtual_time import VirtualWaiter
 
 from capsize.checker.cases.script import AwaitTimer, Script
-from capsize.checker.survival.stages import Step
+from capsize.checker.survival.stages import SurvivalStep
 from capsize.config import RunConfig
 from capsize.run.scripts.player import Player
 from capsize.run.survival import scripted
@@ -62,7 +62,7 @@ def test_each_script_that_waits_for_no_timer_begins_before_the_step_and_ends_onc
     player = NotingPlayer()
     scripts = scripts_of(player, aim)
     scripts.finish()
-    scripts.prepare(Step.RESTART)
+    scripts.prepare(SurvivalStep.RESTART)
     assert ({name for name, _ in player.begun}, player.finished) == (begun, [])
     scripts.finish()
     scripts.finish()
@@ -73,7 +73,7 @@ def test_each_script_that_waits_for_no_timer_begins_before_the_step_and_ends_onc
     ("names", "compared"), [(["short", "long"], ["long"] * scripted.COMPARED), (["new", "emptied"], [])]
 )
 def test_the_nodes_are_compared_on_the_objects_with_the_most_state(names, compared):
-    assert [name for name, _ in scripts_of(NotingPlayer(names)).prepare(Step.RESTART)] == compared
+    assert [name for name, _ in scripts_of(NotingPlayer(names)).prepare(SurvivalStep.RESTART)] == compared
 
 
 @pytest.mark.parametrize(
@@ -87,13 +87,13 @@ def test_the_nodes_are_compared_on_the_objects_with_the_most_state(names, compar
 def test_some_steps_meet_only_emptied_objects_if_a_model_judges_them(monkeypatch, names, is_fully_modelled, begun):
     monkeypatch.setattr(scripted, "ALL_EMPTY_SHARE", 1)
     player = NotingPlayer(names, is_fully_modelled=is_fully_modelled)
-    scripts_of(player).prepare(Step.SNAPSHOT)
+    scripts_of(player).prepare(SurvivalStep.SNAPSHOT)
     assert {name for name, _ in player.begun} == begun
 
 
 def test_a_slow_server_gets_fewer_scripts():
     player = NotingPlayer(takes_s=0.4 * scripted.MAX_S)
-    scripts_of(player).prepare(Step.RESTART)
+    scripts_of(player).prepare(SurvivalStep.RESTART)
     assert len(player.begun) == 3
 
 

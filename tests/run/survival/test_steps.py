@@ -7,7 +7,7 @@ from typing import ClassVar
 import pytest
 from fake_cluster import FakeNode, FakeSystem, World, cluster_of
 
-from capsize.checker.survival.stages import Step
+from capsize.checker.survival.stages import SurvivalStep
 from capsize.cluster.agent.results import ProcessState
 from capsize.cluster.system import NodeStatus
 from capsize.config import RunConfig
@@ -85,11 +85,11 @@ def start(request, tmp_path, monkeypatch):
 
 
 def take(idle, step):
-    if step is Step.LEADER_CHANGE:
+    if step is SurvivalStep.LEADER_CHANGE:
         return idle.steps.change_leader([])
-    if step is Step.SNAPSHOT:
+    if step is SurvivalStep.SNAPSHOT:
         return idle.steps.snapshot(may_send=True)
-    return idle.steps.upgrade(print) if step is Step.UPGRADE else idle.steps.restart()
+    return idle.steps.upgrade(print) if step is SurvivalStep.UPGRADE else idle.steps.restart()
 
 
 @pytest.mark.parametrize(("old", "heirs", "new"), [("n2", [], "n3"), ("n3", [], "n1"), ("n2", ["n1"], "n1")])
@@ -103,7 +103,7 @@ def test_the_leadership_goes_to_an_heir_or_the_next_voter_without_a_signal(start
 def test_without_a_transfer_the_leader_is_paused_and_no_command_is_sent(start, behaviour):
     idle = start(**behaviour)
     writes = idle.world.writes
-    assert take(idle, Step.LEADER_CHANGE)["nodes"] == ["n3"]
+    assert take(idle, SurvivalStep.LEADER_CHANGE)["nodes"] == ["n3"]
     assert idle.world.orders == [f"signal-{signal.SIGSTOP} n2", f"signal-{signal.SIGCONT} n2"]
     assert idle.world.writes == writes
 
@@ -111,15 +111,15 @@ def test_without_a_transfer_the_leader_is_paused_and_no_command_is_sent(start, b
 @pytest.mark.parametrize(
     ("step", "behaviour", "reason"),
     [
-        (Step.LEADER_CHANGE, {"hooks": set()}, "no `status`"),
-        (Step.LEADER_CHANGE, {"leads": None}, "no node reported"),
-        (Step.LEADER_CHANGE, {"nodes": 1, "leads": "n1"}, "no node took over"),
-        (Step.LEADER_CHANGE, {"nodes": 2, "leads": "n1", "hooks": {"status"}}, "no node took over"),
-        (Step.SNAPSHOT, {"hooks": {"status"}, "reports_base": False}, "no snapshot would show"),
-        (Step.SNAPSHOT, {"refusing": NODES}, "busy"),
-        (Step.RESTART, {"skip_faults": "kill"}, "--skip-faults names kill"),
-        (Step.RESTART, {"unfair": {"restarts": "it has no disk"}}, "it has no disk"),
-        (Step.UPGRADE, {"forgets": lambda system, node: "it has no disk"}, "it has no disk"),
+        (SurvivalStep.LEADER_CHANGE, {"hooks": set()}, "no `status`"),
+        (SurvivalStep.LEADER_CHANGE, {"leads": None}, "no node reported"),
+        (SurvivalStep.LEADER_CHANGE, {"nodes": 1, "leads": "n1"}, "no node took over"),
+        (SurvivalStep.LEADER_CHANGE, {"nodes": 2, "leads": "n1", "hooks": {"status"}}, "no node took over"),
+        (SurvivalStep.SNAPSHOT, {"hooks": {"status"}, "reports_base": False}, "no snapshot would show"),
+        (SurvivalStep.SNAPSHOT, {"refusing": NODES}, "busy"),
+        (SurvivalStep.RESTART, {"skip_faults": "kill"}, "--skip-faults names kill"),
+        (SurvivalStep.RESTART, {"unfair": {"restarts": "it has no disk"}}, "it has no disk"),
+        (SurvivalStep.UPGRADE, {"forgets": lambda system, node: "it has no disk"}, "it has no disk"),
     ],
 )
 def test_an_impossible_step_is_declined_with_its_reason_and_touches_no_process(start, step, behaviour, reason):
@@ -132,7 +132,7 @@ def test_an_impossible_step_is_declined_with_its_reason_and_touches_no_process(s
 def test_a_leader_that_no_node_replaces_is_resumed(start):
     idle = start(hooks={"status"}, elects=False)
     with pytest.raises(Declined, match="no node took over from n2"):
-        take(idle, Step.LEADER_CHANGE)
+        take(idle, SurvivalStep.LEADER_CHANGE)
     assert idle.world.orders[-1] == f"signal-{signal.SIGCONT} n2"
 
 
@@ -147,14 +147,14 @@ def test_a_leader_that_no_node_replaces_is_resumed(start):
 )
 def test_a_requested_snapshot_counts_where_it_was_accepted_and_needs_no_command(start, behaviour, nodes):
     idle = start(**behaviour)
-    assert (take(idle, Step.SNAPSHOT), idle.run.recorder.outcomes) == ({"nodes": nodes}, {})
+    assert (take(idle, SurvivalStep.SNAPSHOT), idle.run.recorder.outcomes) == ({"nodes": nodes}, {})
 
 
 def test_without_the_hook_the_log_is_filled_once_for_all_nodes(start):
     idle = start(hooks={"status"})
     with pytest.raises(Declined, match="further commands"):
         idle.steps.snapshot(may_send=False)
-    assert take(idle, Step.SNAPSHOT) == {"nodes": NODES}
+    assert take(idle, SurvivalStep.SNAPSHOT) == {"nodes": NODES}
     assert 50 <= idle.world.writes < 100
 
 
