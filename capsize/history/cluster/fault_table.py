@@ -98,6 +98,8 @@ _RECOVERY = FaultFacts("members", _RESTARTS | {"forgets"}, fewer_members=True)
 
 STEP = FaultFacts("request", _NO_HARM)
 """The row of a scenario, and of a step such as `lead`: the faults that they inject have lines of their own."""
+STEP_TABLE: Mapping[str, FaultFacts] = {"hold": _SLOW_DISK}
+"""The steps that impair a node themselves."""
 
 FAULT_TABLE: Mapping[str, FaultFacts] = {
     "kill": _KILL,

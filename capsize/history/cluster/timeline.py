@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
 from capsize.history.cluster.active_faults import ActiveFault
-from capsize.history.cluster.fault_table import STEP, FaultFacts, fault_facts, imported_fault_facts
+from capsize.history.cluster.fault_table import STEP, STEP_TABLE, FaultFacts, fault_facts, imported_fault_facts
 from capsize.history.cluster.groups import GROUPS, KEY_GROUP, Groups
 from capsize.history.cluster.node_status import Status, integer
 from capsize.history.json_object import JsonObject
@@ -126,7 +126,7 @@ class RecordedFault:
         if self.recorded:
             return imported_fault_facts(self.name)
         if self.step is not None:
-            return STEP
+            return STEP_TABLE.get(self.name, STEP)
         if "fault" not in self.plan:  # a schedule may call a step anything, so its name rules out no harm
             return replace(fault_facts(self.name), does=self.declared_harm)
         return fault_facts(str(self.plan["fault"]), self.declared_harm)

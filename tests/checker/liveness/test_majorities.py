@@ -25,6 +25,10 @@ def with_phase(events, old, **value):
 
 
 KILL, TRANSFER = fault("kill", ["n1"], 5, 20), fault("transfer-leader", ["n1"], 5, 20)
+HOLD, LEAD = (
+    [event | {"value": event["value"] | {"step": "step"}} for event in fault(name, ["n1"], 5, 20)]
+    for name in ("hold", "lead")
+)
 FIVE = (*NODES, "n4", "n5")
 BEFORE, DURING, AFTER = (0, 5, "123"), (5, 20, "23"), (20, 30, "123")
 PERIODS = {
@@ -44,6 +48,8 @@ PERIODS = {
     "none hears n1": (fault("partition", ["n1"], 5, 20, dropped={"n2": ["n1"], "n3": ["n1"]}), [BEFORE, DURING, AFTER]),
     "transfer": (TRANSFER, [(0, 4, "123"), (5, 19, "123"), AFTER]),
     "transfer given up": (with_phase(TRANSFER[:4], "heal", phase="skip"), [(0, 4, "123"), (5, 30, "123")]),
+    "a held file operation": (HOLD, [BEFORE, AFTER]),
+    "a step that harms nothing": (LEAD, [(0, 30, "123")]),
     "crash": (line("crash", 7, node="n1"), [BEFORE, (7, 30, "23")]),
 }
 
