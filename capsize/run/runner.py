@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 
-from capsize.analysis.scenario_checklist import FIGURE, SECOND_CLUSTER
+from capsize.analysis.scenario_checklist import SECOND_CLUSTER
 from capsize.config import RunConfig
 from capsize.errors import CapsizeError
 from capsize.history import store
@@ -23,7 +23,7 @@ from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
 from capsize.run.results import write_reports
 from capsize.run.scenarios.player import ScenarioPlayer
-from capsize.run.second_cluster import second_config
+from capsize.run.second_cluster import passed_scenarios, second_config
 from capsize.run.session import ClusterSession
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
@@ -174,7 +174,9 @@ def _play_on_second_cluster(
         return None
     if second.interrupted:
         session.interruption.by = second.interrupted
-    reached = second.verdict.figures.get(FIGURE, {}).get("reached", []) if second.verdict.valid is not False else []
+    reached = passed_scenarios(second.verdict)
+    if second.verdict.valid is False:
+        session.record.add_note(f"the second cluster was invalid: see {second.folder.name}")
     session.record.update(**{SECOND_CLUSTER: {"folder": second.folder.name, "reached": reached}})
     return second
 

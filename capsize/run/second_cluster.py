@@ -8,8 +8,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from capsize.analysis.scenario_checklist import FIGURE
 from capsize.config import RunConfig, SchedulePattern
 from capsize.history.cluster.timeline import SCENARIO
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.session import ClusterSession
 
@@ -25,3 +28,9 @@ def second_config(session: ClusterSession) -> RunConfig | None:
     hidden = tuple(each.name for each in missed if each.detail("skip").get("hidden") and each.name in SCENARIOS)
     options = {name: value for name, value in config.options.items() if name not in plan.chosen_options}
     return replace(config, faults=hidden, options=options, then={}, pattern=SchedulePattern()) if hidden else None
+
+
+def passed_scenarios(verdict: Verdict) -> list[str]:
+    """Return the scenarios that the second cluster reached; none unless all but its coverage is valid."""
+    has_passed = all(finding.valid is True for axis, finding in verdict.axes.items() if axis is not Axis.COVERAGE)
+    return JsonObject.of(verdict.figures.get(FIGURE)).texts("reached") if has_passed else []

@@ -5,8 +5,12 @@ from __future__ import annotations
 import contextlib
 from unittest.mock import Mock
 
+import pytest
+
 from capsize.config import RunConfig
 from capsize.history.cluster.timeline import Timeline
+from capsize.history.verdict import Axis, Finding, Verdict
+from capsize.run import runner
 from capsize.run.second_cluster import second_config
 
 OPTIONS = {"snapshot_every": "20", "fsync": "on"}
@@ -35,3 +39,22 @@ def test_there_is_no_second_cluster_if_it_would_be_the_same_or_the_time_is_limit
     assert second_config(session_after(hidden, chosen=())) is None
     assert second_config(session_after(hidden, time_limit_s=20)) is None
     assert second_config(session_after(("join", {}))) is None
+
+
+@pytest.mark.parametrize(
+    ("axis", "valid", "reached"),
+    [
+        (Axis.COVERAGE, "unknown", ["restart"]),
+        (Axis.SAFETY, "unknown", []),
+        (Axis.LIVENESS, "unknown", []),
+        (Axis.HARNESS, False, []),
+        (Axis.SAFETY, False, []),
+    ],
+)
+def test_the_first_run_claims_only_what_the_second_has_passed(monkeypatch, tmp_path, axis, valid, reached):
+    verdict = Verdict("run", {axis: Finding(valid, ("why",))}, figures={"scenarios": {"reached": ["restart"]}})
+    monkeypatch.setattr(runner, "run", lambda *_, **__: Mock(verdict=verdict, folder=tmp_path, interrupted=""))
+    session = session_after(("restart", {"hidden": True}))
+    runner._play_on_second_cluster(session, tmp_path, None, None)
+    assert session.record.update.call_args.kwargs["second_cluster"]["reached"] == reached
+    assert session.record.add_note.called == (verdict.valid is False)
