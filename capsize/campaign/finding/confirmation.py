@@ -200,6 +200,9 @@ def _lack_of_faults(outcome: Outcome, finding: Finding, schedule: Schedule) -> s
     kinds, landed = {strike.kind for strike in outcome.strikes}, Counter(strike.name for strike in outcome.strikes)
     if finding.shown_in not in (None, *kinds):
         return f"the scenario {finding.shown_in}, which showed the anomaly, was not reached"
+    for point in finding.scenario_points:
+        if point in outcome.missed_points:
+            return f"no node crashed {point}, where one had crashed before the anomaly"
     for step in schedule.steps:
         if not step.optional and step.kind not in kinds:
             return f"the scenario {step.kind} was not reached" if is_scenario(step) else f"{step.kind} never landed"

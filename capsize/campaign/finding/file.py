@@ -78,6 +78,8 @@ class Finding:
     """Those of the program with the bug, if it was crashed at points. They show which points of a fix are new."""
     shown_in: str | None = None
     """The scenario of its schedule that usually showed the anomaly. A run that does not reach it does not count."""
+    scenario_points: tuple[str, ...] = ()
+    """Where scenarios crashed a node in every failure. A run that has such a point, but misses it, does not count."""
 
     @property
     def clean_runs_needed(self) -> int | None:
@@ -149,6 +151,7 @@ class Finding:
             "landed": dict(self.landed) or None,
             "script": self.script,
             "scenario": self.shown_in,
+            "scenario_points": self.scenario_points or None,
             "point": self.point,
             "after_crashes": self.after_crashes or None,
             "file_operations": self.file_operations or None,
@@ -202,6 +205,7 @@ class Finding:
                 data.whole("after_crashes") or 0,
                 tuple(data.texts("file_operations")),
                 data.text("scenario") or None,
+                tuple(data.texts("scenario_points")),
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

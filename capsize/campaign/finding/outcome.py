@@ -24,7 +24,7 @@ from capsize.diagnosis.crash_points import by_suspicion, last_right_ns
 from capsize.diagnosis.suspect_scenarios import shown_ns, suspect_scenarios
 from capsize.history import store
 from capsize.history.cluster.crash_points import CRASH_POINT, KnownPoints, crashes_of
-from capsize.history.cluster.schedule_steps import scheduled_faults
+from capsize.history.cluster.schedule_steps import begun_scenarios, scheduled_faults
 from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.health_figures import HealthFigures
@@ -145,6 +145,9 @@ class Outcome:
     """What the disks saw, if the run had crash points."""
     scenarios: tuple[int, ...] = ()
     """The indexes in the schedule of the scenarios that may have caused the anomaly, the most suspect first."""
+    scenario_points: tuple[str, ...] = ()
+    missed_points: tuple[str, ...] = ()
+    """The points at which scenarios crashed a node, and those that they knew, but where no node crashed."""
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -218,6 +221,7 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         if index in scenarios or (fault.landed and (seen_ns is None or fault.start_ns <= seen_ns))
     ]
     figures, health = run.verdict.figures, HealthFigures.of(run.verdict.figures)
+    crashed = _points_of_scenarios(timeline, "points")
     attempt = Attempt.from_json(JsonObject.of(figures.get(FIGURE)))
     return replace(
         outcome,
@@ -228,6 +232,8 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         witness=witness_of(shown),
         points=_suspect_points(timeline, shown, {each.step: scheduled[each.step] for each in strikes}),
         scenarios=scenarios,
+        scenario_points=tuple(sorted(crashed)),
+        missed_points=tuple(sorted(_points_of_scenarios(timeline, "known") - crashed)),
         script=_failed_script(timeline, shown),
         played=tuple(sorted({name.partition(":")[0] for name in scripted_objects(timeline).values()})),
         aim=run.facts.child("config").text("aim"),
@@ -247,6 +253,10 @@ def _strike(fault: RecordedFault, step: int) -> Strike:
     point = JsonObject(fault.detail("intend")).child(CRASH_POINT).text("point")
     start_s, end_s = _seconds(fault.start_ns), _seconds(fault.lines[-1].time_ns)
     return Strike(fault.name, step, start_s, end_s, target or None, point or None)
+
+
+def _points_of_scenarios(timeline: Timeline, key: str) -> set[str]:
+    return {point for each in begun_scenarios(timeline) for point in JsonObject(each.detail("inject")).texts(key)}
 
 
 def _suspect_steps(

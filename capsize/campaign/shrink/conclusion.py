@@ -47,6 +47,9 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
         after_crashes=0 if point is None else median_low(crashes),
         file_operations=tuple(sorted({name for each in search.log.tries for name in each.outcome.file_operations})),
         shown_in=_majority(map(_suspect_scenario, failures)) if best.kinds else None,
+        scenario_points=tuple(
+            point for point in failures[0].scenario_points if all(point in each.scenario_points for each in failures)
+        ),
     )
 
 

@@ -47,6 +47,11 @@ class SnapshotWatch:
         most = max(2, entries // ENTRIES_PER_RARE_OPERATION)
         return [operation for operation, count in (self._count() - self._counts).items() if count <= most]
 
+    def rules_out_snapshot(self) -> bool:
+        """Return whether the disk has seen no file come or go."""
+        operations = self._count() - self._counts
+        return self._has_disk and not any(each.startswith(("create", *SWITCHES)) for each in operations)
+
     def evidence(self, entries: int) -> dict[str, Any] | None:
         """Return what shows a snapshot; None if nothing does."""
         if self._base is not None:

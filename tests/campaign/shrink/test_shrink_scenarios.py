@@ -117,3 +117,24 @@ def test_a_replay_counts_only_if_it_has_reached_the_scenario(tmp_path):
     stored = read_finding(tmp_path / "bug.json")
     assert "second-term, which showed the anomaly, was not reached" in weigh(Outcome(), stored).doubt
     assert weigh(Outcome(strikes=(Strike("second-term", 0, 1, 2),)), stored).doubt is None
+
+
+def test_a_replay_counts_only_if_its_scenario_has_crashed_where_the_failures_did(tmp_path):
+    first, guilty = "after rename a", "after delete b"
+    bug = bug_in("second-term")
+    finding, _ = shrunk(lambda candidate: replace(bug(candidate), scenario_points=(first, guilty)))
+    replace(finding, directory=tmp_path).write(tmp_path / "bug.json")
+    stored = read_finding(tmp_path / "bug.json")
+
+    def doubt(points, known):
+        lines = scenario(1, "second-term", 1, 2, "n1", "crashed")
+        lines[1]["value"]["detail"] |= {"points": points, "known": known}
+        written(tmp_path, lines)
+        (tmp_path / store.VERDICT).write_text(json.dumps(Verdict("run", {Axis.SAFETY: Finding(True)}).to_json()))
+        (tmp_path / store.RUN).write_text("{}")
+        result = TrialResult(Trial(1, {}, SCHEDULE), True, (), evidence=tmp_path.name)
+        return weigh(observe("stale-read", result, tmp_path.parent), stored).doubt
+
+    assert f"no node crashed {guilty}" in doubt([first], [first, guilty])
+    assert doubt([first, guilty], [first, guilty, "after create c"]) is None
+    assert doubt([first], [first]) is None  # the fix has removed the point

@@ -13,7 +13,8 @@ from capsize.run.scenarios.builtin.snapshots import leave_behind
 from capsize.run.scenarios.compaction import SWITCHES, SnapshotWatch
 from capsize.run.scenarios.session import Session
 
-MAX_CRASHES = 4
+MAX_CRASHES, MAX_CRASHES_IN_SCHEDULE = 4, 12
+"""A replay must not pass because a change has pushed the point of its bug out of the first few."""
 MIN_ENTRIES = 5
 ARMING_S = 0.05
 RECEIVED_S = 2.0
@@ -49,7 +50,8 @@ def crash_in_own_snapshot(session: Session) -> None:
     watch, objects = SnapshotWatch(session, node), session.objects().fill()
     session.snapshot(node)
     crashed: list[str] = []
-    for point in points_between(watch.rare_operations(MIN_ENTRIES * len(objects)))[:MAX_CRASHES]:
+    known = points_between(watch.rare_operations(MIN_ENTRIES * len(objects)))
+    for point in known[: MAX_CRASHES_IN_SCHEDULE if session.run.config.schedule else MAX_CRASHES]:
         objects.add()
         session.caught_up(node)
         armed = _arm(session, node, RecordedPoint(place=point))
@@ -57,7 +59,7 @@ def crash_in_own_snapshot(session: Session) -> None:
         with contextlib.suppress(NotLanded):  # not every snapshot takes the same steps
             session.nemesis.heal(session.nemesis.confirm(armed, RECEIVED_S if armed.has_begun() else 0))
             crashed.append(point)
-            session.reached(node, f"crashed {point}", points=crashed)
+            session.reached(node, f"crashed {point}", points=crashed, known=known)
         session.caught_up(node)
     session.require(crashed, f"{node.name} reached no file operation of a snapshot again")
     session.examine(node, objects)
@@ -72,12 +74,13 @@ def crash_in_received_snapshot(session: Session) -> None:
         verbs = {operation.split()[0] for operation in leave_behind(session, node, objects).operations}
         switch = next((verb for verb in ("rename", "truncate") if verb in verbs), "create")
         armed = _arm(session, node, Failpoint(place=f"before {switch} **"))
+    known = [f"before {switch}", f"after {switch}"]
     with contextlib.suppress(NotLanded):
         for side in ("before", "after"):
             if crashed:
                 armed = _arm(session, node, Failpoint(place=f"after {switch} **"))
             session.nemesis.heal(session.nemesis.confirm(armed, RECEIVED_S + session.run.plan.system.election_s))
             crashed.append(f"{side} {switch}")
-            session.reached(node, "crashed while it received a snapshot", points=crashed)
+            session.reached(node, "crashed while it received a snapshot", points=crashed, known=known)
     session.require(crashed, f"{node.name} caught up from the log; let the leader keep fewer entries behind a snapshot")
     session.examine(node, objects)

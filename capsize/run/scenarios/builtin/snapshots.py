@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from capsize.cluster.node import Node
 from capsize.run.scenarios.basics import progress_of
+from capsize.run.scenarios.compaction import SnapshotWatch
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
@@ -21,6 +22,8 @@ class Behind(NamedTuple):
 
     last_index: int | None
     operations: list[str]
+    watch: SnapshotWatch
+    """Of the node that is behind."""
 
 
 def leave_behind(session: Session, node: Node, objects: Objects) -> Behind:
@@ -37,15 +40,15 @@ def leave_behind(session: Session, node: Node, objects: Objects) -> Behind:
     session.require(
         base is None or last is None or base > last, f"{leader.name} still had the missed entries; {advice}"
     )
-    return Behind(last, operations)
+    return Behind(last, operations, SnapshotWatch(session, node))
 
 
-def await_installation(session: Session, node: Node, last: int | None) -> None:
-    """Wait until `node` has caught up. Raises NotLanded if it did so from the log, where it had ended at `last`."""
+def await_installation(session: Session, node: Node, behind: Behind) -> None:
+    """Wait until `node` has caught up. Raises NotLanded if it did so from the log."""
     session.caught_up(node)
-    base = session.status(node).base_index
+    base, last = session.status(node).base_index, behind.last_index
     reason = f"{node.name} caught up from the log; let the leader keep fewer entries behind a snapshot"
-    session.require(base is None or last is None or base > last, reason)
+    session.require(not behind.watch.rules_out_snapshot() if base is None or last is None else base > last, reason)
 
 
 def installed_snapshot(session: Session) -> None:
@@ -53,8 +56,8 @@ def installed_snapshot(session: Session) -> None:
     objects = session.objects().fill()
     node = session.follower()
     with session.cut(node):
-        last = leave_behind(session, node, objects).last_index
-    await_installation(session, node, last)
+        behind = leave_behind(session, node, objects)
+    await_installation(session, node, behind)
     session.reached(node, "installed a snapshot")
     session.examine(node, objects)
 
@@ -66,7 +69,7 @@ def broken_transfer(session: Session) -> None:
     breaks = 0
     with session.delay(node, DELAY_S * 1000):
         with session.cut(node):
-            last, before = leave_behind(session, node, objects).last_index, progress_of(session.status(node))
+            behind, before = leave_behind(session, node, objects), progress_of(session.status(node))
         for delays in OPEN_FOR:
             session.sleep(delays * DELAY_S)
             with session.cut(node):
@@ -77,6 +80,6 @@ def broken_transfer(session: Session) -> None:
     objects.change()
     session.require(session.leader() is leader, f"the return of {node.name} deposed {leader.name}")
     with session.load():
-        await_installation(session, node, last)
+        await_installation(session, node, behind)
     session.reached(node, "installed a snapshot after its transfer had broken off", breaks=breaks)
     session.examine(node, objects)

@@ -1,0 +1,46 @@
+"""What the built-in scenarios accept as evidence of their state."""
+
+from __future__ import annotations
+
+from functools import partial
+from unittest.mock import MagicMock, Mock
+
+import pytest
+
+from capsize.cluster.system import NodeStatus
+from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.builtin.crashes import MAX_CRASHES, crash_in_own_snapshot
+from capsize.run.scenarios.builtin.snapshots import installed_snapshot
+from capsize.run.scenarios.session import Session
+
+
+def session_with_disk(before, after):
+    """Return a session whose status has no indexes, and whose follower's disk counts these operations."""
+    session = MagicMock(tries=1)
+    session.require = partial(Session.require, session)
+    session.status.return_value = NodeStatus("n2", "follower")
+    session.run.cluster.backend.capabilities.return_value = {"fuse"}
+    session.follower.return_value.disk.counts = Mock(side_effect=[before, after])
+    return session
+
+
+def test_without_indexes_a_node_that_only_appended_has_installed_no_snapshot():
+    session = session_with_disk({"create log": 1}, {"create log": 1, "write log": 9})
+    with pytest.raises(NotLanded, match="caught up from the log"):
+        installed_snapshot(session)
+    session.reached.assert_not_called()
+
+
+def test_without_indexes_a_new_file_shows_the_snapshot():
+    session = session_with_disk({}, {"create snapshot": 1})
+    installed_snapshot(session)
+    session.reached.assert_called_once()
+
+
+@pytest.mark.parametrize(("schedule", "crashes"), [("", MAX_CRASHES), ("schedule.json", 6)])
+def test_a_repeated_schedule_crashes_at_the_later_points_too(schedule, crashes):
+    session = session_with_disk({}, {f"rename {name}": 1 for name in "abcdef"})
+    session.run.config.schedule = schedule
+    crash_in_own_snapshot(session)
+    recorded = session.reached.call_args.kwargs
+    assert (len(recorded["points"]), len(recorded["known"])) == (crashes, 6)
