@@ -123,7 +123,9 @@ class Health:
             elif landed < len(missed):
                 because.append(f"{kind} landed in only {landed} of {landed + len(missed)} tries: {_why(missed[0])}")
         for fault in timeline.faults.values():
-            if fault.healed is False and not fault.errors:  # else it is the tool's: see harness
+            if fault.healed is False and fault.step == SCENARIO:
+                because.append(str(fault.detail("heal-probe").get("reason")))
+            elif fault.healed is False and not fault.errors:  # else it is the tool's: see harness
                 because.append(f"{fault.name} on {', '.join(fault.targets)} was not undone: no leader could do it")
             because += [
                 f"the system refused to add {node} again after {fault.name}, which can be a bug of its own: "

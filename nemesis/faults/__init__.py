@@ -9,7 +9,7 @@ import importlib
 from collections.abc import Iterable, Mapping
 from dataclasses import fields
 from difflib import get_close_matches
-from inspect import isfunction, signature
+from inspect import isasyncgenfunction, iscoroutinefunction, isfunction, isgeneratorfunction, signature, unwrap
 from random import Random
 from typing import Any, cast, get_args
 
@@ -112,6 +112,8 @@ def find(name: str, *, flag: str = "") -> type[Fault]:
             signature(fault).bind("the session")
         except TypeError:
             raise UsageError(f"{flag or 'fault'}: the scenario {name} must take one argument, the session") from None
+        if any(is_lazy(unwrap(fault)) for is_lazy in (isgeneratorfunction, iscoroutinefunction, isasyncgenfunction)):
+            raise UsageError(f"{flag or 'fault'}: the scenario {name} must be a plain function, without async or yield")
         return users_scenario(name, fault)
     if not (isinstance(fault, type) and issubclass(fault, Fault)):
         raise UsageError(

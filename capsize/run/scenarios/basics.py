@@ -57,6 +57,7 @@ class Basics:
         self._within: int | None = None
         self._leader: Node | None = None
         self._obstacles: dict[str, str] = {}
+        self._errors_beside: list[Exception] = []
 
     def connect(self) -> None:
         """Make the session usable, once the cluster runs. Its clients wait for as long as an election may take."""
@@ -185,6 +186,10 @@ class Basics:
         def guarded() -> T:
             try:
                 return call()
+            except Exception as error:
+                if not isinstance(error, NotLanded | Refused):
+                    self._errors_beside.append(error)
+                raise
             finally:
                 self.waiter.wake()
 

@@ -16,12 +16,8 @@ MAX_QUERIES = 250
 
 def look_at_every_node(session: Session) -> None:
     """Ask the present leader first. A class whose queries are all local shows each node's state without elections."""
-    run, workload = session.run, session.run.plan.workload
-    with run.recorder.live.timeline() as timeline:  # the history does not have the effect of these probes
-        changed = [repr(freeze(line.value["request"]["key"])) for line in timeline.lines(REPEATED)]
-    used: list[Value] = [*run.recorder.keys.values(), *run.recorder.scripted]
-    written: list[Value] = [key for key in used if repr(key) not in changed]
-    if repr(None) in changed or not written:
+    workload = session.run.plan.workload
+    if not (written := _written(session)):
         raise Refused("no key was left that the last probes had not changed")
     queries, keys = _sample(session, written)
     is_local = bool(workload.query_rules) and all(rule.local for rule in workload.query_rules.values())
@@ -40,6 +36,24 @@ def look_at_every_node(session: Session) -> None:
             unasked[node.name] = str(reason)
     facts = {"keys": keys, "written": len(written), "is_local": is_local}
     session.reached(None, "each voter was asked", asked=asked, unasked=unasked, **facts)
+
+
+def still_serves(session: Session) -> bool:
+    """Return whether the cluster has a leader and answers a query, within the time for several elections."""
+    try:
+        session.leader()
+        return all(session.sender.is_final(op, session.send(op)) for op in _sample(session, _written(session))[0][:1])
+    except NotLanded:
+        return False
+
+
+def _written(session: Session) -> list[Value]:
+    """Return the keys of the run, without those that a probe has changed outside the history."""
+    recorder = session.run.recorder
+    with recorder.live.timeline() as timeline:
+        changed = [repr(freeze(line.value["request"]["key"])) for line in timeline.lines(REPEATED)]
+    used: list[Value] = [*recorder.keys.values(), *recorder.scripted]
+    return [] if repr(None) in changed else [key for key in used if repr(key) not in changed]
 
 
 def _sample(session: Session, written: list[Value]) -> tuple[list[Invocation], int]:

@@ -12,7 +12,7 @@ from capsize.nemesis.scenario import MAX_PLAY_S, Scenario
 from capsize.nemesis.step import Step
 from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.builtin import FUNCTIONS
-from capsize.run.scenarios.every_node import look_at_every_node
+from capsize.run.scenarios.every_node import look_at_every_node, still_serves
 from capsize.run.scenarios.recording import Recording
 from capsize.run.scenarios.session import Session
 from capsize.run.session import ClusterSession
@@ -46,6 +46,8 @@ class ScenarioPlayer:
         self._waiter = run.waiter.child()
         self._thread: SupervisedThread | None = None
         self._last_subject: str | None = None
+        self._is_abandoned = False
+        """Whether a user's scenario has ignored its limit. Its thread cannot be ended, so the run leaves it behind."""
 
     @property
     def session(self) -> Session:
@@ -60,7 +62,7 @@ class ScenarioPlayer:
     @property
     def is_playing(self) -> bool:
         """Whether what was started is still under way."""
-        return self._thread is not None and self._thread.is_alive()
+        return self._thread is not None and self._thread.is_alive() and not self._is_abandoned
 
     @property
     def progress(self) -> tuple[str, int] | None:
@@ -82,11 +84,17 @@ class ScenarioPlayer:
         number, self._waiter = self._run.nemesis.next_number(), self._run.waiter.child()
         recording = Recording(self._run.recorder, EVERY_NODE, {"id": number, "step": SCENARIO})
         self._play(recording, number, look_at_every_node, MAX_PLAY_S, tries=1)
+        if recording.seen.get("unasked") != {}:  # no later check would notice what its elections have broken
+            with self._session.playing(None, number, self._waiter):
+                serves = still_serves(self._session)
+            if not serves and not self._waiter.is_cancelled:
+                reason = "the cluster did not serve any more after its voters had been made to lead"
+                recording.write("heal-probe", landed=False, detail={"reason": reason})
 
     def stop(self) -> None:
         """End the scenario that is under way, and begin no other."""
         self._waiter.cancel()
-        if self._thread is not None:
+        if self._thread is not None and not self._is_abandoned:
             self._waiter.detached().join([self._thread], END_S, "the end of a scenario")
 
     def _play_all(self, until_s: float, has_anomaly: Callable[[], bool]) -> None:
@@ -117,9 +125,9 @@ class ScenarioPlayer:
         self, recording: Recording, number: int, function: Callable[[Session], object], within_s: float, *, tries: int
     ) -> None:
         """Record one scenario. An exception other than NotLanded or Refused makes the run unknown."""
-        name, waiter = recording.name, self._waiter.child()
+        name, waiter, playing = recording.name, self._waiter.child(), self._waiter.child()
         self._current = name
-        SupervisedThread("scenario-limit", self._limit, waiter, within_s).start()
+        SupervisedThread("scenario-limit", self._limit, recording, within_s, waiter, playing).start()
         try:
             with self._waiter.measure(f"the scenario {name}"), recording.recorded():
                 self._try(function, recording, number, waiter, tries)
@@ -128,17 +136,30 @@ class ScenarioPlayer:
         except (Exception, SystemExit) as error:
             log.exception("the scenario %s broke", name)
             where = line_of(error, function.__code__.co_filename)
-            self.problem = f"the scenario {name} raised {in_words(error)}{where}"
-            recording.write("error", landed=False, detail={"error": self.problem})
-            self._run.log(warning(self.problem))
+            self._report(recording, f"the scenario {name} raised {in_words(error)}{where}")
         finally:
+            playing.cancel()
             waiter.cancel()
             self._last_subject = next(iter(recording.targets), self._last_subject)
 
-    def _limit(self, waiter: Waiter, seconds: float) -> None:
-        """End a scenario after `seconds`, without the time in liveness mode."""
-        self._run.nemesis.clock.sleep(seconds, waiter)
+    def _report(self, recording: Recording, problem: str) -> None:
+        self.problem = problem
+        recording.write("error", landed=False, detail={"error": problem})
+        self._run.log(warning(problem))
+
+    def _limit(self, recording: Recording, seconds: float, waiter: Waiter, playing: Waiter) -> None:
+        """Cancel `waiter` after `seconds`, without the time in liveness mode. `playing` ends with the scenario."""
+        clock, name = self._run.nemesis.clock, recording.name
+        clock.sleep(seconds, waiter)
         waiter.cancel()
+        if name in (*FUNCTIONS, EVERY_NODE):  # all their waits are bounded
+            return
+        clock.sleep(END_S, playing)
+        if not playing.is_cancelled:
+            advice = "let it wait only with the session's until and sleep"
+            self._report(recording, f"the scenario {name} did not end within {seconds:g} s; {advice}")
+            self._session.nemesis.close()
+            self._is_abandoned = True
 
     def _try(
         self, function: Callable[[Session], object], recording: Recording, number: int, waiter: Waiter, tries: int
@@ -151,6 +172,7 @@ class ScenarioPlayer:
                 with session.playing(recording, number, waiter):
                     self._await_whole_cluster()
                     function(session)
+                    session.require(not self._is_abandoned, ENDED)
                 return
             except NotLanded as reason:
                 log.info("%s, try %d: %s", self._current, attempt, reason)

@@ -59,7 +59,11 @@ class Session(Basics):
     def playing(
         self, scenario: Recording | None, number: int, waiter: Waiter, record: Record | None = None
     ) -> Generator[None, None, None]:
-        """Let all faults and steps of the block belong to a scenario. Its faults are healed at the end."""
+        """Let all faults and steps of the block belong to a scenario. Its faults are healed at the end.
+
+        An exception of a call `beside` it is raised then, because the scenario may never ask for that result.
+        """
+        self._errors_beside.clear()
         self._scenario, self._within, self.waiter = scenario, number, waiter
         self.nemesis = ManualNemesis(self.run, number, waiter, record)
         self.sender = replace(self.sender, waiter=waiter)
@@ -67,6 +71,8 @@ class Session(Basics):
             yield
         finally:
             self.nemesis.close()
+        if self._errors_beside:
+            raise self._errors_beside[0]
 
     # -- nodes -------------------------------------------------------------------------------------------------------
     def follower(self) -> Node:

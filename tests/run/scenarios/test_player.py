@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import textwrap
+import threading
 
 import pytest
 from again import expect_same_verdict
@@ -11,11 +12,17 @@ from fake_cluster import World, cluster_of
 from retry import expect_verdict
 
 from capsize.config import RunConfig
+from capsize.errors import UsageError
 from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
+from capsize.nemesis.faults import find
+from capsize.run.clients.lanes import Answer
+from capsize.run.ending import Ending
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
+from capsize.run.scenarios import player
+from capsize.run.scenarios.session import Session
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 
@@ -115,3 +122,66 @@ def test_a_fault_of_a_scenario_that_did_not_land_costs_only_that_scenario(tmp_pa
     finished, (_, cut) = play(tmp_path, world, body)
     assert cut.landed is False
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+
+
+def test_a_scenario_that_ignores_its_limit_is_left_behind_and_healed(tmp_path, monkeypatch):
+    monkeypatch.setattr(player, "END_S", 0.2)
+    world = World(3)
+    world.released = threading.Event()
+    file, schedule = tmp_path / "stuck.py", tmp_path / "schedule.json"
+    body = 'session.nemesis.strike("kill", on="n3")\n    session.nodes[0].world.released.wait(20)'
+    file.write_text(f"def scenario(session):\n    {body}\n")
+    step = {"queue": "scenarios", "duration_s": 2, "fault": {"fault": f"{file}:scenario"}}
+    schedule.write_text(json.dumps({"steps": [step]}))
+    try:
+        finished, (scenario, kill) = play(tmp_path, world, "pass", schedule=str(schedule))
+    finally:
+        world.released.set()
+    assert finished.verdict.valid == "unknown"
+    assert "did not end" in finished.verdict.figures["scenarios"]["not_reached"][scenario.name]
+    assert kill.healed
+
+
+def test_an_exception_beside_a_scenario_is_not_lost(tmp_path):
+    body = """
+        failed = session.beside(lambda: 1 / 0)
+        session.until(failed.done, 20)
+    """
+    finished, _ = play(tmp_path, World(3), body)
+    assert finished.verdict.valid == "unknown"
+    assert "ZeroDivisionError" in finished.verdict.axes[Axis.HARNESS].because[0]
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "def scenario(session): yield",
+        "async def scenario(session): pass",
+        "async def scenario(session): yield",
+        "import contextlib\n@contextlib.contextmanager\ndef scenario(session): yield",
+    ],
+)
+def test_a_function_whose_body_a_call_does_not_run_is_no_scenario(tmp_path, source):
+    (tmp_path / "lazy.py").write_text(source)
+    with pytest.raises(UsageError, match="plain function"):
+        find(f"{tmp_path / 'lazy.py'}:scenario")
+
+
+@pytest.mark.parametrize("goes_on", [True, False])
+def test_the_cluster_must_still_serve_after_the_last_elections(tmp_path, monkeypatch, goes_on):
+    def lead(session, node):
+        if node is not session.leader():
+            if not goes_on:
+                monkeypatch.setattr(session, "send", lambda op, via=None: Answer("fail"))
+            session.require(False, "the system preferred n1")
+
+    def look_at_every_node(ending):
+        ending._session.clients.resume_probes()
+        ending._scenarios.look_at_every_node()
+
+    monkeypatch.setattr(Session, "lead", lead)
+    monkeypatch.setattr(Ending, "_look_at_every_node", look_at_every_node)
+    verdict = play(tmp_path, World(3), "session.objects(2).fill()")[0].verdict
+    assert verdict.figures["scenarios"]["every_node"].get("asked") == ["n1"], verdict.figures["scenarios"]
+    expect_verdict(verdict.valid, goes_on or "unknown", verdict.axes)
+    assert any("did not serve" in reason for reason in verdict.axes[Axis.COVERAGE].because) != goes_on
