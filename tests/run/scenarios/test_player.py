@@ -181,7 +181,7 @@ def test_the_cluster_must_still_serve_after_the_last_elections(tmp_path, monkeyp
 
     monkeypatch.setattr(Session, "lead", lead)
     monkeypatch.setattr(Ending, "_look_at_every_node", look_at_every_node)
-    verdict = play(tmp_path, World(3), "session.objects(2).fill()")[0].verdict
+    verdict = play(tmp_path, World(3), "session.objects(40).fill()")[0].verdict
     assert verdict.figures["scenarios"]["every_node"].get("asked") == ["n1"], verdict.figures["scenarios"]
     expect_verdict(verdict.valid, goes_on or "unknown", verdict.axes)
     assert any("did not serve" in reason for reason in verdict.axes[Axis.COVERAGE].because) != goes_on
