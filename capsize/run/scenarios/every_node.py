@@ -19,7 +19,7 @@ def look_at_every_node(session: Session) -> None:
     workload = session.run.plan.workload
     if not (written := _written(session)):
         raise Refused("no key was left that the last probes had not changed")
-    queries, keys = _sample(session, written)
+    keys = _sample(session, written)
     is_local = bool(workload.query_rules) and all(rule.local for rule in workload.query_rules.values())
     asked: list[str] = []
     unasked: dict[str, str] = {}
@@ -28,13 +28,17 @@ def look_at_every_node(session: Session) -> None:
         try:
             if not is_local:
                 session.lead(node)
-            is_answered = _ask(session, node, queries) and (is_local or session.leader() is node)
+            unchanged = set(map(repr, _written(session)))  # without a spare object, an election changes one of them
+            left = [key for key in keys if repr(key) in unchanged]
+            session.require(left, "the write that its election needed left no key to ask about")
+            keys = left
+            is_answered = _ask(session, node, _queries(session, keys)) and (is_local or session.leader() is node)
             session.require(is_answered, "it did not answer as the leader")
             asked.append(node.name)
         except (NotLanded, Refused) as reason:
             session.require(not session.waiter.is_cancelled, str(reason))
             unasked[node.name] = str(reason)
-    facts = {"keys": keys, "written": len(written), "is_local": is_local}
+    facts = {"keys": len(keys), "written": len(written), "is_local": is_local}
     session.reached(None, "each voter was asked", asked=asked, unasked=unasked, **facts)
 
 
@@ -42,7 +46,8 @@ def still_serves(session: Session) -> bool:
     """Return whether the cluster has a leader and answers a query, within the time for several elections."""
     try:
         session.leader()
-        return all(session.sender.is_final(op, session.send(op)) for op in _sample(session, _written(session))[0][:1])
+        queries = _queries(session, _written(session)[:1])
+        return all(session.sender.is_final(op, session.send(op)) for op in queries[:1])
     except NotLanded:
         return False
 
@@ -56,18 +61,22 @@ def _written(session: Session) -> list[Value]:
     return [] if repr(None) in changed else [key for key in used if repr(key) not in changed]
 
 
-def _sample(session: Session, written: list[Value]) -> tuple[list[Invocation], int]:
-    """Return the queries, and how many keys they cover."""
+def _sample(session: Session, written: list[Value]) -> list[Value]:
+    """Return as many keys as `MAX_QUERIES` can cover."""
     workload = session.run.plan.workload
     queries: dict[Invocation, None] = {}
-    keys = 0
+    keys: list[Value] = []
     for key in session.rng.sample(written, len(written)):
         more = workload.final_reads([key])
         if queries and len(queries) + len(more) > MAX_QUERIES:
             break
         queries.update(dict.fromkeys(more))
-        keys += 1
-    return list(queries), keys
+        keys.append(key)
+    return keys
+
+
+def _queries(session: Session, keys: list[Value]) -> list[Invocation]:
+    return list(dict.fromkeys(op for key in keys for op in session.run.plan.workload.final_reads([key])))
 
 
 def _ask(session: Session, node: Node, queries: list[Invocation]) -> bool:

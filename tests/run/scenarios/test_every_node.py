@@ -16,7 +16,7 @@ from capsize.workloads.register import Registers
 NODES = [SimpleNamespace(name=name) for name in ("n1", "n2", "n3")]
 
 
-def look(keys, lines=(), never_leads=None):
+def look(keys, lines=(), never_leads=None, on_lead=lambda node: None):
     """Return the keys that each node was asked about while it led, and what was recorded."""
     session, asked, leaders = Mock(rng=Random(1)), {}, [NODES[1]]
 
@@ -24,6 +24,7 @@ def look(keys, lines=(), never_leads=None):
         if node.name == never_leads:
             raise NotLanded("the system preferred n1")
         leaders.append(node)
+        on_lead(node)
 
     def send(op, node):
         assert node is leaders[-1]
@@ -58,3 +59,15 @@ def test_a_key_that_an_unrecorded_probe_has_changed_is_not_read():
 def test_a_node_that_never_led_is_not_claimed():
     _, recorded = look(range(5), never_leads="n3")
     assert (recorded["asked"], recorded["unasked"]) == (["n2", "n1"], {"n3": "the system preferred n1"})
+
+
+def test_a_key_that_an_election_has_changed_without_a_record_is_not_read_afterwards():
+    lines = []
+
+    def probe(node):
+        if node.name == "n3":
+            lines.append({"f": "repeated", "value": {"request": {"f": "incr", "key": 2, "value": 7}}})
+
+    asked, recorded = look(range(5), lines, on_lead=probe)
+    assert (asked["n1"], asked["n3"]) == ({0, 1, 2, 3, 4}, {0, 1, 3, 4})
+    assert (recorded["keys"], recorded["written"]) == (4, 5)
