@@ -62,6 +62,8 @@ def _every_node(seen: JsonObject) -> str | None:
     asked, keys, written = seen.texts("asked"), seen.whole("keys") or 0, seen.whole("written") or 0
     about = f"all {count(written, 'key')}" if keys >= written else f"a sample of {keys:,} of {count(written, 'key')}"
     how = "answered from their own state" if seen.get("is_local") else "each led and answered"
+    if group := seen.text("group"):  # the keys of other groups have other leaders
+        how = f"each led the group {visible(group, MAX_REASON)}, and answered"
     parts = [f"{joined(asked)} {how if len(asked) > 1 else 'answered'} about {about}"] if asked else []
     parts += [f"not {node}: {visible(str(reason), MAX_REASON)}" for node, reason in seen.child("unasked").items()]
     return "; ".join(parts)

@@ -67,6 +67,15 @@ class Compaction:
     def __init__(self, session: Basics, fill: Callable[[int], int]) -> None:
         self._session, self._fill = session, fill
         self._never: str | None = None
+        self.first_operations: set[str] = set()
+        """The file operations of the start and the first election; see `note_start`."""
+
+    def note_start(self) -> None:
+        """Remember what the nodes have done to their files so far. None of it belongs to a snapshot."""
+        cluster = self._session.run.cluster
+        if "fuse" in cluster.backend.capabilities():
+            counts = cluster.at_once(lambda node: node.disk.counts()).values()
+            self.first_operations = {name for each in counts if not isinstance(each, Exception) for name in each}
 
     @property
     def has_hook(self) -> bool:

@@ -38,7 +38,7 @@ def look_at_every_node(session: Session) -> None:
         except (NotLanded, Refused) as reason:
             session.require(not session.waiter.is_cancelled, str(reason))
             unasked[node.name] = str(reason)
-    facts = {"keys": len(keys), "written": len(written), "is_local": is_local}
+    facts = {"keys": len(keys), "written": len(written), "is_local": is_local, "group": session.run.cluster.main_group}
     session.reached(None, "each voter was asked", asked=asked, unasked=unasked, **facts)
 
 
@@ -71,7 +71,8 @@ def _sample(session: Session, written: list[Value]) -> list[Value]:
         if queries and len(queries) + len(more) > MAX_QUERIES:
             break
         queries.update(dict.fromkeys(more))
-        keys.append(key)
+        if more:
+            keys.append(key)
     return keys
 
 

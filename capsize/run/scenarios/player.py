@@ -76,6 +76,7 @@ class ScenarioPlayer:
         """
         load = self._session.paused_load = self._run.clients.loads[0]
         load.pause(self._session.passing)
+        self._session.compaction.note_start()
         self._thread = SupervisedThread("scenarios", self._play_all, self._waiter.now_s() + seconds, has_anomaly)
         self._thread.start()
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from capsize.cluster.node import Node
+from capsize.history.cluster.crash_points import CRASH_POINT, operation_of
 from capsize.nemesis.trigger import Failpoint, RecordedPoint
 from capsize.run.manual_nemesis import InjectedFault, NotLanded
 from capsize.run.scenarios.builtin.snapshots import leave_behind
@@ -71,16 +72,22 @@ def crash_in_received_snapshot(session: Session) -> None:
     node = session.follower()
     crashed: list[str] = []
     with session.cut(node):
-        verbs = {operation.split()[0] for operation in leave_behind(session, node, objects).operations}
+        operations = leave_behind(session, node, objects).operations
+        verbs = {operation.split()[0] for operation in operations}
         switch = next((verb for verb in ("rename", "truncate") if verb in verbs), "create")
-        armed = _arm(session, node, Failpoint(place=f"before {switch} **"))
-    known = [f"before {switch}", f"after {switch}"]
+        known = [f"before {switch}", f"after {switch}"]
+        armed = _arm(session, node, Failpoint(place=f"{known[0]} **"))
+    unrelated = session.compaction.first_operations.difference(operations)  # such as saving a vote
     with contextlib.suppress(NotLanded):
-        for side in ("before", "after"):
-            if crashed:
-                armed = _arm(session, node, Failpoint(place=f"after {switch} **"))
+        for _ in range(MAX_CRASHES):
             session.nemesis.heal(session.nemesis.confirm(armed, RECEIVED_S + session.run.plan.system.election_s))
-            crashed.append(f"{side} {switch}")
-            session.reached(node, "crashed while it received a snapshot", points=crashed, known=known)
+            if operation_of(armed.phases["intend"]["detail"][CRASH_POINT]["point"]) not in unrelated:
+                crashed.append(known[len(crashed)])
+                session.reached(node, "crashed while it received a snapshot", points=crashed, known=known)
+            if crashed == known:
+                break
+            armed = _arm(session, node, Failpoint(place=f"{known[len(crashed)]} **"))
+        else:
+            session.nemesis.heal(session.nemesis.confirm(armed, 0))
     session.require(crashed, f"{node.name} caught up from the log; let the leader keep fewer entries behind a snapshot")
     session.examine(node, objects)

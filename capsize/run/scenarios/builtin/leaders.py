@@ -25,7 +25,7 @@ def new_leader(session: Session) -> None:
     acknowledged: list[int] = []
     with session.delay(node), session.leadership.electing(node, lambda: acknowledged.append(last.add(old))) as new:
         session.require(new is node and any(acknowledged), f"{node.name} did not follow {old.name} as the leader")
-        session.reached(node, "was elected before it knew that its last entries had committed")
+        session.reached(node, "was elected right after its last entries had been acknowledged")
         last.query(node)
     objects.examine(node)
 
@@ -37,8 +37,7 @@ def second_term(session: Session) -> None:
     objects.query(node)
     session.lead(session.others(node)[0])
     session.caught_up(node)
-    objects.change(times=2)
-    objects.remove()
+    session.require(objects.change(times=2) + objects.remove(), "no command succeeded under the other leader")
     session.caught_up(node)
     session.reached(node, "had led before, and followed while objects changed")
     session.examine(node, objects)
@@ -53,7 +52,7 @@ def deaf_leader(session: Session) -> None:
         session.sleep(REPLICATION_S)
         with session.cut(old):
             new = session.leader(without=old)
-            session.reached(old, f"led while its last entries committed without it, under {new.name}")
+            session.reached(old, f"heard no replies while its clients waited, and was replaced by {new.name}")
             objects.query(new)
             objects[6:].change(new, times=5)  # it may need a snapshot, and never see its entries commit
     session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)

@@ -79,8 +79,6 @@ def figure_8(session: Session) -> None:
         session.until(answers.done, 4 * APPEND_S)
         with session.cut(first):
             session.nemesis.heal(cut_off)
-            session.reached(
-                first, f"led again, and replicated entries of its old term while {second.name} had newer ones"
-            )
+            session.reached(first, f"led again, after {second.name} had been elected and cut off at once")
             objects.query(session.leader(without=away))
     objects.examine()
