@@ -26,6 +26,7 @@ from capsize.credentials import note_credentials, refuse_masked
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.run.interrupts import EndedEarly, Interruption
+from capsize.text.progress_lines import warning
 
 RUNS = "replay"
 """The folder of the store for the runs."""
@@ -72,6 +73,8 @@ def replay_finding(
     close_drivers()  # a running driver may have older code, or be that of another folder
     with_old_settings = _with_changes(finding, system, {}, backend)
     finding = with_changes(finding, system, options or {}, backend)
+    if finding.clean_runs_needed is None:
+        log(warning("this finding cannot confirm a fix; first run `capsize shrink` on the program with the bug"))
     with (
         finding.in_directory(),
         finding.scenario.open_workers(workers, log) as pool,

@@ -29,13 +29,14 @@ from capsize.campaign.finding.sources import (
 from capsize.campaign.finding.text import cost_sentence, facts_of, rate_sentence
 from capsize.campaign.shrink.destination import Destination
 from capsize.campaign.shrink.session import Shrinking
+from capsize.campaign.shrink.tries import tally_of
 from capsize.cli import options
 from capsize.cli.progress import Progress
 from capsize.config import parse_options
 from capsize.credentials import is_masked, masked
 from capsize.errors import UsageError
 from capsize.history import store as files
-from capsize.text.formatting import terminal_line
+from capsize.text.formatting import count, terminal_line
 from capsize.text.progress_lines import warning
 
 SHRUNK_SCHEDULE = "schedule-shrunk.json"
@@ -154,6 +155,8 @@ def _as_text(session: Shrinking, original: Finding) -> str:
     answer = rate_sentence(finding)
     if not session.has_reproduced and (session.kept_earlier or finding.exact):
         answer = f"{finding.anomaly} did not reproduce this time"
+    elif not finding.tally.tries and (searched := tally_of(session.tries)).tries and not searched.came_back:
+        answer = f"{finding.anomaly} did not reproduce in {count(searched.tries, 'try', 'tries')}"
     headline = f"{'SHRUNK' if session.has_reproduced else 'UNKNOWN':<8} {answer}"
     return "\n".join(map(terminal_line, [headline, *(f"  {label:<6}  {text}" for label, text in rows)]))
 
@@ -175,6 +178,8 @@ def _notes(session: Shrinking, original: Finding) -> Iterator[str]:
             yield f"the run had the workload {workload}; check in the report that this is the same bug"
     if session.ended_by is not None:
         yield f"ended by {session.ended_by}; run the same command again to improve the finding and its rate"
+    if session.finding.clean_runs_needed is None:
+        yield "this finding cannot confirm a fix yet; keep the bug in until shrink has reproduced it"
     if session.tries and all(each.outcome.doubt for each in session.tries):
         yield f"no try proved anything; the last one: {session.tries[-1].outcome.doubt}"
 
