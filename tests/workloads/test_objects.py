@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from capsize.history.operation import Invocation, freeze
 from capsize.spec import Spec, command, query, unique
 from capsize.workloads import WORKLOADS
 from capsize.workloads.framework.key_objects import COMMANDS
@@ -85,3 +86,17 @@ def test_the_objects_of_a_class_are_filled_with_varied_commands_and_rare_ones_ge
     assert {op.value["priority"] for ops in fillings for op in ops if op.f == "put"} == {0, 1, 2}
     assert sorted(op.f for key in keys[:3] for op in source.change(key)) == ["clear", "put", "take"]
     assert {op.f for key in keys for op in source.addition(key)} == {"put"}
+
+
+def test_a_repeated_operation_of_the_history_has_its_arguments_as_a_mapping():
+    class Dial(Spec):
+        @command(to=[1, 2])
+        def turn(self, to):
+            self.position = to
+
+        @query
+        def read(self):
+            return getattr(self, "position", 0)
+
+    again = workload_of(Dial)(1, 3).recordable_repetition(Invocation("turn", 0, freeze({"to": 2})))
+    assert dict(again.value.items()) == {"to": 2}

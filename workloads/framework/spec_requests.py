@@ -202,8 +202,10 @@ class SpecRequests(Workload):
 
     def recordable_repetition(self, op: Invocation) -> Invocation:
         """Return `op` with those arguments generated anew that may be unique. Common values stay the same."""
-        if op.f not in self._unrepeatable:
+        if op.f not in self.definition.methods:
             return op
+        if op.f not in self._unrepeatable:  # an operation of the history has pairs, but clients get a mapping
+            return _invocation(self.definition.methods[op.f], op.key, Arguments(thaw(op.value) or {}))
         generators, arguments = self.definition.methods[op.f].arguments, Arguments(thaw(op.value))
         with self._lock:
             seen = self._objects[op.key].seen if op.key in self._objects else {}

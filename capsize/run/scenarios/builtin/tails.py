@@ -53,7 +53,9 @@ def lost_tail(session: Session) -> None:
     objects.query(new)
     session.restart(node)
     session.reached(node, "restarted after its last entries had been overwritten")
-    session.examine(node, objects)
+    session.lead(node)
+    objects.query(node)
+    session.examine(new, objects)  # an unanswered command may take effect late, but then on every node
 
 
 def figure_8(session: Session) -> None:
