@@ -9,7 +9,7 @@ import pytest
 
 from capsize.cluster.system import NodeStatus
 from capsize.run.manual_nemesis import NotLanded
-from capsize.run.scenarios.builtin.crashes import MAX_CRASHES, crash_in_own_snapshot
+from capsize.run.scenarios.builtin.crashes import MAX_CRASHES, crash_in_own_snapshot, crash_in_received_snapshot
 from capsize.run.scenarios.builtin.snapshots import installed_snapshot
 from capsize.run.scenarios.session import Session
 
@@ -44,3 +44,19 @@ def test_a_repeated_schedule_crashes_at_the_later_points_too(schedule, crashes):
     crash_in_own_snapshot(session)
     recorded = session.reached.call_args.kwargs
     assert (len(recorded["points"]), len(recorded["known"])) == (crashes, 6)
+
+
+def test_a_crash_point_is_recorded_even_if_the_node_does_not_restart():
+    session = session_with_disk({}, {"rename a": 1})
+    session.nemesis.heal.side_effect = NotLanded("kill on n2 was not confirmed as healed")
+    crash_in_own_snapshot(session)
+    assert session.reached.call_args.kwargs["points"] == ["after rename a"]
+
+
+def test_a_crash_in_a_received_snapshot_is_recorded_even_if_the_node_does_not_restart():
+    session = session_with_disk({}, {})
+    session.run.plan.system.election_s = 1
+    session.nemesis.begin.return_value.phases = {"intend": {"detail": {"crash_point": {"point": "before create a"}}}}
+    session.nemesis.heal.side_effect = NotLanded("kill on n2 was not confirmed as healed")
+    crash_in_received_snapshot(session)
+    assert session.reached.call_args.kwargs["points"] == ["before create"]

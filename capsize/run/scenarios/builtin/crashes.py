@@ -58,9 +58,10 @@ def crash_in_own_snapshot(session: Session) -> None:
         armed = _arm(session, node, RecordedPoint(place=point))
         session.compaction.provoke(node, until=armed.has_begun)
         with contextlib.suppress(NotLanded):  # not every snapshot takes the same steps
-            session.nemesis.heal(session.nemesis.confirm(armed, RECEIVED_S if armed.has_begun() else 0))
+            session.nemesis.confirm(armed, RECEIVED_S if armed.has_begun() else 0)
             crashed.append(point)
             session.reached(node, f"crashed {point}", points=crashed, known=known)
+            session.nemesis.heal(armed)
         session.caught_up(node)
     session.require(crashed, f"{node.name} reached no file operation of a snapshot again")
     session.examine(node, objects)
@@ -80,10 +81,11 @@ def crash_in_received_snapshot(session: Session) -> None:
     unrelated = session.compaction.first_operations.difference(operations)  # such as saving a vote
     with contextlib.suppress(NotLanded):
         for _ in range(MAX_CRASHES):
-            session.nemesis.heal(session.nemesis.confirm(armed, RECEIVED_S + session.run.plan.system.election_s))
+            session.nemesis.confirm(armed, RECEIVED_S + session.run.plan.system.election_s)
             if operation_of(armed.phases["intend"]["detail"][CRASH_POINT]["point"]) not in unrelated:
                 crashed.append(known[len(crashed)])
                 session.reached(node, "crashed while it received a snapshot", points=crashed, known=known)
+            session.nemesis.heal(armed)
             if crashed == known:
                 break
             armed = _arm(session, node, Failpoint(place=f"{known[len(crashed)]} **"))
