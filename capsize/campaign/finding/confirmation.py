@@ -209,6 +209,9 @@ def _lack_of_faults(outcome: Outcome, finding: Finding, schedule: Schedule) -> s
     for name, usual in finding.landed.items():
         if landed[name] < MIN_FAULTS * usual:
             return f"{name} landed {count(landed[name], 'time')}, but the anomaly usually took {usual}"
+    for fault in finding.scenario_faults:
+        if fault not in outcome.scenario_faults:
+            return f"there was no {fault}, but every failure had it; the disk or the backend may not allow it here"
     if len(outcome.strikes) < MIN_FAULTS * finding.after_faults:
         faults = count(len(outcome.strikes), "fault")
         return f"only {faults} landed, but the anomaly usually took {finding.after_faults}"

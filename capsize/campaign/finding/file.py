@@ -80,6 +80,8 @@ class Finding:
     """The scenario of its schedule that usually showed the anomaly. A run that does not reach it does not count."""
     scenario_points: tuple[str, ...] = ()
     """Where scenarios crashed a node in every failure. A run that has such a point, but misses it, does not count."""
+    scenario_faults: tuple[str, ...] = ()
+    """What landed in its scenarios in every failure. A run that plays them without one of these does not count."""
 
     @property
     def clean_runs_needed(self) -> int | None:
@@ -152,6 +154,7 @@ class Finding:
             "script": self.script,
             "scenario": self.shown_in,
             "scenario_points": self.scenario_points or None,
+            "scenario_faults": self.scenario_faults or None,
             "point": self.point,
             "after_crashes": self.after_crashes or None,
             "file_operations": self.file_operations or None,
@@ -206,6 +209,7 @@ class Finding:
                 tuple(data.texts("file_operations")),
                 data.text("scenario") or None,
                 tuple(data.texts("scenario_points")),
+                tuple(data.texts("scenario_faults")),
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

@@ -33,6 +33,9 @@ from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
 from capsize.report.stored_run import StoredRun
 from capsize.run.origin.fingerprint import is_same_program
 
+CHOOSING_A_LEADER = ("lead", "transfer-leader", "partition", "pause-process")
+"""Which of these a scenario needs depends on who happens to lead."""
+
 
 def are_related(name: str, other: str) -> bool:
     """Return whether one bug commonly shows under both names of anomalies.
@@ -148,6 +151,8 @@ class Outcome:
     scenario_points: tuple[str, ...] = ()
     missed_points: tuple[str, ...] = ()
     """The points at which scenarios crashed a node, and those that they knew, but where no node crashed."""
+    scenario_faults: tuple[str, ...] = ()
+    """What landed in the scenarios among `strikes`, such as "hold in restart:snapshot"."""
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -201,6 +206,8 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
     run, timeline = StoredRun.read(folder), read_timeline(folder / store.HISTORY)
     if unrelated and _went_its_whole_way(run.verdict):
         outcome = replace(outcome, doubt=None)
+    if not result.names and result.valid is not True and (ended := timeline.phases.get("interrupted")):
+        outcome = replace(outcome, doubt=f"it was ended by {ended.value.get('by', 'a signal')}")
     if not related and (troubles := troubles_of(run.verdict)):
         outcome = replace(outcome, doubt=troubles[0].reason)
     if not result.names and (suspicion := suspicion_of(anomaly, run.verdict, timeline)):
@@ -234,6 +241,7 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         scenarios=scenarios,
         scenario_points=tuple(sorted(crashed)),
         missed_points=tuple(sorted(_points_of_scenarios(timeline, "known") - crashed)),
+        scenario_faults=_faults_within(timeline, (scheduled[each.step] for each in strikes)),
         script=_failed_script(timeline, shown),
         played=tuple(sorted({name.partition(":")[0] for name in scripted_objects(timeline).values()})),
         aim=run.facts.child("config").text("aim"),
@@ -257,6 +265,14 @@ def _strike(fault: RecordedFault, step: int) -> Strike:
 
 def _points_of_scenarios(timeline: Timeline, key: str) -> set[str]:
     return {point for each in begun_scenarios(timeline) for point in JsonObject(each.detail("inject")).texts(key)}
+
+
+def _faults_within(timeline: Timeline, scenarios: Iterable[RecordedFault]) -> tuple[str, ...]:
+    """Return what landed in these scenarios. Where a fault is impossible, a scenario may be reached without it."""
+    names = {str(each.lines[0].fault_id): each.name for each in scenarios}
+    landed = (each for each in timeline.faults.values() if each.landed and each.name not in CHOOSING_A_LEADER)
+    found = {f"{each.name} in {names[each.within]}" for each in landed if each.within and each.within in names}
+    return tuple(sorted(found))
 
 
 def _suspect_steps(

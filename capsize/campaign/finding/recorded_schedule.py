@@ -29,12 +29,14 @@ def read_timeline(history: Path) -> Timeline:
 def require_only_struck(schedule: Schedule, history: Path) -> Schedule:
     """Return `schedule` with those steps optional that did not land: the stored run did not need them either.
 
-    The scenario during which an anomaly stopped the run is required, however far it got.
+    The scenario during which an anomaly stopped the run is required, however far it got. So is the last one before
+    the stop if it was reached: the time limit ends about there, and a slower run would skip it.
     """
     timeline = read_timeline(history)
     faults, stopped_ns = scheduled_faults(timeline), timeline.began_ns("stopped")
     begun = [] if stopped_ns is None else begun_scenarios(timeline)
     stopped = [each for each in begun if each.over_ns is None or each.over_ns >= (stopped_ns or 0)]
+    stopped += [each for each in begun[-1:] if each.landed]
     steps: list[Step] = []
     for index, step in enumerate(schedule.steps):
         fault = faults.get(index)

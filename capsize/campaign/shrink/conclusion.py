@@ -50,6 +50,9 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
         scenario_points=tuple(
             point for point in failures[0].scenario_points if all(point in each.scenario_points for each in failures)
         ),
+        scenario_faults=tuple(
+            fault for fault in failures[0].scenario_faults if all(fault in each.scenario_faults for each in failures)
+        ),
     )
 
 

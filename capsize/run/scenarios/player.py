@@ -72,6 +72,7 @@ class ScenarioPlayer:
     def start_scenarios(self, seconds: float, has_anomaly: Callable[[], bool]) -> None:
         """Pause the random load, and play the scenarios. No optional one begins after `seconds`.
 
+        In a given schedule, those before a required one do: it may need what they leave behind.
         `has_anomaly` is asked after each scenario, and ends them.
         """
         load = self._session.paused_load = self._run.clients.loads[0]
@@ -100,13 +101,15 @@ class ScenarioPlayer:
 
     def _play_all(self, until_s: float, has_anomaly: Callable[[], bool]) -> None:
         steps = self._steps
+        required = [number for number, step in steps if not step.optional and self._run.config.schedule]
         for index, (number, step) in enumerate(steps):
             assert isinstance(step.fault, Scenario)
             line = {"id": number, "step": SCENARIO, "fault": step.fault.to_json()}
             recording = Recording(self._run.recorder, step.kind, line)
             self._left = sum(later.nth == step.nth for _, later in steps[index + 1 :])
             is_over = self._waiter.is_cancelled or self.problem is not None
-            if is_over or (step.optional and self._waiter.now_s() >= until_s):
+            may_be_left = step.optional and number > max(required, default=0)
+            if is_over or (may_be_left and self._waiter.now_s() >= until_s):
                 if step.nth == 0:
                     recording.skip((self.problem or ENDED) if is_over else NO_TIME, left=not is_over)
                 continue

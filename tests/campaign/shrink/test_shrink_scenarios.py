@@ -138,3 +138,36 @@ def test_a_replay_counts_only_if_its_scenario_has_crashed_where_the_failures_did
     assert f"no node crashed {guilty}" in doubt([first], [first, guilty])
     assert doubt([first, guilty], [first, guilty, "after create c"]) is None
     assert doubt([first], [first]) is None  # the fix has removed the point
+
+
+def clean_run(folder, *parts, valid=True, missing=""):
+    written(folder, *parts)
+    (folder / store.VERDICT).write_text(json.dumps(Verdict("run", {Axis.SAFETY: Finding(True)}).to_json()))
+    (folder / store.RUN).write_text("{}")
+    result = TrialResult(Trial(1, {}, SCHEDULE), valid, (), evidence=folder.name, missing=missing)
+    return observe("stale-read", result, folder.parent)
+
+
+def test_a_replay_counts_only_if_its_scenario_had_the_faults_that_it_had_in_the_failures(tmp_path):
+    played = scenario(1, "second-term", 1, 4, "n1", "restarted")
+    held = numbered("hold", "n1", 1.5, 2, id=6, within=1, step="step")
+    transfer = numbered("transfer-leader", "n1", 2.5, 3, id=7, within=1)
+    faults, bug = clean_run(tmp_path, played, held, transfer).scenario_faults, bug_in("second-term")
+    finding, _ = shrunk(lambda candidate: replace(bug(candidate), scenario_faults=faults))
+    replace(finding, directory=tmp_path).write(tmp_path / "bug.json")
+    stored = read_finding(tmp_path / "bug.json")
+    assert "hold in second-term" in weigh(clean_run(tmp_path, played, transfer), stored).doubt
+    assert weigh(clean_run(tmp_path, played, held), stored).doubt is None
+
+
+def test_a_run_that_was_cut_short_names_what_ended_it(tmp_path):
+    ended = [line(6, "phase", phase="interrupted", by="the time limit")]
+    outcome = clean_run(tmp_path, FIRST_TWO, ended, valid="unknown", missing="there were no final reads")
+    assert outcome.doubt == "it was ended by the time limit"
+
+
+@pytest.mark.parametrize("is_stopped", [True, False])
+def test_the_last_scenario_before_an_early_stop_is_a_required_step(tmp_path, is_stopped):
+    stop = [line(4.1, "phase", phase="stopped")] * is_stopped
+    steps = only_struck(SCHEDULE, written(tmp_path, FIRST_TWO, stop)).steps
+    assert [step.optional for step in steps] == [True, not is_stopped]

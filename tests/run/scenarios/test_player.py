@@ -185,3 +185,12 @@ def test_the_cluster_must_still_serve_after_the_last_elections(tmp_path, monkeyp
     assert verdict.figures["scenarios"]["every_node"].get("asked") == ["n1"], verdict.figures["scenarios"]
     expect_verdict(verdict.valid, goes_on or "unknown", verdict.axes)
     assert any("did not serve" in reason for reason in verdict.axes[Axis.COVERAGE].because) != goes_on
+
+
+def test_the_time_limit_skips_no_scenario_of_a_schedule_that_leads_to_a_required_one(tmp_path):
+    file, schedule = tmp_path / "slow.py", tmp_path / "schedule.json"
+    file.write_text("def scenario(session):\n    session.objects(2).fill()\n    session.sleep(1.1)\n")
+    step = {"queue": "scenarios", "nth": 0, "fault": {"fault": f"{file}:scenario"}}
+    schedule.write_text(json.dumps({"steps": [{**step, "optional": each} for each in (True, True, False, True)]}))
+    _, played = play(tmp_path, World(3), "pass", schedule=str(schedule), time_limit_s=1.0)
+    assert [each.lines[0].fault_id for each in played if each.landed] == ["1", "2", "3"]
