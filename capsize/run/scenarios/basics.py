@@ -8,6 +8,7 @@ from concurrent.futures import Future
 from contextlib import AbstractContextManager
 from typing import Any, TypeVar
 
+from capsize.checker.liveness.duty import Duty
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import leading
 from capsize.cluster.node import Node
@@ -34,6 +35,10 @@ STATUS_S = 0.3
 """How long a poll waits for a node that does not answer."""
 WITHOUT_INDEXES_S = 0.25
 """How long a node gets to catch up if its status has no index."""
+IDLE_S = 0.5
+"""A node that is still behind after this time gets a new entry: some reach a new leader's index only with one."""
+ENTRY_S = 0.4
+"""How long to wait for such an entry. With an even number of voters a cut can keep it from committing."""
 MAX_LANES = 16
 """The most requests that may be open on one node."""
 
@@ -168,14 +173,17 @@ class Basics:
         __tracebackhide__ = True
         limits = self.run.probes.limits
         within_s = limits.node_s + limits.rejoin_s if within_s is None else within_s
-        goal, behind = Goal.of([self.status(self.leader())]), list(nodes or self.voters())
+        leader = self.leader()
+        goal, behind = Goal.of([self.status(leader)]), list(nodes or self.voters())
 
         def have_all() -> bool:
             statuses = self._poll(behind)
             behind[:] = [node for node in behind if not goal.has_caught_up(statuses[node.name])]
             return not behind
 
-        self.until(have_all, within_s, "a node to catch up")
+        if not self.until(have_all, min(IDLE_S, within_s), "a node to catch up"):
+            self.append_entry(leader)
+            self.until(have_all, within_s - IDLE_S, "a node to catch up")
         self.require(not behind, f"{', '.join(self.names_of(behind))} did not catch up within {within_s:g} s")
         if goal.index is None:
             self.sleep(WITHOUT_INDEXES_S)
@@ -217,6 +225,14 @@ class Basics:
             self.sleep(POLL_S if not sender.clients.start_s else sender.retry_s / 3)
             answer = sender.send_to(op, node.name)
         return answer
+
+    def append_entry(self, leader: Node) -> None:
+        """Let the leader append one entry, by a probe's write, and wait a moment for its answer."""
+        group, groups = self.group or self.run.cluster.main_group, self.run.groups
+        probes = next((each for each in groups.current() if each.group == group), groups.whole)
+        through = (probes.limits.with_clients([leader.name]) or probes.limits.with_clients(probes.nodes))[0]
+        written = self.beside(lambda: probes.probe(Duty(), through))
+        self.until(written.done, ENTRY_S + self.sender.clients.start_s, "a write")
 
     # -- faults and steps --------------------------------------------------------------------------------------------
     @contextlib.contextmanager

@@ -11,7 +11,6 @@ import contextlib
 from collections.abc import Callable, Generator
 from typing import NamedTuple
 
-from capsize.checker.liveness.duty import Duty
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.nemesis.faults.admin_requests import TransferLeadership
@@ -22,8 +21,6 @@ from capsize.run.scenarios.basics import POLL_S, Basics, NoLeader
 
 TRIES = 3
 TRANSFER_S = 1.5
-ENTRY_S = 0.4
-"""How long the last entry may take. With an even number of voters it cannot commit, so no answer comes."""
 
 
 class Sides(NamedTuple):
@@ -125,19 +122,11 @@ class Leadership:
         session, (behind, away) = self._session, self.sides(node)
         with session.cut(behind, away):
             if last_entries is None:
-                self._append_entry(away[0])
+                session.append_entry(away[0])
             else:
                 last_entries()
             with session.cut(node, away):
                 yield session.leader(without=away)
-
-    def _append_entry(self, leader: Node) -> None:
-        session = self._session
-        group, groups = session.group or session.run.cluster.main_group, session.run.groups
-        probes = next((each for each in groups.current() if each.group == group), groups.whole)
-        through = (probes.limits.with_clients([leader.name]) or probes.limits.with_clients(probes.nodes))[0]
-        written = session.beside(lambda: probes.probe(Duty(), through))
-        session.until(written.done, ENTRY_S + session.sender.clients.start_s, "a write")
 
     def _await_deposition(self, node: Node) -> None:
         """Wait until the nodes that were away follow. One of them may return with a later term, and end this one."""
