@@ -53,6 +53,8 @@ def lost_tail(session: Session) -> None:
     objects.query(new)
     session.restart(node)
     session.reached(node, "restarted after its last entries had been overwritten")
+    session.until(lambda: session.status(node).role, session.run.probes.limits.node_s, "the start of a node")
+    session.until(session.beside(lambda: objects.query(node)).done, 5 * APPEND_S)  # a damaged log may win no election
     session.lead(node)
     objects.query(node)
     session.examine(new, objects)  # an unanswered command may take effect late, but then on every node
