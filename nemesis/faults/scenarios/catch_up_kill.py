@@ -95,8 +95,9 @@ class KillCatchingUp(Kill):
 
         def kill(node: Node) -> None:
             if goal is not None:
+                is_reached = goal.is_reached
                 active.waiter.until(
-                    lambda: goal.is_reached(active.admin.statuses(ANSWER_S).get(node.name)),
+                    lambda: is_reached(active.admin.statuses(ANSWER_S).get(node.name)),
                     APPLIED_WITHIN_S,
                     "a node to catch up",
                     every_s=POLL_S,
