@@ -48,6 +48,8 @@ def _arm(session: Session, node: Node, point: Failpoint) -> InjectedFault:
 def crash_in_own_snapshot(session: Session) -> None:
     """Some commands and a snapshot show the rare file operations. When these come again, the node dies between them."""
     node = session.follower()
+    session.objects(1).fill()
+    session.snapshot(node)  # a node's first snapshot creates files, which later ones overwrite
     watch, objects = SnapshotWatch(session, node), session.objects().fill()
     session.snapshot(node)
     crashed: list[str] = []
