@@ -19,7 +19,7 @@ GUIDES_TEST = ROOT / "bench" / "planted" / "brook" / "capsize-tests" / "test_sec
 REAL = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.download, pytest.mark.program("go")]
 IN_CI = {"installed-snapshot"}
 WITHOUT_SUCCESS = {"lost-tail:figure-8"}
-"""Its mutant also appends an entry when it is elected, which commits the old ones with it. The simulator finds it."""
+"""It has not found its mutant on real nodes, and the cause is unknown."""
 TRIES = 5
 
 
