@@ -312,6 +312,14 @@ class ClusterAdmin:
                 raise last or CapsizeError("no node responds")
             self._waiter.sleep(AGAIN_S, "a change of members")
 
+    def learners_of(self, name: str) -> tuple[str, ...]:
+        """Return the learners according to `name`; none if it does not answer, or the system lists none."""
+        try:
+            return tuple(self.system_of(name).learners(self.node(name))) if self.has("learners") else ()
+        except Exception as error:  # a client call
+            log.debug("%s does not list its learners: %s", name, error)
+            return ()
+
     def listed_by(self, name: str) -> tuple[str, ...]:
         """Return the voters and learners according to `name`; none if it does not answer."""
         node, system = self.node(name), self.system_of(name)

@@ -61,6 +61,7 @@ class Basics:
         """The Raft group that leaders, voters and statuses mean; None for the main one."""
         self._within: int | None = None
         self._leader: Node | None = None
+        self._listed_learners: tuple[str, ...] = ()
         self._obstacles: dict[str, str] = {}
         self._errors_beside: list[Exception] = []
 
@@ -100,7 +101,12 @@ class Basics:
         cluster, polls = self.run.cluster, self.run.cluster.last_polls.copy()
         names = cluster.groups.voters(self.group or cluster.main_group)
         learners = [name for name, poll in polls.items() if is_learner(poll.status.role)]
+        learners += self._listed_learners
         return [node for node in self.nodes if node.name in names and node.name not in learners]
+
+    def ask_for_learners(self, leader: Node) -> None:
+        """Update `voters` from the leader's list: some systems report the role of a follower for a learner."""
+        self._listed_learners = self.run.active.admin.learners_of(leader.name) if self.group is None else ()
 
     def others(self, *nodes: Node) -> list[Node]:
         """Return the voters without these."""

@@ -41,8 +41,9 @@ class Leadership:
         """Make `node` the leader; with `election`, never by a transfer. Raises NotLanded with the reason."""
         __tracebackhide__ = True
         session = self._session
-        if session.leader() is node and not election:
+        if (leader := session.leader()) is node and not election:
             return
+        session.ask_for_learners(leader)
         with session.step("lead", node) as step:
             session.require(node in session.voters(), f"{node.name} has no vote")
             winners: list[str] = []

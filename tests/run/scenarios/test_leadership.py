@@ -64,8 +64,9 @@ def test_a_learner_is_no_candidate_and_does_not_count_towards_a_majority(start):
     learner, chosen = cluster.others(cluster.leader())[:2]
     cluster.system.remove_member(cluster.leader(), learner)
     cluster.system._admin(cluster.leader(), "add_learner", learner.name)
-    assert cluster.until(lambda: learner not in cluster.voters(), 30)
+    assert cluster.until(lambda: learner.name in cluster.system.learners(cluster.leader()), 30)
     cluster.lead(chosen, election=True)
+    assert learner not in cluster.voters()
     with pytest.raises(NotLanded, match="has no vote"):
         cluster.lead(learner)
 
