@@ -92,7 +92,7 @@ def test_the_logs_are_kept_if_a_signal_ends_a_check(tmp_path: Path, monkeypatch:
 @pytest.mark.program("go")
 @pytest.mark.long
 @pytest.mark.realtime
-def test_clock_faults_are_refused_for_a_go_program_behind_a_script(tmp_path: Path) -> None:
+def test_another_rate_of_time_is_refused_for_a_go_program_behind_a_script(tmp_path: Path) -> None:
     (tmp_path / "sleeps.go").write_text('package main\nimport "time"\nfunc main() { time.Sleep(time.Minute) }\n')
     subprocess.run(["go", "build", "-o", "sleeps", "sleeps.go"], cwd=tmp_path, check=True, timeout=120)
 
@@ -102,7 +102,7 @@ def test_clock_faults_are_refused_for_a_go_program_behind_a_script(tmp_path: Pat
             return Command(("sh", "-c", f'{tmp_path}/sleeps & exec "$@"', "sh", *command.argv), command.env)
 
     coverage = examine(lambda: guard(Wrapped()), plain, nodes=1, only=("start",)).coverage
-    assert any(line.startswith("refused") and "clock-jump" in line for line in coverage.lines())
+    assert any(line.startswith("refused") and "time-rate" in line for line in coverage.lines())
 
 
 @pytest.mark.slow
