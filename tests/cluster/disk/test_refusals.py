@@ -1,5 +1,6 @@
 """The disk answers rare calls as ext4 does, or records that it has refused them."""
 
+import ctypes
 import errno
 import fcntl
 import json
@@ -56,7 +57,8 @@ def test_ordinary_programs_meet_no_refusal(node):
     shutil.copy2(node.data / "x", node.data / "copy")
     with (node.data / "x").open() as file, (node.data / "y").open("w") as other:
         assert not file.isatty()
-        assert os.copy_file_range(file.fileno(), other.fileno(), 4) == 4
+        copy_range = ctypes.CDLL(None).copy_file_range  # some builds of Python have no os.copy_file_range
+        assert copy_range(file.fileno(), None, other.fileno(), None, ctypes.c_size_t(4), 0) == 4
         fcntl.flock(other, fcntl.LOCK_EX)
     assert error_of(os.setxattr, node.data / "x", "system.posix_acl_access", acl()) == errno.EOPNOTSUPP
     assert node.agent.run(["cp", "-a", str(node.data / "x"), str(node.data / "z")], timeout_s=60)[0] == 0
