@@ -57,7 +57,7 @@ def finds_its_bug(scenario: str, seed: int, store: Path) -> bool:
     """Play one scenario once, on three nodes with its bug; return whether the run is invalid."""
     server, bug = PLANTED[scenario]
     if server == "raft":
-        system, workload, options = server, "register", {"mutant": bug}
+        system, workload, options = server, "register", {"mutant": bug, "append_max": "2"}
     else:
         (default,) = default_runs(server, bug, [seed])
         system, workload, options = default.system, default.workload, {"bug": bug, **FREQUENT_SNAPSHOTS.get(server, {})}

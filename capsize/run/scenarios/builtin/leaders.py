@@ -14,6 +14,8 @@ REPLICATION_S = 0.15
 """Enough for entries to reach the other nodes, and too short for an election."""
 ANSWER_S = 0.5
 """How long a scenario waits for answers that may never come. Their clients go on waiting."""
+NEWS_MS = 200.0
+"""How late a node hears of a commit. A second try halves it, because votes are as late and may miss their election."""
 
 
 def new_leader(session: Session) -> None:
@@ -23,10 +25,12 @@ def new_leader(session: Session) -> None:
     session.caught_up()
     old, last = session.leader(), objects[:4]
     acknowledged: list[int] = []
-    with session.delay(node), session.leadership.electing(node, lambda: acknowledged.append(last.add(old))) as new:
+    delayed = session.delay(node, NEWS_MS / session.tries)
+    with delayed, session.leadership.electing(node, lambda: acknowledged.append(last.add(old))) as new:
         session.require(new is node and any(acknowledged), f"{node.name} did not follow {old.name} as the leader")
+        answers = session.beside(lambda: last.query(node))
         session.reached(node, "was elected right after its last entries had been acknowledged")
-        last.query(node)
+        answers.result()
     objects.examine(node)
 
 

@@ -12,6 +12,8 @@ from capsize.run.scenarios.session import Session
 
 APPEND_S = 0.1
 """Enough for a leader to append what its clients have sent."""
+ROUND_S = 0.12
+"""The delay of the messages to a follower: enough to cut a link while one of them is on its way."""
 
 
 @contextlib.contextmanager
@@ -61,28 +63,41 @@ def lost_tail(session: Session) -> None:
 
 
 def figure_8(session: Session) -> None:
-    """An entry of an old term reaches a majority, while another node has a newer entry at its index."""
-    objects = session.objects(8).fill()
+    """An entry of an old term reaches a majority, while another node has a newer entry at its index.
+
+    The old entries must arrive before the first one of the new term. So a server must send few entries at a time.
+    """
+    objects = session.objects().fill()
     first = session.subject_leader()
     second = session.others(first)[0]
     voters, away = session.leadership.sides(second)
-    with session.delay(voters), contextlib.ExitStack() as cuts:
+    with session.delay(voters, ROUND_S * 1000), contextlib.ExitStack() as cuts:
         if away[1:]:
             cuts.enter_context(session.cut(away[1:]))
         with session.cut(first, voters):
             objects[:1].submit(first)  # only `second` gets this entry, so only it can follow `first`
             session.sleep(APPEND_S)
             with session.cut(first):
-                objects[1:5].submit(first)
+                objects[1:].submit(first)
                 second = session.leader(without=away)
                 cut_off = cuts.enter_context(session.cut(second))  # its first entries are still on their way
-        objects[1:5].submit(second)
+                contested = session.status(second).last_index
         third = session.leader(without=[second, *away[1:]])
         session.require(third is first, f"{third.name} was elected in place of {first.name}")
-        answers = session.beside(lambda: objects[:5].query(first))
-        session.until(answers.done, 4 * APPEND_S)
+        _await_entry(session, voters, contested)
         with session.cut(first):
-            session.nemesis.heal(cut_off)
             session.reached(first, f"led again, after {second.name} had been elected and cut off at once")
+            session.beside(lambda: objects.query(first))
+            session.nemesis.heal(cut_off)
             objects.query(session.leader(without=away))
-    objects.examine()
+    session.examine(first, objects)
+
+
+def _await_entry(session: Session, nodes: list[Node], index: int | None) -> None:
+    """Wait until a new leader has sent these nodes the entry at `index`; without indexes, for its first rounds."""
+
+    def has_arrived() -> bool:
+        return index is not None and all((session.status(node).last_index or 0) >= index for node in nodes)
+
+    session.until(has_arrived, (3 if index is None else 10) * ROUND_S)
+    session.sleep(ROUND_S / 2)  # the nodes save it, and reply
