@@ -59,6 +59,8 @@ class Basics:
         self.run = run
         self.group: str | None = None
         """The Raft group that leaders, voters and statuses mean; None for the main one."""
+        self.first_operations: set[str] = set()
+        """The file operations of the start and the first election. None of them belongs to a snapshot."""
         self._within: int | None = None
         self._leader: Node | None = None
         self._listed_learners: tuple[str, ...] = ()

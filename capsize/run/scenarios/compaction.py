@@ -52,6 +52,11 @@ class SnapshotWatch:
         operations = self._count() - self._counts
         return self._has_disk and not any(each.startswith(("create", *SWITCHES)) for each in operations)
 
+    def has_switched(self) -> bool:
+        """Return whether the disk has seen a file replaced or removed, other than by saving a vote."""
+        operations = set(self._count() - self._counts) - self._session.first_operations
+        return any(each.startswith(SWITCHES) for each in operations)
+
     def evidence(self, entries: int) -> dict[str, Any] | None:
         """Return what shows a snapshot; None if nothing does."""
         if self._base is not None:
@@ -67,15 +72,14 @@ class Compaction:
     def __init__(self, session: Basics, fill: Callable[[int], int]) -> None:
         self._session, self._fill = session, fill
         self._never: str | None = None
-        self.first_operations: set[str] = set()
-        """The file operations of the start and the first election; see `note_start`."""
 
     def note_start(self) -> None:
         """Remember what the nodes have done to their files so far. None of it belongs to a snapshot."""
         cluster = self._session.run.cluster
         if "fuse" in cluster.backend.capabilities():
             counts = cluster.at_once(lambda node: node.disk.counts()).values()
-            self.first_operations = {name for each in counts if not isinstance(each, Exception) for name in each}
+            operations = {name for each in counts if not isinstance(each, Exception) for name in each}
+            self._session.first_operations = operations
 
     @property
     def has_hook(self) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from functools import partial
 
@@ -29,6 +29,9 @@ class Objects:
 
     def __len__(self) -> int:
         return len(self.keys)
+
+    def __iter__(self) -> Iterator[Objects]:
+        return (Objects(self._session, self._source, [key]) for key in self.keys)
 
     def __getitem__(self, part: slice) -> Objects:
         return Objects(self._session, self._source, self.keys[part] or self.keys[:1])

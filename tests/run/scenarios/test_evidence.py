@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import chain, repeat
 from unittest.mock import MagicMock, Mock
 
 import pytest
@@ -10,17 +11,19 @@ import pytest
 from capsize.cluster.system import NodeStatus
 from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.builtin.crashes import MAX_CRASHES, crash_in_own_snapshot, crash_in_received_snapshot
-from capsize.run.scenarios.builtin.snapshots import installed_snapshot
+from capsize.run.scenarios.builtin.restarts import restart, restart_from_snapshot
+from capsize.run.scenarios.builtin.snapshots import OPEN_FOR, broken_transfer, installed_snapshot
+from capsize.run.scenarios.builtin.tails import cut_off_leader, lost_tail
 from capsize.run.scenarios.session import Session
 
 
 def session_with_disk(before, after):
     """Return a session whose status has no indexes, and whose follower's disk counts these operations."""
-    session = MagicMock(tries=1)
+    session = MagicMock(tries=1, first_operations=set())
     session.require = partial(Session.require, session)
     session.status.return_value = NodeStatus("n2", "follower")
     session.run.cluster.backend.capabilities.return_value = {"fuse"}
-    session.follower.return_value.disk.counts = Mock(side_effect=[before, after])
+    session.follower.return_value.disk.counts = Mock(side_effect=chain([before], repeat(after)))
     return session
 
 
@@ -60,3 +63,52 @@ def test_a_crash_in_a_received_snapshot_is_recorded_even_if_the_node_does_not_re
     session.nemesis.heal.side_effect = NotLanded("kill on n2 was not confirmed as healed")
     crash_in_received_snapshot(session)
     assert session.reached.call_args.kwargs["points"] == ["before create"]
+
+
+def test_the_second_crash_in_a_received_snapshot_is_at_the_file_of_the_first():
+    session = session_with_disk({}, {})
+    session.run.plan.system.election_s = 1
+    session.nemesis.begin.return_value.phases = {"intend": {"detail": {"crash_point": {"point": "before create a"}}}}
+    crash_in_received_snapshot(session)
+    armed = [call.kwargs["at"].place for call in session.nemesis.begin.call_args_list]
+    assert armed == ["before create **", "after create a"]
+
+
+def test_without_indexes_a_snapshot_that_arrives_at_once_was_not_broken_off():
+    session = session_with_disk({}, {"rename snapshot": 1})
+    with pytest.raises(NotLanded, match="had caught up before its connections broke"):
+        broken_transfer(session)
+
+
+def test_a_saved_vote_does_not_end_a_broken_transfer():
+    session = session_with_disk({}, {"rename vote": 1})
+    session.first_operations = {"rename vote"}
+    broken_transfer(session)
+    assert session.reached.call_args.kwargs["breaks"] == len(OPEN_FOR)
+
+
+@pytest.mark.parametrize(
+    ("after", "event"), [({"write log": 9}, "restarted from its log"), ({"rename a": 1}, "restarted")]
+)
+def test_without_indexes_only_the_disk_shows_that_a_node_replays_its_log(after, event):
+    session = session_with_disk({}, after)
+    restart(session)
+    assert session.reached.call_args.args[1] == event
+
+
+@pytest.mark.parametrize(
+    ("scenario", "claim"),
+    [
+        (installed_snapshot, "installed"),
+        (broken_transfer, "installed"),
+        (restart, "from its log"),
+        (restart_from_snapshot, "from a snapshot"),
+        (cut_off_leader, "overwritten"),
+        (lost_tail, "overwritten"),
+    ],
+)
+def test_without_indexes_and_our_disk_a_scenario_says_only_what_it_did(scenario, claim):
+    session = session_with_disk({}, {})
+    session.run.cluster.backend.capabilities.return_value = set()
+    scenario(session)
+    assert claim not in session.reached.call_args.args[1]

@@ -18,8 +18,6 @@ ROOT = Path(__file__).resolve().parents[3]
 GUIDES_TEST = ROOT / "bench" / "planted" / "brook" / "capsize-tests" / "test_second_term.py"
 REAL = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.download, pytest.mark.program("go")]
 IN_CI = {"installed-snapshot"}
-WITHOUT_SUCCESS = {"lost-tail:figure-8"}
-"""It has not found its mutant on real nodes, and the cause is unknown."""
 TRIES = 5
 
 
@@ -35,11 +33,7 @@ def test_every_scenario_has_a_function_and_a_planted_bug(bench):
 
 @pytest.mark.parametrize(
     "scenario",
-    [
-        pytest.param(name, marks=REAL if name in IN_CI else [*REAL, pytest.mark.long])
-        for name in SCENARIOS
-        if name not in WITHOUT_SUCCESS
-    ],
+    [pytest.param(name, marks=REAL if name in IN_CI else [*REAL, pytest.mark.long]) for name in SCENARIOS],
 )
 def test_a_scenario_finds_its_bug(bench, scenario, tmp_path):
     assert any(bench.finds_its_bug(scenario, seed, tmp_path) for seed in range(1, TRIES + 1))

@@ -79,18 +79,20 @@ def crash_in_received_snapshot(session: Session) -> None:
         verbs = {operation.split()[0] for operation in operations}
         switch = next((verb for verb in ("rename", "truncate") if verb in verbs), "create")
         known = [f"before {switch}", f"after {switch}"]
-        armed = _arm(session, node, Failpoint(place=f"{known[0]} **"))
-    unrelated = session.compaction.first_operations.difference(operations)  # such as saving a vote
+        first = Failpoint(place=f"{known[0]} **")
+        armed = _arm(session, node, first)
+    unrelated = session.first_operations.difference(operations)  # such as saving a vote
     with contextlib.suppress(NotLanded):
         for _ in range(MAX_CRASHES):
             session.nemesis.confirm(armed, RECEIVED_S + session.run.plan.system.election_s)
-            if operation_of(armed.phases["intend"]["detail"][CRASH_POINT]["point"]) not in unrelated:
+            operation = operation_of(armed.phases["intend"]["detail"][CRASH_POINT]["point"])
+            if operation not in unrelated:
                 crashed.append(known[len(crashed)])
                 session.reached(node, "crashed while it received a snapshot", points=crashed, known=known)
             session.nemesis.heal(armed)
             if crashed == known:
                 break
-            armed = _arm(session, node, Failpoint(place=f"{known[len(crashed)]} **"))
+            armed = _arm(session, node, RecordedPoint(place=f"after {operation}") if crashed else first)
         else:
             session.nemesis.heal(session.nemesis.confirm(armed, 0))
     session.require(crashed, f"{node.name} caught up from the log; let the leader keep fewer entries behind a snapshot")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from concurrent.futures import Future
+from functools import partial
 from typing import Any
 
 from capsize.errors import Refused
@@ -67,14 +68,16 @@ def paused_leader(session: Session) -> None:
     """A leader is paused and replaced. When it wakes up, it cannot know that, and requests are waiting for it."""
     objects = session.objects().fill()
     old = session.subject_leader()
-    objects.query(old)
+    objects.query(old)  # opens the connections, so that later requests need no more than to be read
     paused = session.nemesis.strike("pause-process", on=old)
     with session.cut(old):
         new = session.leader(without=old)
         objects.change(new)
         objects.remove(new)
         session.reached(old, f"was paused as the leader, and replaced by {new.name}")
-        answers: list[Future[Any]] = [session.beside(lambda: objects.query(old)), *objects[:4].submit(old)]
+        answers: list[Future[Any]] = [session.beside(partial(each.query, old)) for each in objects]
+        session.sleep(REPLICATION_S / 3)
+        answers += objects[:4].submit(old)
         session.sleep(REPLICATION_S)
         session.nemesis.heal(paused)
         session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)

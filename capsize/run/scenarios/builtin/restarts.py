@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 
 from capsize.run.scenarios.basics import progress_of
+from capsize.run.scenarios.compaction import SnapshotWatch
 from capsize.run.scenarios.recording import HiddenBySnapshot
 from capsize.run.scenarios.session import Session
 
@@ -20,6 +21,7 @@ def restart(session: Session) -> None:
     node = session.follower()
     if session.status(node).base_index:  # so that no snapshot is due soon
         session.compaction.request([node])
+    watch = SnapshotWatch(session, node)
     for _ in range(2 if session.tries == 1 else 1):
         objects.add()
         objects.change()
@@ -27,8 +29,9 @@ def restart(session: Session) -> None:
     last, base = progress_of(session.status(node)), session.status(node).base_index
     if last is not None and base is not None and last - base < len(objects):
         raise HiddenBySnapshot(f"a snapshot had replaced the log of {node.name}; let it take fewer")
+    is_from_log = watch.rules_out_snapshot() if last is None or base is None else True
     session.restart(node)
-    session.reached(node, "restarted from its log", base_index=base, last_index=last)
+    session.reached(node, "restarted from its log" if is_from_log else "restarted", base_index=base, last_index=last)
     session.examine(node, objects)
 
 
@@ -37,6 +40,7 @@ def restart_from_snapshot(session: Session) -> None:
     objects = session.objects().fill()
     objects.remove()
     node = session.follower()
+    can_tell = SnapshotWatch(session, node).can_tell
     if session.can("slow-disk:fsync"):
         with session.hold(node, SNAPSHOT_BEGINS, seconds=5) as is_held:
             taken = session.beside(lambda: session.snapshot(node))
@@ -49,7 +53,7 @@ def restart_from_snapshot(session: Session) -> None:
         objects[:-1].add(times=2)
     taken.result()
     session.restart(node)
-    session.reached(node, "restarted from a snapshot")
+    session.reached(node, "restarted from a snapshot" if can_tell else "restarted after it was asked for a snapshot")
     session.examine(node, objects)
 
 

@@ -43,12 +43,13 @@ def leave_behind(session: Session, node: Node, objects: Objects) -> Behind:
     return Behind(last, operations, SnapshotWatch(session, node))
 
 
-def await_installation(session: Session, node: Node, behind: Behind) -> None:
-    """Wait until `node` has caught up. Raises NotLanded if it did so from the log."""
+def await_installation(session: Session, node: Node, behind: Behind) -> str:
+    """Wait until `node` has caught up, and return what is known of how. Raises NotLanded if it did so from the log."""
     session.caught_up(node)
     base, last = session.status(node).base_index, behind.last_index
     reason = f"{node.name} caught up from the log; let the leader keep fewer entries behind a snapshot"
     session.require(not behind.watch.rules_out_snapshot() if base is None or last is None else base > last, reason)
+    return "installed a snapshot" if behind.watch.can_tell else "caught up with a leader that was asked for a snapshot"
 
 
 def installed_snapshot(session: Session) -> None:
@@ -57,8 +58,7 @@ def installed_snapshot(session: Session) -> None:
     node = session.follower()
     with session.cut(node):
         behind = leave_behind(session, node, objects)
-    await_installation(session, node, behind)
-    session.reached(node, "installed a snapshot")
+    session.reached(node, await_installation(session, node, behind))
     session.examine(node, objects)
 
 
@@ -74,12 +74,12 @@ def broken_transfer(session: Session) -> None:
             session.sleep(delays * DELAY_S)
             with session.cut(node):
                 breaks += 1
-                if progress_of(session.status(node)) != before:
+                if behind.watch.has_switched() if before is None else progress_of(session.status(node)) != before:
                     break
     session.require(breaks > 1, f"{node.name} had caught up before its connections broke")
     objects.change()
     session.require(session.leader() is leader, f"the return of {node.name} deposed {leader.name}")
     with session.load():
-        await_installation(session, node, behind)
-    session.reached(node, "installed a snapshot after its transfer had broken off", breaks=breaks)
+        event = await_installation(session, node, behind)
+    session.reached(node, f"{event}, after its connections had broken {breaks} times", breaks=breaks)
     session.examine(node, objects)

@@ -34,6 +34,13 @@ def _with_lost_tail(session: Session, node: Node, objects: Objects) -> Generator
         raise HiddenBySnapshot(f"a snapshot replaced the log of {node.name}; let it take fewer")
 
 
+def _event(session: Session, leader: Node) -> str:
+    """Return what is known about a node with a lost tail. Only a status with indexes shows its entries."""
+    if session.status(leader).last_index is None:
+        return "was cut off as the leader while its clients sent commands"
+    return "was cut off as the leader, and its last entries were overwritten"
+
+
 def cut_off_leader(session: Session) -> None:
     """A leader is cut off while its clients wait. Other entries take the place of theirs, and then it leads again."""
     objects = session.objects().fill()
@@ -42,7 +49,7 @@ def cut_off_leader(session: Session) -> None:
         objects[2:8].change(new)
         stale = session.beside(lambda: objects[2:8].query(node))
         session.until(stale.done, APPEND_S)
-    session.reached(node, "was cut off as the leader, and its last entries were overwritten")
+    session.reached(node, _event(session, new))
     session.examine(node, objects)
 
 
@@ -54,7 +61,7 @@ def lost_tail(session: Session) -> None:
         objects[7:10].add(new)
     objects.query(new)
     session.restart(node)
-    session.reached(node, "restarted after its last entries had been overwritten")
+    session.reached(node, f"{_event(session, new)}; then it restarted")
     session.until(lambda: session.status(node).role, session.run.probes.limits.node_s, "the start of a node")
     session.until(session.beside(lambda: objects.query(node)).done, 5 * APPEND_S)  # a damaged log may win no election
     session.lead(node)
