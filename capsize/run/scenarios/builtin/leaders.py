@@ -9,6 +9,7 @@ from typing import Any
 from capsize.errors import Refused
 from capsize.nemesis.faults.scenarios.lost_replies import LoseReplies
 from capsize.run.scenarios.basics import progress_of
+from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
 REPLICATION_S = 0.15
@@ -65,23 +66,32 @@ def deaf_leader(session: Session) -> None:
 
 
 def paused_leader(session: Session) -> None:
-    """A leader is paused and replaced. When it wakes up, it cannot know that, and requests are waiting for it."""
+    """A leader is paused and replaced, and requests wait for it. Then the same with a paused disk.
+
+    A process that wakes up may notice the time at once. A thread that waits for its disk cannot step down at all.
+    """
     objects = session.objects().fill()
+    _replace_while_paused(session, "pause-process", objects)
+    if session.can("pause-disk"):
+        _replace_while_paused(session, "pause-disk", objects)
+    objects.examine()
+
+
+def _replace_while_paused(session: Session, fault: str, objects: Objects) -> None:
     old = session.subject_leader()
-    objects.query(old)  # opens the connections, so that later requests need no more than to be read
-    paused = session.nemesis.strike("pause-process", on=old)
+    objects.query(old)
+    paused = session.nemesis.strike(fault, on=old)
+    answers: list[Future[Any]] = [*objects[-1:].submit(old)]
     with session.cut(old):
         new = session.leader(without=old)
         objects.change(new)
         objects.remove(new)
-        session.reached(old, f"was paused as the leader, and replaced by {new.name}")
-        answers: list[Future[Any]] = [session.beside(partial(each.query, old)) for each in objects]
-        session.sleep(REPLICATION_S / 3)
-        answers += objects[:4].submit(old)
+        session.reached(old, f"was replaced as the leader by {new.name} during {fault}")
+        answers += [session.beside(partial(each.query, old)) for each in objects[:8]]
+        answers += objects[8:-1].submit(old)
         session.sleep(REPLICATION_S)
         session.nemesis.heal(paused)
         session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)
-    objects.examine(new)
 
 
 def lost_replies(session: Session) -> None:
