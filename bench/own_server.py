@@ -1,6 +1,7 @@
 """Measure what default runs find in a server that is plugged in as a user's own, from bench/planted.
 
     python bench/own_server.py raftkv --figures FILE                 # up to three default runs for each bug
+    python bench/own_server.py raftkv --figures FILE --seconds 0     # only one
     python bench/own_server.py raftkv --figures FILE --campaign      # and the rest of a default campaign
     python bench/own_server.py raftkv --figures FILE --control 6     # six default runs of the server without a bug
     python bench/own_server.py raftkv --figures FILE --table         # only print what FILE holds
@@ -10,7 +11,7 @@ Each run adds a line to FILE, so the same command continues after an interruptio
 invalid. A campaign begins with the first default run; its later runs are made only while it has found nothing.
 
 `--liveness-of` takes only the liveness bugs that the runs in FIRST found: it repeats those runs, and then the other
-default runs. `--without` removes a key from a copy of system.toml.
+default runs. `--without` removes keys from a copy of system.toml, such as hooks.
 """
 
 from __future__ import annotations
@@ -55,13 +56,14 @@ def campaign_runs(server: str, bug: str) -> list[RunConfig]:
     return campaign_of(default_runs(server, bug)[0])
 
 
-def copy_without(server: str, key: str, folder: Path) -> Path:
-    """Copy the server into `folder`, remove a key from its system.toml, and return that file."""
+def copy_without(server: str, keys: Sequence[str], folder: Path) -> Path:
+    """Copy the server into `folder`, remove keys from its system.toml, and return that file."""
     path = Path(shutil.copytree(PLANTED / server, folder / server)) / "system.toml"
-    text, removed = re.subn(rf"(?m)^{re.escape(key)} *=.*\n", "", path.read_text())
-    if not removed:
-        raise SystemExit(f"--without: the system.toml of {server} has no key {key!r}")
-    path.write_text(text)
+    for key in keys:
+        text, removed = re.subn(rf"(?m)^{re.escape(key)} *=.*\n", "", path.read_text())
+        if not removed:
+            raise SystemExit(f"--without: the system.toml of {server} has no key {key!r}")
+        path.write_text(text)
     return path
 
 
@@ -148,7 +150,7 @@ def main() -> int:
     parser.add_argument("--table", action="store_true")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     parser.add_argument("--liveness-of", type=Path, metavar="FIRST")
-    parser.add_argument("--without", metavar="KEY")
+    parser.add_argument("--without", nargs="+", metavar="KEY")
     parser.add_argument("--python", default=sys.executable, help="the Python that has another release of capsize")
     parser.add_argument("--seconds", type=float, default=math.inf, help="the time for each bug")
     asked = parser.parse_args()
