@@ -23,13 +23,23 @@ def bypass_warning(cluster: Cluster, waiter: Waiter) -> str | None:
     nodes, system = cluster.nodes, cluster.system
     if len(nodes) < 2 or not isinstance(nodes[0], LocalNode):
         return None
-    others = {node.name: {peer.name for peer in nodes} - {node.name} for node in nodes}
-    if ports := find_bypassed_ports(nodes, others, lambda port: port in system.direct_ports):
-        return f"{CONSEQUENCE}: {in_a_sentence({BYPASSED: ports})}"
+    if warning := connections_warning(cluster, waiter):
+        return warning
     has_other_way = system.direct_ports or "shape_messages" in system.capabilities()
     if not has_other_way and _writes_without_proxy(cluster, nodes[0], waiter):
         return f"{CONSEQUENCE}: a write succeeded, but no node sent data through the local proxy; {PROXY_REMEDY}"
     return None
+
+
+def connections_warning(cluster: Cluster, _waiter: Waiter) -> str | None:
+    """Return the warning if data flows over a direct connection now. This sends nothing, so it may run at any time.
+
+    If only the first leader advertises its own address, the others use it only once they lead.
+    """
+    names = {node.name for node in cluster.nodes}
+    others = {name: names - {name} for name in names}
+    ports = find_bypassed_ports(cluster.nodes, others, lambda port: port in cluster.system.direct_ports)
+    return f"{CONSEQUENCE}: {in_a_sentence({BYPASSED: ports})}" if ports else None
 
 
 def _writes_without_proxy(cluster: Cluster, node: LocalNode, waiter: Waiter) -> bool:

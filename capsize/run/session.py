@@ -11,7 +11,7 @@ import contextlib
 import logging
 import math
 import shlex
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from concurrent.futures import Future, wait
 from contextlib import ExitStack
 from dataclasses import replace
@@ -70,7 +70,7 @@ from capsize.run.teardown import (
 from capsize.run.voter_watch import VoterWatch
 from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
 from capsize.text.progress_lines import backend_line, left_out_line, options_line, warning
-from capsize.waiter import IDLE
+from capsize.waiter import IDLE, Waiter
 
 logger = logging.getLogger(__name__)
 
@@ -122,6 +122,7 @@ class ClusterSession:
         self._library: LibrarySimulation | None = None
         self.survival: SurvivalExperiment | None = None
         self._ready_s = 0.0
+        self._is_bypassed = False
         self._is_quiesced = False
         self._interruption_reported = False
         self._cut_short_by = ""
@@ -187,8 +188,14 @@ class ClusterSession:
         self._advance_plan(with_upgrade_postponed(plan_for_ready_cluster(self.plan)))
         self.record.write_schedule(self.plan.schedule)
         self.log(f"cluster   {len(cluster.nodes)} nodes of {self.config.system}, ready after {self._ready_s:.1f} s")
-        cuts_links = self.plan.needs & {"network", "shape"}
-        if cuts_links and is_users_own(self.config.system) and (problem := bypass_warning(cluster, self.waiter)):
+        self.warn_if_bypassed(bypass_warning)
+
+    def warn_if_bypassed(self, check: Callable[[Cluster, Waiter], str | None]) -> None:
+        """Warn once if `check` finds that a user's servers talk past the proxy that cuts their links."""
+        if self._is_bypassed or not self.plan.needs & {"network", "shape"} or not is_users_own(self.config.system):
+            return
+        if problem := check(self.cluster, self.waiter):
+            self._is_bypassed = True
             self.warn(problem)
 
     def _wait_ready(self) -> float:

@@ -98,5 +98,6 @@ def test_a_real_server_gets_the_remedy_before_the_load(tmp_path, monkeypatch, sy
     plan = plan_run(RunConfig(seed=1, system=system, nodes=3, faults=("partition",), backend="local", disk="plain"))
     session = ClusterSession(plan, RunRecord(plan, tmp_path / "store", argv=(), campaign=""))
     session.open()
+    session.warn_if_bypassed(proxy_check.connections_warning)  # as after a missed scenario; it says so only once
     session.close()
     assert sum("{reach.PORT}" in message for message in session.messages) == warnings

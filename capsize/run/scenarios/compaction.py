@@ -54,8 +54,14 @@ class SnapshotWatch:
 
     def has_switched(self) -> bool:
         """Return whether the disk has seen a file replaced or removed, other than by saving a vote."""
-        operations = set(self._count() - self._counts) - self._session.first_operations
-        return any(each.startswith(SWITCHES) for each in operations)
+        return self._has_switch(self._count() - self._counts)
+
+    def has_ever_switched(self) -> bool:
+        """Like `has_switched`, but also before this watch began."""
+        return self._has_switch(self._count())
+
+    def _has_switch(self, operations: Iterable[str]) -> bool:
+        return any(each.startswith(SWITCHES) and each not in self._session.first_operations for each in operations)
 
     def evidence(self, entries: int) -> dict[str, Any] | None:
         """Return what shows a snapshot; None if nothing does."""

@@ -11,6 +11,7 @@ from capsize.history.cluster.timeline import SCENARIO
 from capsize.nemesis.scenario import MAX_PLAY_S, Scenario
 from capsize.nemesis.step import Step
 from capsize.run.manual_nemesis import NotLanded
+from capsize.run.proxy_check import connections_warning
 from capsize.run.scenarios.builtin import FUNCTIONS
 from capsize.run.scenarios.every_node import look_at_every_node, still_serves
 from capsize.run.scenarios.recording import Recording
@@ -180,6 +181,7 @@ class ScenarioPlayer:
                 return
             except NotLanded as reason:
                 log.info("%s, try %d: %s", self._current, attempt, reason)
+                self._run.warn_if_bypassed(connections_warning)
                 if waiter.is_cancelled and not self._waiter.is_cancelled:
                     raise NotLanded("it did not end within its duration_s") from None
                 if attempt == tries or waiter.is_cancelled or self.problem is not None:

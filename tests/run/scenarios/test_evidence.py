@@ -112,3 +112,11 @@ def test_without_indexes_and_our_disk_a_scenario_says_only_what_it_did(scenario,
     session.run.cluster.backend.capabilities.return_value = set()
     scenario(session)
     assert claim not in session.reached.call_args.args[1]
+
+
+@pytest.mark.parametrize(("base_index", "earlier"), [(40, {}), (None, {"rename snapshot": 1})])
+def test_a_restart_names_an_older_snapshot(base_index, earlier):
+    session = session_with_disk(earlier, {**earlier, "write log": 9})
+    session.status.return_value = NodeStatus("n2", "follower", commit_index=90, base_index=base_index)
+    restart(session)
+    assert session.reached.call_args.args[1] == "restarted from an older snapshot and its log"

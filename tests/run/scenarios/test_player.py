@@ -194,3 +194,10 @@ def test_the_time_limit_skips_no_scenario_of_a_schedule_that_leads_to_a_required
     schedule.write_text(json.dumps({"steps": [{**step, "optional": each} for each in (True, True, False, True)]}))
     _, played = play(tmp_path, World(3), "pass", schedule=str(schedule), time_limit_s=1.0)
     assert [each.lines[0].fault_id for each in played if each.landed] == ["1", "2", "3"]
+
+
+def test_a_missed_scenario_looks_for_a_bypass_of_the_proxy(tmp_path, monkeypatch):
+    checks = []
+    monkeypatch.setattr(player.ClusterSession, "warn_if_bypassed", lambda session, check: checks.append(check))
+    play(tmp_path, World(3), 'session.require(False, "nobody took over")')
+    assert checks[-1] is player.connections_warning

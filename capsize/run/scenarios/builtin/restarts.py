@@ -29,9 +29,13 @@ def restart(session: Session) -> None:
     last, base = progress_of(session.status(node)), session.status(node).base_index
     if last is not None and base is not None and last - base < len(objects):
         raise HiddenBySnapshot(f"a snapshot had replaced the log of {node.name}; let it take fewer")
-    is_from_log = watch.rules_out_snapshot() if last is None or base is None else True
+    has_snapshot = watch.has_ever_switched() if base is None else base > 0
+    if base is None and not watch.rules_out_snapshot():
+        event = "restarted"
+    else:
+        event = "restarted from an older snapshot and its log" if has_snapshot else "restarted from its log"
     session.restart(node)
-    session.reached(node, "restarted from its log" if is_from_log else "restarted", base_index=base, last_index=last)
+    session.reached(node, event, base_index=base, last_index=last)
     session.examine(node, objects)
 
 
