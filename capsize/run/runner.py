@@ -11,7 +11,7 @@ from pathlib import Path
 
 from capsize.analysis.scenario_checklist import SECOND_CLUSTER
 from capsize.config import RunConfig
-from capsize.errors import CapsizeError
+from capsize.errors import CapsizeError, Refused
 from capsize.history import store
 from capsize.history.verdict import Verdict
 from capsize.run.ending import Ending
@@ -23,7 +23,7 @@ from capsize.run.progress_listener import ProgressListener
 from capsize.run.record import RunRecord
 from capsize.run.results import write_reports
 from capsize.run.scenarios.player import ScenarioPlayer
-from capsize.run.second_cluster import passed_scenarios, second_config
+from capsize.run.second_cluster import second_config, summarize
 from capsize.run.session import ClusterSession
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
@@ -170,14 +170,14 @@ def _play_on_second_cluster(
     try:
         second = run(config, root, listener=listener, open_backend=open_backend)
     except CapsizeError as error:
-        session.warn(f"the second cluster did not run: {error}")
+        problem = f"the second cluster did not run: {error}"
+        session.warn(problem)
+        if not isinstance(error, Refused):
+            session.record.update(**{SECOND_CLUSTER: {"problem": problem}})
         return None
     if second.interrupted:
         session.interruption.by = second.interrupted
-    reached = passed_scenarios(second.verdict)
-    if second.verdict.valid is False:
-        session.record.add_note(f"the second cluster was invalid: see {second.folder.name}")
-    session.record.update(**{SECOND_CLUSTER: {"folder": second.folder.name, "reached": reached}})
+    session.record.update(**{SECOND_CLUSTER: summarize(second.verdict, second.folder.name)})
     return second
 
 

@@ -7,6 +7,7 @@ overwritten log, though.
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 from capsize.analysis.scenario_checklist import FIGURE
 from capsize.config import RunConfig, SchedulePattern
@@ -30,7 +31,12 @@ def second_config(session: ClusterSession) -> RunConfig | None:
     return replace(config, faults=hidden, options=options, then={}, pattern=SchedulePattern()) if hidden else None
 
 
-def passed_scenarios(verdict: Verdict) -> list[str]:
-    """Return the scenarios that the second cluster reached; none unless all but its coverage is valid."""
-    has_passed = all(finding.valid is True for axis, finding in verdict.axes.items() if axis is not Axis.COVERAGE)
-    return JsonObject.of(verdict.figures.get(FIGURE)).texts("reached") if has_passed else []
+def summarize(verdict: Verdict, folder: str) -> dict[str, Any]:
+    """Return what the first run records of the second. A missed scenario is no problem, but any other doubt is."""
+    for axis, finding in verdict.axes.items():
+        if finding.valid is not True and (axis is not Axis.COVERAGE or finding.valid is False):
+            result = "invalid" if verdict.valid is False else "unknown"
+            reason = "".join(f": {each}" for each in finding.because[:1])
+            return {"folder": folder, "reached": [], "problem": f"the second cluster ({folder}) was {result}{reason}"}
+    figures = JsonObject.of(verdict.figures.get(FIGURE))
+    return {"folder": folder, "reached": figures.texts("reached"), "not_reached": dict(figures.child("not_reached"))}

@@ -7,9 +7,11 @@ from unittest.mock import Mock
 
 import pytest
 
+from capsize.analysis.scenario_checklist import list_scenarios
 from capsize.config import RunConfig
+from capsize.errors import NotReady, Refused
 from capsize.history.cluster.timeline import Timeline
-from capsize.history.verdict import Axis, Finding, Verdict
+from capsize.history.verdict import Axis, Finding, Verdict, merge
 from capsize.run import runner
 from capsize.run.second_cluster import second_config
 
@@ -41,20 +43,45 @@ def test_there_is_no_second_cluster_if_it_would_be_the_same_or_the_time_is_limit
     assert second_config(session_after(("join", {}))) is None
 
 
+def first_verdict(monkeypatch, folder, second):
+    """Return what the checklist of the first run says, after the second has given this verdict or error."""
+    ending = second if isinstance(second, Exception) else [Mock(verdict=second, folder=folder, interrupted="")]
+    monkeypatch.setattr(runner, "run", Mock(side_effect=ending))
+    session = session_after(("restart", {"hidden": True, "reason": "a snapshot"}))
+    session.record.update = session.record.metadata.update
+    runner._play_on_second_cluster(session, folder, None, None)
+    with session.recorder.live.timeline() as timeline:
+        return merge(
+            "run", [Verdict("rest", {Axis.SAFETY: Finding(True)}), *list_scenarios(timeline, session.record.metadata)]
+        )
+
+
 @pytest.mark.parametrize(
-    ("axis", "valid", "reached"),
+    ("axis", "valid", "has_passed"),
     [
-        (Axis.COVERAGE, "unknown", ["restart"]),
-        (Axis.SAFETY, "unknown", []),
-        (Axis.LIVENESS, "unknown", []),
-        (Axis.HARNESS, False, []),
-        (Axis.SAFETY, False, []),
+        (Axis.COVERAGE, "unknown", True),
+        (Axis.SAFETY, "unknown", False),
+        (Axis.LIVENESS, "unknown", False),
+        (Axis.HARNESS, "unknown", False),
+        (Axis.SAFETY, False, False),
     ],
 )
-def test_the_first_run_claims_only_what_the_second_has_passed(monkeypatch, tmp_path, axis, valid, reached):
-    verdict = Verdict("run", {axis: Finding(valid, ("why",))}, figures={"scenarios": {"reached": ["restart"]}})
-    monkeypatch.setattr(runner, "run", lambda *_, **__: Mock(verdict=verdict, folder=tmp_path, interrupted=""))
-    session = session_after(("restart", {"hidden": True}))
-    runner._play_on_second_cluster(session, tmp_path, None, None)
-    assert session.record.update.call_args.kwargs["second_cluster"]["reached"] == reached
-    assert session.record.add_note.called == (verdict.valid is False)
+def test_the_first_run_is_valid_only_if_the_second_has_passed(monkeypatch, tmp_path, axis, valid, has_passed):
+    second = Verdict("run", {axis: Finding(valid, ("n2 exited",))}, figures={"scenarios": {"reached": ["restart"]}})
+    first = first_verdict(monkeypatch, tmp_path, second)
+    assert (first.valid, first.figures["scenarios"]["reached"]) == (
+        (True, ["restart"]) if has_passed else ("unknown", [])
+    )
+    assert has_passed or all(part in first.reasons(Axis.COVERAGE)[0][0] for part in (tmp_path.name, "n2 exited"))
+
+
+@pytest.mark.parametrize(("error", "valid"), [(NotReady("n1 exited"), "unknown"), (Refused("needs fuse"), True)])
+def test_a_second_cluster_that_does_not_start_passes_only_if_it_is_impossible(monkeypatch, tmp_path, error, valid):
+    assert first_verdict(monkeypatch, tmp_path, error).valid == valid
+
+
+def test_a_scenario_that_both_clusters_missed_has_the_reason_of_the_second(monkeypatch, tmp_path):
+    missed = {"not_reached": {"restart": "n1 won"}}
+    second = Verdict("run", {Axis.COVERAGE: Finding("unknown", ("missed",))}, figures={"scenarios": missed})
+    first = first_verdict(monkeypatch, tmp_path, second)
+    assert (first.valid, first.figures["scenarios"]["not_reached"]) == (True, missed["not_reached"])

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from capsize.campaign.candidate import is_scenario
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
-from capsize.campaign.finding.point_evidence import MIN_FAULTS, PointEvidence
+from capsize.campaign.finding.point_evidence import MIN_FAULTS, PointEvidence, action_of
 from capsize.campaign.finding.scenario import RealScenario
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.verdict import Validity
@@ -177,7 +177,7 @@ def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
         return f"the state was not compared at the step `{finding.must_survive}`, which showed the anomaly"
     if not isinstance(finding.scenario, RealScenario):
         return None
-    if lack := _lack_of_faults(outcome, finding, finding.scenario.schedule):
+    if lack := _lack_of_faults(outcome, finding, finding.scenario.schedule) or _lack_of_last_look(outcome, finding):
         return lack
     config = finding.scenario.config
     script = finding.script or _event_of_only_script(config.aim)
@@ -195,14 +195,34 @@ def _event_of_only_script(aim: str) -> str | None:
     return event if name and "," not in aim else None
 
 
+def _lack_of_last_look(outcome: Outcome, finding: Finding) -> str | None:
+    if not finding.in_last_look:
+        return None
+    if outcome.unasked is None:
+        return "the voters were not asked at the end, where the anomaly had shown"
+    left_out = [node for node in outcome.unasked if node not in finding.unasked]
+    return f"{left_out[0]} was not asked at the end, where the anomaly had shown" if left_out else None
+
+
+def _lack_of_points(outcome: Outcome, finding: Finding) -> str | None:
+    """A change may move the bug to a new point of a scenario, or to another with the operation of one that is gone."""
+    known = {*outcome.scenario_points, *outcome.missed_points}
+    gone = {action_of(point) for point in finding.scenario_points if point not in known}
+    for point in outcome.missed_points if finding.scenario_points else ():
+        if point in finding.scenario_points:
+            return f"no node crashed {point}, where one had crashed before the anomaly"
+        if point not in finding.missed_points or action_of(point) in gone:
+            return f"no node crashed {point}, where the bug may be now"
+    return None
+
+
 def _lack_of_faults(outcome: Outcome, finding: Finding, schedule: Schedule) -> str | None:
     """The verdict does not tell this: it only knows the faults that the run still had in its plan."""
     kinds, landed = {strike.kind for strike in outcome.strikes}, Counter(strike.name for strike in outcome.strikes)
     if finding.shown_in not in (None, *kinds):
         return f"the scenario {finding.shown_in}, which showed the anomaly, was not reached"
-    for point in finding.scenario_points:
-        if point in outcome.missed_points:
-            return f"no node crashed {point}, where one had crashed before the anomaly"
+    if lack := _lack_of_points(outcome, finding):
+        return lack
     for step in schedule.steps:
         if not step.optional and step.kind not in kinds:
             return f"the scenario {step.kind} was not reached" if is_scenario(step) else f"{step.kind} never landed"

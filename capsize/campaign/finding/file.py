@@ -82,6 +82,12 @@ class Finding:
     """Where scenarios crashed a node in every failure. A run that has such a point, but misses it, does not count."""
     scenario_faults: tuple[str, ...] = ()
     """What landed in its scenarios in every failure. A run that plays them without one of these does not count."""
+    missed_points: tuple[str, ...] = ()
+    """The points that scenarios knew, but missed, in some failure. A run need not reach these."""
+    in_last_look: bool = False
+    """Whether a failure showed only at the end, while each voter was asked. A run must then ask them, too."""
+    unasked: tuple[str, ...] = ()
+    """The voters that this look left out in all such failures."""
 
     @property
     def clean_runs_needed(self) -> int | None:
@@ -155,6 +161,8 @@ class Finding:
             "scenario": self.shown_in,
             "scenario_points": self.scenario_points or None,
             "scenario_faults": self.scenario_faults or None,
+            "missed_points": self.missed_points or None,
+            "every_node": {"unasked": self.unasked} if self.in_last_look else None,
             "point": self.point,
             "after_crashes": self.after_crashes or None,
             "file_operations": self.file_operations or None,
@@ -210,6 +218,9 @@ class Finding:
                 data.text("scenario") or None,
                 tuple(data.texts("scenario_points")),
                 tuple(data.texts("scenario_faults")),
+                tuple(data.texts("missed_points")),
+                "every_node" in data,
+                tuple(data.child("every_node").texts("unasked")),
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

@@ -24,9 +24,10 @@ from capsize.diagnosis.crash_points import by_suspicion, last_right_ns
 from capsize.diagnosis.suspect_scenarios import shown_ns, suspect_scenarios
 from capsize.history import store
 from capsize.history.cluster.crash_points import CRASH_POINT, KnownPoints, crashes_of
+from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.history.cluster.schedule_steps import begun_scenarios, scheduled_faults
 from capsize.history.cluster.script_lines import scripted_objects
-from capsize.history.cluster.timeline import RecordedFault, Timeline
+from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
@@ -153,6 +154,10 @@ class Outcome:
     """The points at which scenarios crashed a node, and those that they knew, but where no node crashed."""
     scenario_faults: tuple[str, ...] = ()
     """What landed in the scenarios among `strikes`, such as "hold in restart:snapshot"."""
+    in_last_look: bool = False
+    """Whether the anomaly first showed at the end, while each voter led and was asked."""
+    unasked: tuple[str, ...] | None = None
+    """The voters that this look left out; None if it failed, or the run had none."""
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -214,6 +219,7 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         outcome = replace(outcome, doubt=suspicion, is_suspect=True)
     shown = related_anomalies(anomaly, run.verdict) if related else []
     seen_ns = _first_seen_ns(shown, run.facts.whole("origin_ns"))
+    in_last_look, unasked = _last_look(timeline, seen_ns)
     # Checks after the heal may see damage of any age. But a node that crashes at its restart blames the last faults.
     healed_ns = timeline.began_ns("final" if anomaly.startswith("crashed") else "recover")
     if seen_ns is not None and healed_ns is not None and seen_ns >= healed_ns:
@@ -242,6 +248,8 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         scenario_points=tuple(sorted(crashed)),
         missed_points=tuple(sorted(_points_of_scenarios(timeline, "known") - crashed)),
         scenario_faults=_faults_within(timeline, (scheduled[each.step] for each in strikes)),
+        in_last_look=in_last_look,
+        unasked=unasked,
         script=_failed_script(timeline, shown),
         played=tuple(sorted({name.partition(":")[0] for name in scripted_objects(timeline).values()})),
         aim=run.facts.child("config").text("aim"),
@@ -261,6 +269,15 @@ def _strike(fault: RecordedFault, step: int) -> Strike:
     point = JsonObject(fault.detail("intend")).child(CRASH_POINT).text("point")
     start_s, end_s = _seconds(fault.start_ns), _seconds(fault.lines[-1].time_ns)
     return Strike(fault.name, step, start_s, end_s, target or None, point or None)
+
+
+def _last_look(timeline: Timeline, seen_ns: int | None) -> tuple[bool, tuple[str, ...] | None]:
+    """Return whether an anomaly showed in the look at every node, and the voters that the look left out."""
+    look = next((each for each in timeline.faults.values() if (each.step, each.name) == (SCENARIO, EVERY_NODE)), None)
+    if look is None:
+        return False, None
+    has_shown = seen_ns is not None and look.start_ns <= seen_ns <= (look.over_ns or seen_ns)
+    return has_shown, tuple(sorted(JsonObject(look.detail("probe")).child("unasked"))) if look.landed else None
 
 
 def _points_of_scenarios(timeline: Timeline, key: str) -> set[str]:

@@ -78,7 +78,7 @@ class PointEvidence:
             return named
         is_elsewhere = any(
             isinstance(each.when, RecordedPoint) and each.when.place == recorded for each in self._steps
-        ) or (named is not None and not point_regex(f"{_action(named)} **").fullmatch(recorded))
+        ) or (named is not None and not point_regex(f"{action_of(named)} **").fullmatch(recorded))
         return named if is_elsewhere else recorded
 
     def _is_pattern(self, original: str) -> bool:
@@ -135,12 +135,12 @@ class PointEvidence:
         """Return the points that need evidence in place of one of the finding."""
         points = self._points
         matches = [point for point in self._matches(original) if point == original or point in points]
-        alike = [point for point in points if _action(point) == _action(original)]
+        alike = [point for point in points if action_of(point) == action_of(original)]
         if original in self.removed:
             loses_unsynced = fault_facts(self._originals[original].fault.word).loses_unsynced
             # A crash before an operation, or a kill after a sync, leaves the files of an earlier point.
             changes = [point for point in points if point.startswith("after") and self._comes_by_itself(point)]
-            others = [point for point in changes if loses_unsynced or _action(point) != "after sync"]
+            others = [point for point in changes if loses_unsynced or action_of(point) != "after sync"]
             return list(dict.fromkeys([*alike, *filter(self._is_new, others)]))
         if original in matches and not self.finding.file_operations:  # nothing shows which points are new
             return matches
@@ -150,13 +150,13 @@ class PointEvidence:
         """Return whether a fix stays open if runs do not reach this heir. Others may be rare work of their own."""
         if point == original:
             return True
-        may_be_renamed = _action(point) == _action(original) and original not in self.known.points
+        may_be_renamed = action_of(point) == action_of(original) and original not in self.known.points
         return self._is_new(point) and (may_be_renamed or point in self._seldom)
 
     def _has_successor(self, original: str) -> bool:
         """Return whether the program still does such work. If not, it may merely come later than a run lasts."""
         return any(
-            _action(point) == _action(original)
+            action_of(point) == action_of(original)
             or _file(point) == _file(original)
             or (_is_switch(point) and _is_switch(original))
             or (bool(self.finding.file_operations) and self._is_new(point))
@@ -171,7 +171,7 @@ class PointEvidence:
         points = [point for point in self._lacking(original) if self.missed[point] < MAX_IDLE_RUNS]
 
         def order(point: str) -> tuple[int, bool, int]:
-            return self.missed[point], _action(point) != _action(original), -self.known.seen[operation_of(point)]
+            return self.missed[point], action_of(point) != action_of(original), -self.known.seen[operation_of(point)]
 
         return sorted(points, key=order)
 
@@ -287,7 +287,7 @@ def _point_triggers(schedule: Schedule) -> list[Trigger | None]:
     return [step.when for step in schedule.steps if step.is_at_crash_point]
 
 
-def _action(point: str) -> str:
+def action_of(point: str) -> str:
     """Return a point without its file, as in "after rename"."""
     return " ".join(point.split(" ", 2)[:2])
 

@@ -47,13 +47,17 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
         after_crashes=0 if point is None else median_low(crashes),
         file_operations=tuple(sorted({name for each in search.log.tries for name in each.outcome.file_operations})),
         shown_in=_majority(map(_suspect_scenario, failures)) if best.kinds else None,
-        scenario_points=tuple(
-            point for point in failures[0].scenario_points if all(point in each.scenario_points for each in failures)
-        ),
-        scenario_faults=tuple(
-            fault for fault in failures[0].scenario_faults if all(fault in each.scenario_faults for each in failures)
-        ),
+        scenario_points=_common([outcome.scenario_points for outcome in failures]),
+        scenario_faults=_common([outcome.scenario_faults for outcome in failures]),
+        missed_points=tuple(sorted({point for outcome in failures for point in outcome.missed_points})),
+        in_last_look=any(outcome.in_last_look for outcome in failures),
+        unasked=_common([outcome.unasked or () for outcome in failures if outcome.in_last_look]),
     )
+
+
+def _common(lists: Sequence[Sequence[str]]) -> tuple[str, ...]:
+    """Return the names that are in all lists."""
+    return tuple(name for first in lists[:1] for name in first if all(name in other for other in lists))
 
 
 def _suspect_scenario(outcome: Outcome) -> str | None:
@@ -76,8 +80,7 @@ def _usual_faults(failures: Sequence[Outcome]) -> dict[str, int]:
 
 def _common_operations(failures: Sequence[Outcome]) -> tuple[str, ...]:
     """Return the kinds of operations that are in every proof. If a proof has none, all that its run served count."""
-    first, *others = (outcome.witness or outcome.served for outcome in failures)
-    return tuple(kind for kind in first if all(kind in other for other in others))
+    return _common([outcome.witness or outcome.served for outcome in failures])
 
 
 def _clean_run_s(search: Search) -> float | None:

@@ -26,7 +26,9 @@ def look_at_every_node(session: Session) -> None:
     leader = session.leader()
     for node in [leader, *session.others(leader)]:
         try:
-            if not is_local:
+            if is_local:
+                _require_own_answers(session, node)
+            else:
                 session.lead(node)
             unchanged = set(map(repr, _written(session)))  # without a spare object, an election changes one of them
             left = [key for key in keys if repr(key) in unchanged]
@@ -40,6 +42,14 @@ def look_at_every_node(session: Session) -> None:
             unasked[node.name] = str(reason)
     facts = {"keys": len(keys), "written": len(written), "is_local": is_local, "group": session.run.cluster.main_group}
     session.reached(None, "each voter was asked", asked=asked, unasked=unasked, **facts)
+
+
+def _require_own_answers(session: Session, node: Node) -> None:
+    """Raise Refused if another node may get the queries. It would answer a local one from its own state."""
+    if node not in session.run.cluster.client_nodes:
+        raise Refused("it takes no clients")
+    if session.run.plan.system.client_routes and len(session.nodes) > 1:
+        raise Refused("the client chooses which node answers")
 
 
 def still_serves(session: Session) -> bool:

@@ -121,8 +121,11 @@ def test_a_replay_counts_only_if_it_has_reached_the_scenario(tmp_path):
 
 def test_a_replay_counts_only_if_its_scenario_has_crashed_where_the_failures_did(tmp_path):
     first, guilty = "after rename a", "after delete b"
+    unreached = ("after create c", "after delete d")
     bug = bug_in("second-term")
-    finding, _ = shrunk(lambda candidate: replace(bug(candidate), scenario_points=(first, guilty)))
+    finding, _ = shrunk(
+        lambda candidate: replace(bug(candidate), scenario_points=(first, guilty), missed_points=unreached)
+    )
     replace(finding, directory=tmp_path).write(tmp_path / "bug.json")
     stored = read_finding(tmp_path / "bug.json")
 
@@ -138,6 +141,11 @@ def test_a_replay_counts_only_if_its_scenario_has_crashed_where_the_failures_did
     assert f"no node crashed {guilty}" in doubt([first], [first, guilty])
     assert doubt([first, guilty], [first, guilty, "after create c"]) is None
     assert doubt([first], [first]) is None  # the fix has removed the point
+    assert doubt([first, guilty], [first, guilty, *unreached]) is None
+    for moved in ("after delete b2", "after truncate b", "after delete d"):
+        assert f"no node crashed {moved}" in doubt([first], [first, moved])
+        assert doubt([first, moved], [first, moved, "after create c"]) is None
+    assert "no node crashed after delete b2" in doubt([first, guilty], [first, guilty, "after delete b2"])
 
 
 def clean_run(folder, *parts, valid=True, missing=""):
@@ -171,3 +179,37 @@ def test_the_last_scenario_before_an_early_stop_is_a_required_step(tmp_path, is_
     stop = [line(4.1, "phase", phase="stopped")] * is_stopped
     steps = only_struck(SCHEDULE, written(tmp_path, FIRST_TWO, stop)).steps
     assert [step.optional for step in steps] == [True, not is_stopped]
+
+
+def last_look(*unasked, reached=True):
+    lines = scenario(9, "every-node", 10, 12, reached=reached)
+    for each in lines:
+        if each["value"]["phase"] == "probe":
+            each["value"]["detail"] = {"unasked": dict.fromkeys(unasked, "it lost")}
+    return lines
+
+
+def failure_at(folder, at_s, *parts):
+    wrong = request(at_s, "n2", "read", result=4)
+    written(folder, wrong, *parts)
+    anomaly = Anomaly("stale-read", ("4 is old.",), tuple(history_of(wrong)), key=7)
+    (folder / store.VERDICT).write_text(json.dumps(Verdict("run", {Axis.SAFETY: Finding(False)}, (anomaly,)).to_json()))
+    (folder / store.RUN).write_text("{}")
+    result = TrialResult(Trial(1, {}, SCHEDULE), False, ("stale-read",), evidence=folder.name)
+    return observe("stale-read", result, folder.parent)
+
+
+@pytest.mark.parametrize(("at_s", "is_needed"), [(9, False), (11, True), (13, False)])
+def test_a_replay_must_ask_the_voters_at_the_end_if_the_anomaly_showed_there(tmp_path, at_s, is_needed):
+    played, bug = scenario(1, "second-term", 1, 4, "n1", "led again"), bug_in("second-term")
+    failure = failure_at(tmp_path, at_s, played, last_look("n3"))
+    finding, _ = shrunk(lambda each: replace(bug(each), in_last_look=failure.in_last_look, unasked=failure.unasked))
+    replace(finding, directory=tmp_path).write(tmp_path / "bug.json")
+    stored = read_finding(tmp_path / "bug.json")
+
+    def counts(look):
+        return weigh(clean_run(tmp_path, played, look), stored).doubt is None
+
+    assert counts(last_look())
+    assert counts(last_look("n3"))  # the failures left it out, too
+    assert [counts(look) for look in ([], last_look(reached=False), last_look("n2"))] == [not is_needed] * 3

@@ -16,9 +16,9 @@ from capsize.workloads.register import Registers
 NODES = [SimpleNamespace(name=name) for name in ("n1", "n2", "n3")]
 
 
-def look(keys, lines=(), never_leads=None, on_lead=lambda node: None):
+def look(keys, lines=(), never_leads=None, on_lead=lambda node: None, *, is_local=False, serving=NODES, routes=False):
     """Return the keys that each node was asked about while it led, and what was recorded."""
-    session, asked, leaders = Mock(rng=Random(1)), {}, [NODES[1]]
+    session, asked, leaders = Mock(rng=Random(1), nodes=NODES), {}, [NODES[1]]
 
     def lead(node):
         if node.name == never_leads:
@@ -27,10 +27,13 @@ def look(keys, lines=(), never_leads=None, on_lead=lambda node: None):
         on_lead(node)
 
     def send(op, node):
-        assert node is leaders[-1]
+        assert is_local or node is leaders[-1]
         asked.setdefault(node.name, set()).add(op.key)
 
-    session.run.plan.workload = Registers(1, 3)
+    session.run.plan.workload = Mock(
+        final_reads=Registers(1, 3).final_reads, query_rules={"read": Mock(local=is_local)}
+    )
+    session.run.cluster.client_nodes, session.run.plan.system.client_routes = serving, routes
     session.run.recorder.keys, session.run.recorder.scripted = {repr(key): key for key in keys[:3]}, set(keys[3:])
     session.run.recorder.live.timeline = lambda: contextlib.nullcontext(Timeline(lines))
     session.leader, session.others = lambda: leaders[-1], lambda one: [node for node in NODES if node is not one]
@@ -71,3 +74,14 @@ def test_a_key_that_an_election_has_changed_without_a_record_is_not_read_afterwa
     asked, recorded = look(range(5), lines, on_lead=probe)
     assert (asked["n1"], asked["n3"]) == ({0, 1, 2, 3, 4}, {0, 1, 3, 4})
     assert (recorded["keys"], recorded["written"]) == (4, 5)
+
+
+def test_local_queries_are_not_claimed_for_a_voter_that_takes_no_clients():
+    asked, recorded = look(range(5), is_local=True, serving=NODES[:2])
+    assert (recorded["asked"], list(recorded["unasked"])) == (["n2", "n1"], ["n3"])
+    assert "n3" not in asked
+
+
+def test_local_queries_are_claimed_for_no_node_if_the_client_routes_them():
+    assert look(range(5), is_local=True, routes=True)[1]["asked"] == []
+    assert look(range(5), routes=True)[1]["asked"] == ["n2", "n1", "n3"]
