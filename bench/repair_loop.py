@@ -1,18 +1,20 @@
-"""Measure the way from a failure to a confirmed repair, on the planted bugs of raftkv or hashikv.
+"""Measure the way from a failure to a confirmed fix, on the planted bugs of a server in bench/planted.
 
-    python bench/repair_loop.py hashikv --figures FILE                # each bug that three default runs find
-    python bench/repair_loop.py raftkv --figures FILE --bug NAME      # only this one; repeatable
+    python bench/repair_loop.py hashikv --figures FILE                # each of its bugs
+    python bench/repair_loop.py brook --figures FILE --bug NAME       # only this one; repeatable
     python bench/repair_loop.py hashikv --figures FILE --table        # only print what FILE holds
 
-For each bug: default runs until one fails, plain replays of that run, `capsize shrink`, and `capsize replay` of the
-finding without the bug. That takes up to 20 minutes on an idle machine. Each bug adds a line to FILE, so the same
-command continues after an interruption.
+For each bug: one default run, five minutes of `capsize shrink`, and `capsize replay` of the finding with the bug and
+without it. All run one cluster at a time. Each bug adds a line to FILE, so the same command continues after an
+interruption. `--runs` takes the default runs from the store of `own_server.py`, where that has one.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -20,12 +22,11 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from default_runs import SEEDS
-from own_server import NO_BUG, PLANTED, SERVERS
+from own_server import NO_BUG, PLANTED, SERVERS, WITH_CLASS, default_runs
 
 from capsize.run.origin.provenance import commit
 
-PLAIN_REPLAYS = 3
+LIMITS = "--for", "5m", "--workers", "1"
 
 
 def capsize(store: Path, *arguments: str) -> dict[str, Any]:
@@ -35,54 +36,62 @@ def capsize(store: Path, *arguments: str) -> dict[str, Any]:
     return answer
 
 
-def measure(server: str, bug: str, backend: str, store: Path) -> dict[str, Any]:
-    """Return the figures of one bug; without `anomaly` if no default run finds it."""
-    figures: dict[str, Any] = {"bug": bug, "backend": backend, "commit": commit()}
-    tested = "--system", str(PLANTED / server / "system.toml"), "--opt", f"bug={bug}", "--backend", backend
-    runs = (capsize(store, "run", *tested, "--seed", str(seed), "--quiet") for seed in SEEDS)
-    failed = next((run for run in runs if run["valid"] is False), None)
-    if failed is None:
+def stored_run(runs: Path, server: str, bug: str, store: Path) -> dict[str, Any] | None:
+    """Copy the first finished default run of a bug into `store`, and return its verdict and folder."""
+    for verdict in sorted((runs / bug).glob("*-s1/verdict.json")):
+        if server in Path(json.loads(verdict.with_name("run.json").read_text())["config"]["system"]).parts:
+            folder = shutil.copytree(verdict.parent, store / bug / verdict.parent.name, dirs_exist_ok=True)
+            return {"valid": json.loads(verdict.read_text())["valid"], "folder": str(folder)}
+    return None
+
+
+def measure(server: str, bug: str, backend: str, store: Path, runs: Path | None) -> dict[str, Any]:
+    """Return the figures of one bug; without `anomaly` if the default run does not find it."""
+    figures: dict[str, Any] = {"server": server, "bug": bug, "backend": backend, "commit": commit(), "seed": 1}
+    (config,) = default_runs(server, bug, [1])
+    tested = "--system", config.system, "--nodes", str(config.nodes), "--opt", f"bug={bug}", "--backend", backend
+    run = (runs and stored_run(runs, server, bug, store)) or capsize(store, "run", *tested, "--seed", "1", "--quiet")
+    if run["valid"] is not False:
+        return figures | {"valid": run["valid"], "load": round(os.getloadavg()[1], 1)}
+    shrunk = capsize(store, "shrink", run["folder"], "--system", config.system, *LIMITS)
+    figures |= {key: shrunk[key] for key in ("anomaly", "came_back", "tries", "took_s")}
+    figures |= {"kinds": sorted({step["kind"] for step in shrunk["steps"]}), "load": round(os.getloadavg()[1], 1)}
+    if not shrunk["came_back"]:
         return figures
-    plain = [capsize(store, "replay", failed["folder"], "--quiet")["valid"] for _ in range(PLAIN_REPLAYS)]
-    shrunk = capsize(store, "shrink", failed["folder"])
-    (repaired,) = capsize(store, "replay", shrunk["finding"], "--opt", f"bug={NO_BUG}", "--for", "5m")["findings"]
-    return figures | {
-        "seed": failed["seed"],
-        "plain_replays": plain,
-        **{key: shrunk[key] for key in ("anomaly", "came_back", "tries", "took_s")},
-        "kinds": sorted({step["kind"] for step in shrunk["steps"]}),
-        "repaired": repaired["valid"],
-        "repaired_s": repaired["seconds"],
-    }
+    (replayed,) = capsize(store, "replay", shrunk["finding"], *LIMITS)["findings"]
+    (repaired,) = capsize(store, "replay", shrunk["finding"], "--opt", f"bug={NO_BUG}", *LIMITS)["findings"]
+    return figures | {"replayed": replayed["valid"], "repaired": repaired["valid"], "repaired_s": repaired["seconds"]}
 
 
 def table(rows: Sequence[dict[str, Any]]) -> Iterator[str]:
     """Yield the lines of a Markdown table with the bugs that were found."""
-    yield "| bug | plain replay fails | finding fails | kinds of faults | shrinking | repair confirmed |"
-    yield "|---|---|---|---|---|---|"
+    yield "| bug | finding fails | kinds of faults | shrinking | fix confirmed |"
+    yield "|---|---|---|---|---|"
     for row in (row for row in rows if "anomaly" in row):
-        plain = f"{row['plain_replays'].count(False)} of {len(row['plain_replays'])}"
-        confirmed = f"after {row['repaired_s']:.0f} s" if row["repaired"] is True else "no"
+        confirmed = f"after {row['repaired_s']:.0f} s" if row.get("repaired") is True else "no"
         finding = f"{row['came_back']} of {row['tries']} | {len(row['kinds'])} | {row['took_s']:.0f} s"
-        yield f"| `{row['bug']}` | {plain} | {finding} | {confirmed} |"
+        yield f"| `{row['bug']}` | {finding} | {confirmed} |"
 
 
 def main() -> int:
     """Measure the missing bugs, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("server", choices=SERVERS)
+    parser.add_argument("server", choices=(*SERVERS, *WITH_CLASS))
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
     parser.add_argument("--bug", action="append")
     parser.add_argument("--backend", default="local")
     parser.add_argument("--table", action="store_true")
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
+    parser.add_argument("--runs", type=Path, metavar="STORE")
     asked = parser.parse_args()
     bugs = asked.bug or [bug["name"] for bug in json.loads((PLANTED / asked.server / "bugs.json").read_text())]
     rows = list(map(json.loads, asked.figures.read_text().splitlines())) if asked.figures.exists() else []
     with tempfile.TemporaryDirectory(prefix="capsize-repair-loop-") as folder:
         for bug in bugs:
-            if not asked.table and all(row["bug"] != bug for row in rows):
-                rows.append(measure(asked.server, bug, asked.backend, asked.store or Path(folder)))
+            if not asked.table and all(
+                (row.get("server", asked.server), row["bug"]) != (asked.server, bug) for row in rows
+            ):
+                rows.append(measure(asked.server, bug, asked.backend, asked.store or Path(folder), asked.runs))
                 with asked.figures.open("a") as lines:
                     lines.write(json.dumps(rows[-1]) + "\n")
     print("\n".join(table(rows)))

@@ -121,6 +121,11 @@ class Candidate:
         return bool(self.schedule.steps) and all(map(is_scenario, self.schedule.steps))
 
     @property
+    def is_loop_of_scenarios(self) -> bool:
+        """Whether it plays scenarios over and over, and nothing else."""
+        return self.has_only_scenarios and self.every_s is not None
+
+    @property
     def complexity(self) -> tuple[int, ...]:
         """Orders candidates by how much a reader must understand."""
         steps, nodes = self.schedule.steps, self.others.get("nodes", 0)

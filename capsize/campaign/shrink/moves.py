@@ -31,6 +31,7 @@ TURN_S = 0.7
 """The shortest time between the starts of two faults in a loop."""
 LOOP_S = 12.0
 """The load under a loop of short faults."""
+LONG_LOOP_S = 40.0
 MIN_LOAD_S = 6.0
 WINDOW_S = 5.0
 """The faults of this time before an anomaly may have caused it together."""
@@ -68,14 +69,26 @@ def _queued(step: Step, at_s: float) -> Step:
 
 
 def single_scenarios(base: Candidate, failure: Try) -> Iterator[Candidate]:
-    """Yield a loop of each suspect scenario alone. One that followed up another on the same node comes with it, too."""
-    steps = failure.candidate.unrolled.steps
+    """Yield loops of the suspect scenarios, the likeliest first.
+
+    A scenario needs only three nodes, and finds most bugs in its first rounds, so the first loop is small and short.
+    The second has the run's nodes and more rounds, each with other requests. A scenario that followed up another on
+    the same node comes with that one, too. Last comes the likeliest after the one before it, which may have left
+    what it needs.
+    """
+    steps, suspects = failure.candidate.unrolled.steps, failure.outcome.scenarios[:MAX_SCENARIOS]
     base = replace(base, schedule=replace(base.schedule, crash_points=None))
-    for index in failure.outcome.scenarios[:MAX_SCENARIOS]:
-        step = steps[index]
-        yield loop(base, [_on_any_node(step)])
-        if step.fault.target == "recovered" and index:
-            yield loop(base, [_on_any_node(steps[index - 1]), step])
+    for index in suspects:
+        alone = loop(base, [_on_any_node(steps[index])])
+        if index == suspects[0]:
+            yield alone.with_options(nodes=SMALL_CLUSTER) if base.others.get("nodes", 0) > SMALL_CLUSTER else alone
+            yield replace(alone, time_limit_s=LONG_LOOP_S)
+        else:
+            yield alone
+        if steps[index].fault.target == "recovered" and index:
+            yield loop(base, [_on_any_node(steps[index - 1]), steps[index]])
+    if suspects and (index := suspects[0]) and steps[index].fault.target != "recovered":
+        yield loop(base, [_on_any_node(steps[index - 1]), steps[index]])
 
 
 def _on_any_node(step: Step) -> Step:

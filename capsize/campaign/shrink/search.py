@@ -32,6 +32,8 @@ MAX_FRESH_TRIES = 300
 MEAN_TIMES = 3.5
 """The winner's load lasts this many times as long as a failure takes on average: 97 % of the runs then fail."""
 MAX_LOAD_S = 45.0
+SCENARIO_TIMES, MAX_SCENARIO_LOAD_S = 5.0, 90.0
+"""The same for a loop of scenarios. Its few chances come seconds apart, and its mean may rest on one failure."""
 MAX_RESERVE = 0.5
 """The share of the time that measuring may take from the search."""
 
@@ -79,7 +81,7 @@ class Search:
         if self._winner is None and self._is_half_measured() and self._measuring_s() > MAX_RESERVE * total_s:
             self._winner = self.best  # short sessions would otherwise begin one measurement each, and finish none
         if self._winner is None:
-            reserve_s = min(self._measuring_s() / (len(running) + 1), MAX_RESERVE * total_s)
+            reserve_s = self._reserve_s(total_s, len(running) + 1)
             if left_s > reserve_s and (candidate := self._next_candidate(running)) is not None:
                 return PlannedTry(candidate, Purpose.SEARCH)
             if running:
@@ -88,6 +90,16 @@ class Search:
             if left_s < reserve_s / 2 and self.rate_of(self.best).came_back:  # too late for a new winner
                 self._winner = self.best
         return self._next_measurement(self._winner, running) if left_s > 0 else None
+
+    def _reserve_s(self, total_s: float, workers: int) -> float:
+        """Return the time that the search leaves for measuring."""
+        measuring_s, leader = self._measuring_s() / workers, self._leader().candidate
+        if leader.is_loop_of_scenarios and self._measured_form(leader) is None:
+            return measuring_s  # it is small already, so its rate is worth more than a simpler form
+        is_unreproduced = not any(each.outcome.came_back for each in self.log.tries)
+        if is_unreproduced and self.first.outcome.scenarios and measuring_s > total_s:
+            return 0.0  # a few tries of the whole run would give no useful rate
+        return min(measuring_s, MAX_RESERVE * total_s)
 
     # -- who leads ---------------------------------------------------------------------------------------------------
     @property
@@ -167,8 +179,11 @@ class Search:
         limit_s = candidate.time_limit_s
         clean_s = limit_s * (len(leader.tries) - len(leader.failures))
         failing_s = sum(outcome.seen_s or limit_s / (MEAN_TIMES + 1) for outcome in leader.failures)
-        enough_s = float(math.ceil(MEAN_TIMES * (clean_s + failing_s) / len(leader.failures)))
-        return replace(candidate, time_limit_s=max(limit_s, min(enough_s, MAX_LOAD_S)))
+        times, max_s = (
+            (SCENARIO_TIMES, MAX_SCENARIO_LOAD_S) if candidate.has_only_scenarios else (MEAN_TIMES, MAX_LOAD_S)
+        )
+        enough_s = float(math.ceil(times * (clean_s + failing_s) / len(leader.failures)))
+        return replace(candidate, time_limit_s=max(limit_s, min(enough_s, max_s)))
 
     def _is_half_measured(self) -> bool:
         """Return whether an earlier session ended while it measured a candidate that looks reliable."""

@@ -63,14 +63,14 @@ class Strategies:
         )
 
     def _repeat_scenario(self) -> Wishes:
-        """Begin with the scenario in which the anomaly showed. One clean run does not rule out the most suspect one."""
+        """Begin with the scenario in which the anomaly showed."""
         failed = {each.candidate.digest for each in self._failures}
         for failure in self._failures[:2]:
-            for number, candidate in enumerate(moves.single_scenarios(self.original, failure)):
+            for candidate in moves.single_scenarios(self.original, failure):
                 if candidate.digest in failed:
                     yield candidate, CONTENDER_TRIES
                 elif not self._has_good_leader:
-                    yield candidate, 1 if number else 2
+                    yield candidate, 1
 
     def _try_last_point(self) -> Wishes:
         """A node that fails right after a crash at a point probably fails because of it."""
@@ -192,8 +192,12 @@ class Strategies:
     @property
     def _scenario_suffices(self) -> bool:
         """Whether a loop of scenarios fails often. It need not fail always: the winner gets a longer loop."""
-        is_loop = self._best.has_only_scenarios and self._best.every_s is not None
-        return is_loop and self._is_small and len(self.leader.failures) > 1 and self.leader.share >= SELDOM
+        return (
+            self._best.is_loop_of_scenarios
+            and self._is_small
+            and len(self.leader.failures) > 1
+            and self.leader.share >= SELDOM
+        )
 
     @property
     def _has_good_leader(self) -> bool:

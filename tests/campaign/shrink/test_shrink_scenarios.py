@@ -74,8 +74,8 @@ def test_a_scenario_that_was_not_reached_counts_only_in_a_failure(tmp_path, has_
     assert (outcome.scenarios, tuple(strike.name for strike in outcome.strikes)) == (suspects, struck)
 
 
-def bug_in(name, after=None):
-    """Return a system that fails in one scenario, perhaps only after another."""
+def bug_in(name, after=None, *, in_round=0, nodes=3, start_s=4):
+    """Return a system that fails in one scenario, perhaps only after another, with some requests, or on more nodes."""
 
     def run(candidate):
         strikes = []
@@ -83,17 +83,18 @@ def bug_in(name, after=None):
             if step.optional and 3 * index > candidate.time_limit_s:
                 break
             strikes.append(Strike(step.kind, index, 3 * index, 3 * index + 3))
-            if step.kind == name and after in (None, *(strike.kind for strike in strikes)):
-                seen = {"seconds": 3 * index + 7, "seen_s": 3 * index + 3, "scenarios": (index,)}
+            is_ready = (candidate is WHOLE or step.nth >= in_round) and candidate.others["nodes"] >= nodes
+            if is_ready and step.kind == name and after in (None, *(strike.kind for strike in strikes)):
+                seen = {"seconds": 3 * index + 3 + start_s, "seen_s": 3 * index + 3, "scenarios": (index,)}
                 return Outcome(("stale-read",), strikes=tuple(strikes), **seen)
-        return Outcome(seconds=candidate.time_limit_s + 4, strikes=tuple(strikes))
+        return Outcome(seconds=candidate.time_limit_s + start_s, strikes=tuple(strikes))
 
     return run
 
 
-def shrunk(bug):
+def shrunk(bug, seconds=600):
     search = Search(WHOLE, Try(WHOLE, Purpose.SEARCH, bug(WHOLE)), TryLog())
-    return run_search(search, bug), [each.candidate for each in search.log.tries]
+    return run_search(search, bug, seconds), [each.candidate for each in search.log.tries]
 
 
 def test_shrinking_tries_the_scenario_alone_and_spends_no_run_on_the_random_load():
@@ -107,6 +108,24 @@ def test_shrinking_tries_the_scenario_alone_and_spends_no_run_on_the_random_load
 def test_the_search_goes_on_if_the_scenario_alone_does_not_fail():
     finding, _ = shrunk(bug_in("second-term", after="restart"))
     assert {step.kind for step in finding.scenario.schedule.steps} == {"restart", "second-term"}
+
+
+@pytest.mark.parametrize("needs", [{"in_round": 7}, {"nodes": 5}])
+def test_a_scenario_gets_more_rounds_and_all_nodes_before_the_whole_run_is_repeated(needs):
+    finding, tried = shrunk(bug_in("second-term", **needs))
+    assert (tried[0].others["nodes"], finding.tally.came_back) == (3, 10)
+    assert {candidate.kinds for candidate in tried} <= {("second-term",), ()}
+
+
+def test_slow_runs_measure_the_rate_of_a_scenario_before_they_simplify_it():
+    finding, _ = shrunk(bug_in("second-term", start_s=23), 300)
+    assert (finding.tally.came_back, finding.clean_runs_needed) == (10, 3)
+
+
+def test_a_short_search_spends_no_time_on_the_rate_of_a_run_that_has_not_reproduced():
+    bug = bug_in("second-term", in_round=1000, start_s=30)
+    search = Search(WHOLE, Try(WHOLE, Purpose.SEARCH, bug(WHOLE)), TryLog())
+    assert search.next_try(60, 180).purpose is Purpose.SEARCH
 
 
 def test_a_replay_counts_only_if_it_has_reached_the_scenario(tmp_path):
