@@ -179,9 +179,11 @@ class Search:
         limit_s = candidate.time_limit_s
         clean_s = limit_s * (len(leader.tries) - len(leader.failures))
         failing_s = sum(outcome.seen_s or limit_s / (MEAN_TIMES + 1) for outcome in leader.failures)
-        times, max_s = (
-            (SCENARIO_TIMES, MAX_SCENARIO_LOAD_S) if candidate.has_only_scenarios else (MEAN_TIMES, MAX_LOAD_S)
-        )
+        times, max_s = MEAN_TIMES, MAX_LOAD_S
+        if candidate.has_only_scenarios:
+            times, max_s = SCENARIO_TIMES, MAX_SCENARIO_LOAD_S
+            # The time of an anomaly includes the start of the clients.
+            failing_s -= sum(each.strikes[0].start_s for each in leader.failures if each.seen_s and each.strikes)
         enough_s = float(math.ceil(times * (clean_s + failing_s) / len(leader.failures)))
         return replace(candidate, time_limit_s=max(limit_s, min(enough_s, max_s)))
 

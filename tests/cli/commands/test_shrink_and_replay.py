@@ -25,6 +25,20 @@ def capsize(line, cwd):
     )
 
 
+def shrink_until_frequent(folder):
+    """Shrink the latest run into tests/bug.json, interrupt that once the rate is high, and return the answer."""
+    shrink = "shrink store/latest --out tests/bug.json --workers 1"
+    argv = [sys.executable, "-m", "capsize", *shrink.split()]
+    with subprocess.Popen(argv, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        for line in process.stderr:
+            if line.startswith("measure") and read_finding(folder / "tests" / "bug.json").tally.lower_bound > 0.5:
+                process.send_signal(signal.SIGINT)
+                break
+        out, err = process.communicate()
+    expect_exit(process.returncode, 0, out + err)
+    return out
+
+
 @pytest.mark.slow
 @pytest.mark.long
 def test_a_simulated_failure_takes_the_same_way(tmp_path, monkeypatch, capsys):
@@ -52,15 +66,7 @@ def test_the_bug_of_pebble_is_found_shrunk_repaired_and_confirmed(tmp_path):
     if not any(capsize(f"{run} -s {seed} --stop-at-anomaly", first).returncode == 1 for seed in (1, 2, 3)):
         raise Inconclusive("no client read from the old leader")
 
-    shrink = "shrink store/latest --out tests/bug.json --workers 1"
-    argv = [sys.executable, "-m", "capsize", *shrink.split()]
-    with subprocess.Popen(argv, cwd=first, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
-        for line in process.stderr:
-            if line.startswith("measure") and read_finding(first / "tests" / "bug.json").tally.lower_bound > 0.5:
-                process.send_signal(signal.SIGINT)
-                break
-        out, err = process.communicate()
-    expect_exit(process.returncode, 0, out + err)
+    out = shrink_until_frequent(first)
     finding = read_finding(first / "tests" / "bug.json")
     assert {step.kind for step in finding.scenario.schedule.steps} == {"isolate-leader"}
     issue = next(line.split()[1] for line in out.splitlines() if line.startswith("  issue"))
@@ -84,3 +90,26 @@ def test_the_bug_of_pebble_is_found_shrunk_repaired_and_confirmed(tmp_path):
     if "UNKNOWN" in after.stdout:
         raise Inconclusive(after.stdout)
     assert "1 passed" in after.stdout
+
+
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.realtime
+@pytest.mark.download
+@pytest.mark.program("go")
+@pytest.mark.timeout(900)
+def test_the_failure_of_a_scenario_is_shrunk_to_it_and_its_fix_is_confirmed(tmp_path):
+    (tmp_path / "brook").symlink_to(TOP / "bench" / "planted" / "brook")
+    run = "run --system brook/capsize-tests/system.toml --backend local --disk plain -n 3 --opt bug=stale-cache"
+    run += " -f lost-replies,second-term --stop-at-anomaly"
+    if not any(capsize(f"{run} -s {seed}", tmp_path).returncode == 1 for seed in (1, 2, 3)):
+        raise Inconclusive("no leader answered from its old cache")
+
+    shrink_until_frequent(tmp_path)
+    finding = read_finding(tmp_path / "tests" / "bug.json")
+    assert [step.kind for step in finding.scenario.schedule.steps] == [finding.shown_in]
+
+    before = capsize("replay tests/bug.json --workers 1", tmp_path)
+    expect_exit(before.returncode, 1, before.stdout + before.stderr)
+    after = capsize("replay tests/bug.json --workers 1 --opt bug=none", tmp_path)
+    expect_exit(after.returncode, 0, after.stdout + after.stderr)
