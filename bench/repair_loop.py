@@ -27,6 +27,8 @@ from own_server import NO_BUG, PLANTED, SERVERS, WITH_CLASS, default_runs
 from capsize.run.origin.provenance import commit
 
 LIMITS = "--for", "5m", "--workers", "1"
+MIN_FAILURES = 4
+"""A finding with fewer needs more clean runs than fit into the limit, so it is not replayed."""
 
 
 def capsize(store: Path, *arguments: str) -> dict[str, Any]:
@@ -56,7 +58,7 @@ def measure(server: str, bug: str, backend: str, store: Path, runs: Path | None)
     shrunk = capsize(store, "shrink", run["folder"], "--system", config.system, *LIMITS)
     figures |= {key: shrunk[key] for key in ("anomaly", "came_back", "tries", "took_s")}
     figures |= {"kinds": sorted({step["kind"] for step in shrunk["steps"]}), "load": round(os.getloadavg()[1], 1)}
-    if not shrunk["came_back"]:
+    if shrunk["came_back"] < MIN_FAILURES:
         return figures
     (replayed,) = capsize(store, "replay", shrunk["finding"], *LIMITS)["findings"]
     (repaired,) = capsize(store, "replay", shrunk["finding"], "--opt", f"bug={NO_BUG}", *LIMITS)["findings"]
@@ -69,6 +71,7 @@ def table(rows: Sequence[dict[str, Any]]) -> Iterator[str]:
     yield "|---|---|---|---|---|"
     for row in (row for row in rows if "anomaly" in row):
         confirmed = f"after {row['repaired_s']:.0f} s" if row.get("repaired") is True else "no"
+        confirmed = confirmed if "repaired" in row else "not tried"
         finding = f"{row['came_back']} of {row['tries']} | {len(row['kinds'])} | {row['took_s']:.0f} s"
         yield f"| `{row['bug']}` | {finding} | {confirmed} |"
 
