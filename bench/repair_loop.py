@@ -6,7 +6,7 @@
 
 For each bug: one default run, five minutes of `capsize shrink`, and `capsize replay` of the finding with the bug and
 without it. All run one cluster at a time. Each bug adds a line to FILE, so the same command continues after an
-interruption. `--runs` takes the default runs from the store of `own_server.py`, where that has one.
+interruption. `--runs` takes the failed run from the store of `own_server.py`, if that has one.
 """
 
 from __future__ import annotations
@@ -39,11 +39,12 @@ def capsize(store: Path, *arguments: str) -> dict[str, Any]:
 
 
 def stored_run(runs: Path, server: str, bug: str, store: Path) -> dict[str, Any] | None:
-    """Copy the first finished default run of a bug into `store`, and return its verdict and folder."""
+    """Copy the first failed default run of a bug into `store`, and return its verdict and folder."""
     for verdict in sorted((runs / bug).glob("*-s1/verdict.json")):
-        if server in Path(json.loads(verdict.with_name("run.json").read_text())["config"]["system"]).parts:
+        system = json.loads(verdict.with_name("run.json").read_text())["config"]["system"]
+        if server in Path(system).parts and json.loads(verdict.read_text())["valid"] is False:
             folder = shutil.copytree(verdict.parent, store / bug / verdict.parent.name, dirs_exist_ok=True)
-            return {"valid": json.loads(verdict.read_text())["valid"], "folder": str(folder)}
+            return {"valid": False, "folder": str(folder)}
     return None
 
 
