@@ -15,10 +15,10 @@ from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.errors import UsageError, no_such
 from capsize.nemesis.faults import FAULTS as FAULT_CLASSES
 from capsize.nemesis.faults.clock import RateTime
+from capsize.nemesis.faults.composite.hand_over import HandOver
 from capsize.nemesis.faults.messages import Messages
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.preemption import SITES, Preempt
-from capsize.nemesis.faults.scenarios.hand_over import HandOver
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import Schedule, Step, swarmed
 from capsize.nemesis.trigger import BecomesLeader, Failpoint, Trigger

@@ -1,6 +1,6 @@
 """Find faults by name, or a user's fault by `module:Class`. Each module here holds one family of faults.
 
-A new family needs its module and a line in `FAMILIES`. `scenarios/` has the faults that consist of several steps.
+A new family needs its module and a line in `FAMILIES`. `composite/` has the faults that consist of several steps.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ FAMILIES = (
     "restarts",
     "upgrade",
     "partition",
-    "scenarios.hand_over",
-    "scenarios.late_return",
-    "scenarios.catch_up_kill",
-    "scenarios.lost_replies",
-    "scenarios.deposed_leader",
+    "composite.hand_over",
+    "composite.late_return",
+    "composite.catch_up_kill",
+    "composite.lost_replies",
+    "composite.deposed_leader",
     "clients",
     "shaping",
     "messages",
@@ -44,10 +44,10 @@ FAMILIES = (
     "pressure",
     "membership",
     "admin_requests",
-    "scenarios.failed_transfer",
-    "scenarios.late_transfer",
-    "scenarios.snapshot_kill",
-    "scenarios.lead_after_restart",
+    "composite.failed_transfer",
+    "composite.late_transfer",
+    "composite.snapshot_kill",
+    "composite.lead_after_restart",
     "crash_point",
     "recovery",
 )

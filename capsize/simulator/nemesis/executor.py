@@ -9,10 +9,10 @@ from functools import partial
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.nemesis.fault import Situation
+from capsize.nemesis.faults.composite.hand_over import HandOver, left_behind
 from capsize.nemesis.faults.partition import Partition, split
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.faults.rare import Rare
-from capsize.nemesis.faults.scenarios.hand_over import HandOver, left_behind
 from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.schedule import DAY_S, Step
 from capsize.nemesis.state.connectivity import Cuts

@@ -19,8 +19,8 @@ from capsize.history.verdict import Axis
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
+from capsize.nemesis.faults.composite.hand_over import HandOver
 from capsize.nemesis.faults.partition import Partition
-from capsize.nemesis.faults.scenarios.hand_over import HandOver
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.run.proxy_check import bypass_warning
 from capsize.waiter import Waiter

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from capsize.errors import Refused
-from capsize.nemesis.faults.scenarios.lost_replies import LoseReplies
+from capsize.nemesis.faults.composite.lost_replies import LoseReplies
 from capsize.run.scenarios.basics import progress_of
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session

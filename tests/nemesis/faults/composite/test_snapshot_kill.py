@@ -12,7 +12,7 @@ from fake_cluster import World, nodes_of
 from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation
-from capsize.nemesis.faults.scenarios.snapshot_kill import KillAfterSnapshot
+from capsize.nemesis.faults.composite.snapshot_kill import KillAfterSnapshot
 
 
 def test_a_minority_dies_after_its_snapshot_and_starts_again() -> None:

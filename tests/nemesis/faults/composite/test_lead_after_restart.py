@@ -13,7 +13,7 @@ from virtual_time import VirtualWaiter
 from capsize.cluster.system import NodeStatus
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation
-from capsize.nemesis.faults.scenarios.lead_after_restart import LeadAfterRestart
+from capsize.nemesis.faults.composite.lead_after_restart import LeadAfterRestart
 
 
 class Led:

@@ -12,10 +12,10 @@ from virtual_time import VirtualWaiter
 from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Situation
-from capsize.nemesis.faults.scenarios import failed_transfer, late_transfer
-from capsize.nemesis.faults.scenarios.deposed_leader import PauseIsolated
-from capsize.nemesis.faults.scenarios.failed_transfer import FailedTransfer
-from capsize.nemesis.faults.scenarios.lost_replies import LoseReplies
+from capsize.nemesis.faults.composite import failed_transfer, late_transfer
+from capsize.nemesis.faults.composite.deposed_leader import PauseIsolated
+from capsize.nemesis.faults.composite.failed_transfer import FailedTransfer
+from capsize.nemesis.faults.composite.lost_replies import LoseReplies
 
 OTHERS = {"n1", "n3", "n4", "n5"}
 

@@ -11,7 +11,7 @@ from virtual_time import VirtualWaiter
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
-from capsize.nemesis.faults.scenarios.late_return import LateReturn
+from capsize.nemesis.faults.composite.late_return import LateReturn
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 

@@ -14,8 +14,8 @@ from fake_cluster import World, nodes_of
 from capsize.cluster.link_quality import LinkQuality
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
-from capsize.nemesis.faults.scenarios import hand_over
-from capsize.nemesis.faults.scenarios.hand_over import HandOver, LateHandOver, LostHandOver
+from capsize.nemesis.faults.composite import hand_over
+from capsize.nemesis.faults.composite.hand_over import HandOver, LateHandOver, LostHandOver
 from capsize.nemesis.schedule import parse
 from capsize.simulator.batch import SideBySide
 from capsize.simulator.checks.checkers import check_simulation

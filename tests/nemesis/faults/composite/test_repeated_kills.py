@@ -10,8 +10,8 @@ from fake_cluster import FakeNode, World, nodes_of
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan
+from capsize.nemesis.faults.composite.catch_up_kill import KillCatchingUp, RenameNotes
 from capsize.nemesis.faults.restarts import KillAgain
-from capsize.nemesis.faults.scenarios.catch_up_kill import KillCatchingUp, RenameNotes
 
 
 def active_faults(world: World, **hooks: Any) -> ActiveFaults:
@@ -43,7 +43,7 @@ def test_a_node_without_snapshots_dies_when_it_has_applied_what_it_missed(
         applied[0] += 1
         return {"n1": SimpleNamespace(applied_index=4), "n2": SimpleNamespace(applied_index=applied[0])}
 
-    monkeypatch.setattr("capsize.nemesis.faults.scenarios.catch_up_kill.APPLIED_WITHIN_S", 60.0)
+    monkeypatch.setattr("capsize.nemesis.faults.composite.catch_up_kill.APPLIED_WITHIN_S", 60.0)
     monkeypatch.setattr(FakeNode, "kill", lambda node, **how: kills.append((applied[0], "between" in how)))
     active = active_faults(World(3), statuses=statuses)
     if in_vain:
