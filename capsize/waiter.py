@@ -12,7 +12,9 @@ import queue
 import threading
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator
-from typing import Self
+from typing import Self, TypeVar
+
+T = TypeVar("T")
 
 POLL_S = 0.05
 IDLE = "idle"
@@ -124,6 +126,22 @@ class Waiter:
                 if left_s <= 0 or self.is_cancelled:
                     return False
         return True
+
+    def result_of(
+        self, condition: Callable[[], T], timeout_s: float, reason: str, *, every_s: float = POLL_S
+    ) -> T | None:
+        """Like `until`, but return the first true result of `condition`; None after the timeout, or if cancelled.
+
+        >>> Waiter().result_of(lambda: "n1", 60, "a leader"), Waiter().result_of(lambda: "", 0, "a leader")
+        ('n1', None)
+        """
+        results: list[T] = []
+
+        def holds() -> bool:
+            results[:] = [condition()]
+            return bool(results[0])
+
+        return results[0] if self.until(holds, timeout_s, reason, every_s=every_s) else None
 
     def ticks(self, every_s: float) -> Iterator[None]:
         """Yield after each pause of `every_s` until cancelled: the loop of a thread in the background."""

@@ -13,6 +13,7 @@ from dataclasses import replace
 from capsize.checker.liveness.limits import elections_s
 from capsize.cluster.system import System
 from capsize.nemesis.fault import Fault
+from capsize.nemesis.faults.composite.kind import Composite
 from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.disk import PauseDisk, PowerLoss
 from capsize.nemesis.faults.partition import PARTIAL, Partition
@@ -117,7 +118,8 @@ def paced(step: Step, system: System, timeout_s: float) -> Step:
 
 def _must_serve_under(fault: Fault, system: System) -> bool:
     """Return whether the fault takes nodes or links away once, and the system promises service from the rest."""
-    if not fault.impairs or type(fault).during is not Fault.during:
+    only_waits = fault.only_waits if isinstance(fault, Composite) else type(fault).during is Fault.during
+    if not fault.impairs or not only_waits:
         return False
     if isinstance(fault, PauseDisk):
         return system.survives_stalled_disks

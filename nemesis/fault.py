@@ -117,6 +117,9 @@ class Probe:
     holds: bool
     seen: Mapping[str, Any]
 
+    def __and__(self, other: Probe) -> Probe:
+        return Probe(self.holds and other.holds, {**self.seen, **other.seen})
+
 
 @dataclass(frozen=True)
 class Fault(ABC):
@@ -214,7 +217,7 @@ class Fault(ABC):
         return {"follower": 2, "followers": 2, "follower-minority": 3}.get(str(self.target), 1)
 
     def shortened(self) -> Fault:
-        """Return the variant for the mix `brisk`, if the fault has stages of a fixed length."""
+        """Return the variant of this fault for the mix `brisk`."""
         return self
 
     def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:

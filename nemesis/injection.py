@@ -6,16 +6,20 @@ too.
 
 from __future__ import annotations
 
+import contextlib
 import logging
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from capsize.errors import Declined, in_words
 from capsize.nemesis.active import Errors
 from capsize.nemesis.failpoint import ArmedFailpoint, Caught
-from capsize.nemesis.fault import Plan, Probe, Situation
+from capsize.nemesis.fault import Plan, Probe, Situation, Wait
+from capsize.nemesis.faults.composite.kind import Composite
+from capsize.nemesis.faults.composite.steps import FaultSteps
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.succession import Succession, replaces_leader
 from capsize.nemesis.target import no_match
@@ -78,7 +82,7 @@ class Injection(Targeting):
             with self._planned(self._until_ns()) as plan:
                 if plan is None:
                     return
-                declined = self._inject_and_heal(plan, detail | before, self._inject(plan), last=tries == ASKED)
+                declined = self._inject_and_heal(plan, detail | before, last=tries == ASKED)
             if not declined or tries == ASKED:
                 return
             if not self.shared.waiter.sleep(TARGET_POLL_S, "a declined request"):
@@ -86,42 +90,47 @@ class Injection(Targeting):
                 return
             before = {"declined": declined}
 
-    def _inject(self, plan: Plan) -> Callable[[], Errors]:
-        return lambda: self.fault.inject(self.number, plan, self.shared.active)
-
     # -- injecting ---------------------------------------------------------------------------------------------
     def _inject_and_heal(
         self,
         plan: Plan,
         detail: Mapping[str, Any],
-        inject: Callable[[], Errors],
         caught: Caught | None = None,
         *,
+        resume: Callable[[], object] | None = None,
         last: bool = True,
     ) -> str:
-        """Inject, probe and heal; return why the system declined, or "". `last`: this is the last attempt."""
-        fault, shared = self.fault, self.shared
+        """Inject, probe and heal; return why the system declined, or "". `last`: this is the last attempt.
+
+        `resume` lets a node go on that waits at a point for the injection. Without it, a `caught` node has died there.
+        """
+        fault, shared, active = self.fault, self.shared, self.shared.active
         until_ns = self._until_ns()
         over = self._over(plan)
         if caught is None:
             self._intend(detail)
         group = "" if self._group is None else f" of {self._group}"
         shared.under_way[self.number] = f"{self.step.kind} {','.join(plan.targets)}{group}"
+        has_died = caught is not None and resume is None
+        injecting = contextlib.ExitStack()
+        if resume is not None:
+            injecting.callback(resume)
+
+        def confirm(errors: Errors, probe: Callable[[], Probe]) -> Wait:
+            injecting.close()
+            self._confirm(errors, probe, caught)
+            return self._wait(until_ns, over)
+
         more: Mapping[str, Any] = {}
         declined = ""
         try:
-            errors = inject()
-            self._record("inject", detail=_if_any(errors))
-            shared.steps.note(After.word, self.step.name)
-            if errors:
-                self._record("error", detail={"error": f"the fault failed on {', '.join(errors)}", **errors})
-            probe = fault.probe(plan, shared.active)
-            seen = dict(probe.seen) | ({"failpoint": _caught(caught)} if caught is not None else {})
-            landed = probe.holds and not errors and (caught is None or caught.proven)
-            self._record("probe", landed=landed, detail=seen)
-            self._is_probed = True
-            shared.unproven.discard(self.number)
-            more = fault.during(self.number, plan, shared.active, self._wait(until_ns, over))
+            with injecting:
+                if isinstance(fault, Composite):
+                    steps = FaultSteps(fault, self.number, plan, active, confirm, self._begin_heal, has_died=has_died)
+                    more = fault.play(steps)
+                else:
+                    errors = {} if has_died else fault.inject(self.number, plan, active)
+                    more = fault.during(self.number, plan, active, confirm(errors, partial(fault.probe, plan, active)))
         except Declined as no:
             declined = str(no)
             if last:
@@ -130,9 +139,7 @@ class Injection(Targeting):
             self._record("error", landed=False, detail={"error": in_words(error)})
             log.debug("fault %s", self.step.kind, exc_info=True)
         finally:
-            shared.clock.wait_while_held(shared.waiter)
-            if not declined:
-                shared.steps.note(Healing.word, self.step.name)
+            self._begin_heal(is_declined=bool(declined))
             self._heal(plan, more, recorded=last or not declined)
             shared.under_way.pop(self.number, None)
         if not declined:
@@ -141,6 +148,25 @@ class Injection(Targeting):
                 shared.recovered[:] = [leader] if leader in plan.targets else plan.targets
             shared.steps.note(AfterHeal.word, self.step.name)
         return declined
+
+    def _confirm(self, errors: Errors, probe: Callable[[], Probe], caught: Caught | None) -> None:
+        """Record the injection, and then its probe."""
+        self._record("inject", detail=_if_any(errors))
+        self.shared.steps.note(After.word, self.step.name)
+        if errors:
+            self._record("error", detail={"error": f"the fault failed on {', '.join(errors)}", **errors})
+        result = probe()
+        seen = dict(result.seen) | ({"failpoint": _caught(caught)} if caught is not None else {})
+        landed = result.holds and not errors and (caught is None or caught.proven)
+        self._record("probe", landed=landed, detail=seen)
+        self._is_probed = True
+        self.shared.unproven.discard(self.number)
+
+    def _begin_heal(self, *, is_declined: bool = False) -> None:
+        """Wait until liveness mode allows the heal, and announce it to the triggers of other steps."""
+        self.shared.clock.wait_while_held(self.shared.waiter)
+        if not is_declined:
+            self.shared.steps.note(Healing.word, self.step.name)
 
     def _over(self, plan: Plan) -> Callable[[], bool]:
         """Start to watch for the `until` trigger; return a function that says whether it has occurred."""
@@ -162,7 +188,7 @@ class Injection(Targeting):
 
         return over
 
-    def _wait(self, until_ns: int, over: Callable[[], bool]) -> Callable[[float | None], bool]:
+    def _wait(self, until_ns: int, over: Callable[[], bool]) -> Wait:
         # A fault that had to wait for its target still lasts at least half its duration.
         clock, waiter = self.shared.clock, self.shared.waiter
         end_ns = max(until_ns, clock.now_ns() + int(self.step.duration_s * 5e8))
@@ -231,14 +257,14 @@ class Injection(Targeting):
             plan = Plan((caught.node,))
             self.shared.active.quorum.reserve(self.number, plan.targets, {})
             try:
-                self._inject_and_heal(plan, {}, dict, caught)
+                self._inject_and_heal(plan, {}, caught)
             finally:
                 self.shared.active.quorum.unreserve(self.number)
             return
         try:
             with self._planned(self._until_ns()) as found:
                 if found is not None:
-                    self._inject_and_heal(found, {}, self._injecting(found, armed, caught), caught)
+                    self._inject_and_heal(found, {}, caught, resume=partial(armed.release, caught.node))
         finally:
             armed.release(caught.node)
 
@@ -275,15 +301,6 @@ class Injection(Targeting):
             self._intend({"armed": armed.failpoint})
         aims_at_leader = self.fault.target == "leader"
         return armed.wait(name, lambda: self.shared.leader()[0] if aims_at_leader else None)
-
-    def _injecting(self, plan: Plan, armed: ArmedFailpoint, caught: Caught) -> Callable[[], Errors]:
-        def inject() -> Errors:
-            try:
-                return self.fault.inject(self.number, plan, self.shared.active)
-            finally:
-                armed.release(caught.node)
-
-        return inject
 
 
 def _if_any(errors: Errors) -> dict[str, Any]:

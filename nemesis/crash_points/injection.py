@@ -17,7 +17,6 @@ from capsize.cluster.disk.crash_points import ANY_TARGET
 from capsize.history.cluster.crash_points import CRASH_POINT, DEPOSED, LEADER, RECOVERING, SWITCHES
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.roster import MIN_VOTERS
-from capsize.nemesis.active import Errors
 from capsize.nemesis.crash_points.armed_disks import ArmedDisks, Points
 from capsize.nemesis.crash_points.choice import Choice
 from capsize.nemesis.crash_points.watch import CrashPointWatch
@@ -213,16 +212,9 @@ class CrashPointInjection(Injection):
         with self._planned(0) as plan:
             if plan is None:
                 return False
-
-            def inject() -> Errors:
-                try:
-                    return self.fault.inject(self.number, plan, self.shared.active)
-                finally:
-                    self._disks.disarm()
-
             if self._facts.kills and name in plan.targets:
                 self._watch.add_crash(name, reached.point, state, power=self._facts.loses_unsynced)
-            self._inject_and_heal(plan, detail, inject)
+            self._inject_and_heal(plan, detail, resume=self._disks.disarm)
         return True
 
     def _plan(self, until_ns: int) -> Plan | None:

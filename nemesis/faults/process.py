@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
 from signal import SIGCONT, SIGSTOP
 from typing import Any, ClassVar
 
 from capsize.cluster.agent.results import ProcessState
-from capsize.cluster.node import Node
-from capsize.nemesis.active import STATES, ActiveFaults, State
+from capsize.cluster.node import SIGTERM, Node
+from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, preset, probe_each
 from capsize.nemesis.target import Target
 from capsize.nemesis.trigger import Failpoint, Trigger
@@ -44,6 +44,31 @@ def _restart(active: ActiveFaults, node: Node) -> None:
 
 STATES["paused"] = State(do=lambda _, node: node.signal(SIGSTOP), undo=_resume)
 STATES["down"] = State(do=lambda _, node: node.kill(wait_s=2.0), undo=_restart, gone=True)
+
+
+@dataclass
+class StopNotes:
+    """For each node, how its process ended at the last stop, and the pid that it had."""
+
+    ended_by: dict[str, str] = field(default_factory=dict[str, str])
+    pid_before: dict[str, int | None] = field(default_factory=dict[str, int | None])
+
+
+def stop_gracefully(number: int, names: Sequence[str], active: ActiveFaults, grace_s: float) -> Errors:
+    """Stop these nodes with SIGTERM, and with SIGKILL those that still run after `grace_s`."""
+    notes = active.notes(StopNotes)
+
+    def end(node: Node) -> None:
+        began = active.waiter.now_s()
+        notes.pid_before[node.name] = node.process().pid
+        node.signal(SIGTERM)
+        if active.waiter.until(lambda: not node.process().alive, grace_s, "a graceful stop", every_s=0.01):
+            notes.ended_by[node.name] = f"SIGTERM, after {active.waiter.now_s() - began:.2f} s"
+        else:
+            node.kill(wait_s=2.0)
+            notes.ended_by[node.name] = f"SIGKILL, {grace_s:g} s after SIGTERM"
+
+    return active.hold("down", number, names, end)
 
 
 def wait_settled(active: ActiveFaults, name: str) -> None:

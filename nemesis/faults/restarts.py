@@ -10,28 +10,19 @@ import contextlib
 import random
 from collections.abc import Mapping, Sequence
 from concurrent import futures
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
 from capsize.cluster.client import in_background
-from capsize.cluster.node import SIGTERM, Node
 from capsize.errors import UsageError
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, Wait
-from capsize.nemesis.faults.process import Kill, probe_running, wait_settled
+from capsize.nemesis.faults.process import Kill, StopNotes, probe_running, stop_gracefully, wait_settled
 from capsize.nemesis.trigger import ANSWER_S
 
 UP_WITHIN_S = 10.0
 POLL_S = 0.05
-
-
-@dataclass
-class StopNotes:
-    """For each node, how its process ended at the last stop, and the pid that it had."""
-
-    ended_by: dict[str, str] = field(default_factory=dict[str, str])
-    pid_before: dict[str, int | None] = field(default_factory=dict[str, int | None])
 
 
 @dataclass(frozen=True)
@@ -242,23 +233,6 @@ def _begin_snapshots(names: Sequence[str], active: ActiveFaults, within_s: float
         for answer in futures.as_completed(asked, within_s):
             if answer.exception() is None:
                 return
-
-
-def stop_gracefully(number: int, names: Sequence[str], active: ActiveFaults, grace_s: float) -> Errors:
-    """Stop these nodes with SIGTERM, and with SIGKILL those that still run after `grace_s`."""
-    notes = active.notes(StopNotes)
-
-    def end(node: Node) -> None:
-        began = active.waiter.now_s()
-        notes.pid_before[node.name] = node.process().pid
-        node.signal(SIGTERM)
-        if active.waiter.until(lambda: not node.process().alive, grace_s, "a graceful stop", every_s=0.01):
-            notes.ended_by[node.name] = f"SIGTERM, after {active.waiter.now_s() - began:.2f} s"
-        else:
-            node.kill(wait_s=2.0)
-            notes.ended_by[node.name] = f"SIGKILL, {grace_s:g} s after SIGTERM"
-
-    return active.hold("down", number, names, end)
 
 
 def _restarted(names: Sequence[str], active: ActiveFaults) -> Probe:

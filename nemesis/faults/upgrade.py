@@ -13,8 +13,7 @@ from typing import Any, ClassVar
 
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault, Wait, probe_until
-from capsize.nemesis.faults.process import wait_settled
-from capsize.nemesis.faults.restarts import stop_gracefully
+from capsize.nemesis.faults.process import stop_gracefully, wait_settled
 from capsize.nemesis.target import OF_LEADER
 
 SHOWN_WITHIN_S = 20.0

@@ -162,15 +162,9 @@ class Basics:
     # -- waiting -----------------------------------------------------------------------------------------------------
     def until(self, condition: Callable[[], T], within_s: float, reason: str = "a scenario") -> T | None:
         """Return the first true result of `condition`; None if there was none in time."""
-        results: list[T] = []
-
-        def holds() -> bool:
-            results[:] = [condition()]
-            return bool(results[0])
-
-        is_in_time = self.waiter.until(holds, within_s, reason, every_s=POLL_S)
+        result = self.waiter.result_of(condition, within_s, reason, every_s=POLL_S)
         self.require(not self.waiter.is_cancelled, "the run ended first")
-        return results[0] if is_in_time else None
+        return result
 
     def sleep(self, seconds: float) -> None:
         """Wait."""

@@ -1,1 +1,1 @@
-"""Faults that consist of several steps. Each provokes one specific state of Raft."""
+"""Faults of several steps. Each is a function of `FaultSteps`, and provokes one state of Raft."""

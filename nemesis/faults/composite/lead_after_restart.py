@@ -11,8 +11,7 @@ from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.catching_up import catching_up
 from capsize.nemesis.fault import Fault, Plan, Wait
 from capsize.nemesis.faults.admin_requests import TransferLeadership
-from capsize.nemesis.faults.process import Kill
-from capsize.nemesis.faults.restarts import stop_gracefully
+from capsize.nemesis.faults.process import Kill, stop_gracefully
 from capsize.nemesis.promotion import promote
 
 POLL_S = 0.1
