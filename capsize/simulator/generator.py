@@ -15,7 +15,7 @@ from capsize.checker.liveness.majorities import PARTIAL_PARTITION, STALLED_DISK
 from capsize.errors import UsageError, no_such
 from capsize.nemesis.faults import FAULTS as FAULT_CLASSES
 from capsize.nemesis.faults.clock import RateTime
-from capsize.nemesis.faults.composite.hand_over import HandOver
+from capsize.nemesis.faults.composite.hand_over import hand_over
 from capsize.nemesis.faults.messages import Messages
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.preemption import SITES, Preempt
@@ -307,7 +307,7 @@ def _hand_overs(rng: random.Random, words: Sequence[str], limit_s: float) -> lis
     steps: list[Step] = []
     for number in range(rng.choice((0, 0, 1, 3)) if "hand-over" in words else 0):
         at_s, duration_s = rng.uniform(BEGIN_S, limit_s - 1), rng.uniform(0.3, 1.5)
-        fault = HandOver("leader-minority", behind_s=round(rng.uniform(0.1, 1.0), 3))
+        fault = hand_over("leader-minority", behind_s=round(rng.uniform(0.1, 1.0), 3))
         steps.append(Step(round(at_s, 3), round(duration_s, 3), "hand-over", number, fault))
     return steps
 

@@ -29,7 +29,6 @@ FAMILIES = (
     "restarts",
     "upgrade",
     "partition",
-    "composite.hand_over",
     "composite.late_return",
     "composite.catch_up_kill",
     "composite.lost_replies",
@@ -48,6 +47,7 @@ FAMILIES = (
     "composite.late_transfer",
     "composite.snapshot_kill",
     "composite.lead_after_restart",
+    "composite.hand_over",
     "crash_point",
     "recovery",
 )

@@ -9,7 +9,7 @@ from functools import partial
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.nemesis.fault import Situation
-from capsize.nemesis.faults.composite.hand_over import HandOver, left_behind
+from capsize.nemesis.faults.composite.hand_over import left_behind
 from capsize.nemesis.faults.partition import Partition, split
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.faults.rare import Rare
@@ -144,8 +144,8 @@ class SimulatedNemesis:
         targets = self._situation().resolve(step.fault.target, rng)
         if not targets:
             return
-        if isinstance(step.fault, HandOver):
-            self._begin_hand_over(number, step, step.fault, targets, rng)
+        if step.fault.word == "hand-over":
+            self._begin_hand_over(number, step, targets, rng)
         elif isinstance(step.fault, Shaping):
             self._shape(number, step, step.fault, targets)
         elif isinstance(step.fault, Preempt):
@@ -180,9 +180,7 @@ class SimulatedNemesis:
         self._on_heal(step, partial(network.stop_disturbing, number))
         self._record_landed(number, step, targets)
 
-    def _begin_hand_over(
-        self, number: int, step: Step, fault: HandOver, targets: tuple[str, ...], rng: random.Random
-    ) -> None:
+    def _begin_hand_over(self, number: int, step: Step, targets: tuple[str, ...], rng: random.Random) -> None:
         """Cut some nodes off until they have fallen behind. Then reconnect them, and kill the targets at once."""
 
         def hand_over() -> None:
@@ -192,7 +190,7 @@ class SimulatedNemesis:
 
         if behind := left_behind(self._names, targets, rng):
             self._cut(number, split([behind, [name for name in self._names if name not in behind]]))
-            self._world.call_later(fault.behind_s, hand_over)
+            self._world.call_later(step.fault.to_json()["behind_s"], hand_over)
 
     def _switch_on(self, number: int, step: Step, fault: Rare, targets: Sequence[str]) -> None:
         if fault.answer not in self._world.about.rare:

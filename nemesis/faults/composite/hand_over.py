@@ -1,149 +1,18 @@
-"""Force an election that includes nodes whose logs are behind."""
+"""Faults that force an election among nodes whose logs are behind."""
 
 from __future__ import annotations
 
 import random
-from collections.abc import Collection, Mapping
-from dataclasses import dataclass, replace
-from typing import Any
 
-from capsize.cluster.link_quality import LinkQuality
-from capsize.nemesis.active import ActiveFaults, Errors
-from capsize.nemesis.catching_up import catching_up
-from capsize.nemesis.fault import Fault, Plan, Situation, Skip, Wait
-from capsize.nemesis.faults.partition import confirm_cut, split
+from capsize.nemesis.fault import Plan, Situation, Skip
+from capsize.nemesis.faults.composite.kind import Details, composite, isolated
+from capsize.nemesis.faults.composite.steps import FaultSteps
 from capsize.nemesis.faults.process import Kill
 
-POLL_S = 0.05
+ELECTIONS = 3
+"""The wait for a successor lasts for at most this many elections, because most candidates must lose."""
 LATE_S = 0.7
 """How long messages are late after the election, not before: then every node would vote for itself."""
-
-
-@dataclass(frozen=True)
-class HandOver(Kill):
-    """Cut off a minority, later kill the leader and others, and reconnect the minority at that moment.
-
-    The minority is cut off for `behind_s` and misses all writes of that time. Then it is needed for a majority, and
-    one of the few nodes that have these writes must win the election.
-    """
-
-    target: tuple[str, ...] | str = "leader-minority"
-    behind_s: float = 2.0
-
-    word = "hand-over"
-    needs = frozenset({"processes", "network"})
-    hits = ("leader-minority",)
-    picks_leader = True
-    phase = 0.66
-
-    @property
-    def least_nodes(self) -> int:
-        return 3
-
-    def shortened(self) -> Fault:
-        return replace(self, behind_s=self.behind_s / 2)
-
-    def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
-        plan = super().plan(situation, rng, active)
-        if isinstance(plan, Skip):
-            return plan
-        behind = left_behind(situation.voting, plan.targets, rng)
-        if not behind:
-            return Skip(f"without {', '.join(plan.targets)}, too few nodes are left to cut one off")
-        return Plan(plan.targets, split([behind, [name for name in situation.nodes if name not in behind]]))
-
-    def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        """Return when the minority is connected again.
-
-        It cannot catch up. Until the nodes are dead that can send it entries, only the others are connected to it, and
-        no data waits in connections, because the cut ends them.
-        """
-        errors = active.links.cut(number, plan.cuts, sever=True)
-        until = active.waiter.now_s() + self.behind_s
-        if still_open := confirm_cut(plan, active):
-            return errors | still_open
-        active.waiter.sleep(until - active.waiter.now_s(), f"the fault {self.word}")
-        errors |= self._last_cut(number, plan, active)
-        return errors | super().inject(number, plan, active) | active.links.heal(number)
-
-    def _last_cut(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        """Connect the minority to all nodes but those that are killed next."""
-        hit = frozenset(plan.targets)
-        return active.links.cut(
-            number, {to: frm if to in hit else hit & frozenset(frm) for to, frm in plan.cuts.items()}
-        )
-
-    def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
-        """Go on until another node leads, but not longer than three elections may take."""
-        if not (active.asks and active.admin.has("status")):
-            return super().during(number, plan, active, wait)
-        until = active.waiter.now_s() + 3 * active.admin.system.election_s  # most candidates must lose this one
-        wait(None)
-        leader, _ = active.admin.leader()
-        while leader in (None, *plan.targets) and active.waiter.now_s() < until:
-            active.waiter.sleep(POLL_S, "a leader")
-            leader, _ = active.admin.leader()
-        return {"next_leader": leader}
-
-    def heal(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        return active.links.heal(number) | super().heal(number, plan, active)
-
-
-@dataclass(frozen=True)
-class LateHandOver(HandOver):
-    """Like hand-over, but messages of the leader are late, before the kill and after the election.
-
-    The next leader has then heard less of what was committed than the clients. It must not answer them before it has
-    committed again, which takes a while because the minority has to catch up.
-    """
-
-    late_ms: float = 200.0
-
-    word = "hand-over:late"
-    needs = HandOver.needs | {"shape"}
-    claims = "leaders"
-    phase = 0.68
-
-    def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
-        return catching_up(active) or super().plan(situation, rng, active)
-
-    def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        return self._delay_leader(number, active) | super().inject(number, plan, active)
-
-    def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
-        seen = super().during(number, plan, active, wait)
-        self._delay_leader(number, active)
-        active.waiter.sleep(LATE_S, f"the fault {self.word}")
-        return seen
-
-    def _delay_leader(self, number: int, active: ActiveFaults) -> Errors:
-        leader, _ = active.admin.leader()
-        return self._delay(number, [leader] if leader is not None else [], active)
-
-    def _delay(self, number: int, senders: Collection[str], active: ActiveFaults) -> Errors:
-        late = LinkQuality(delay_ms=self.late_ms)
-        slow = {name: {sender: late for sender in senders if sender != name} for name in active.names}
-        return active.links.shape(number, {name: links for name, links in slow.items() if links})
-
-
-@dataclass(frozen=True)
-class LostHandOver(LateHandOver):
-    """Like hand-over:late, but what the leader sent last is lost, and the next one is slow from its first message.
-
-    This fits systems whose elections take seconds: until then, late messages would have arrived.
-    """
-
-    word = "hand-over:lost"
-
-    def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
-        behind = plan.cuts[plan.targets[0]]
-        self._delay(number, [name for name in active.names if name not in {*plan.targets, *behind}], active)
-        return super().during(number, plan, active, wait)
-
-    def _last_cut(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
-        hit = frozenset(plan.targets)
-        cuts = {to: frozenset(frm) if to in hit else hit for to, frm in plan.cuts.items()}
-        return active.links.cut(number, cuts, sever=True)
 
 
 def left_behind(nodes: tuple[str, ...], hit: tuple[str, ...], rng: random.Random) -> tuple[str, ...]:
@@ -158,3 +27,88 @@ def left_behind(nodes: tuple[str, ...], hit: tuple[str, ...], rng: random.Random
     count = min(len(rest) - 1, (len(nodes) - 1) // 2)
     chosen = rng.sample(rest, max(0, count))
     return tuple(name for name in nodes if name in chosen)
+
+
+def _aim(targets: tuple[str, ...], situation: Situation, rng: random.Random) -> Plan | Skip:
+    if behind := left_behind(situation.voting, targets, rng):
+        return Plan(targets, isolated(behind, situation, rng).cuts)
+    return Skip(f"without {', '.join(targets)}, too few nodes are left to cut one off")
+
+
+_PLAIN = {"target": "leader-minority", "aim": _aim, "needs": Kill.needs | {"network"}, "nodes": 3, "picks_leader": True}
+_LATE = _PLAIN | {"needs": Kill.needs | {"network", "shape"}, "claims": "leaders", "when_caught_up": True}
+
+
+@composite("hand-over", Kill, **_PLAIN, brisk={"behind_s": 1.0}, phase=0.66)
+def hand_over(steps: FaultSteps, behind_s: float = 2.0) -> Details:
+    """Cut off a minority, later kill the leader and others, and reconnect the minority at that moment.
+
+    The minority is cut off for `behind_s` and misses all writes of that time. Then it is needed for a majority, and
+    one of the few nodes that have these writes must win the election.
+    """
+    _swap_targets_for_minority(steps, behind_s)
+    return _await_successor(steps)
+
+
+@composite("hand-over:late", Kill, **_LATE, brisk={"behind_s": 1.0}, phase=0.68)
+def late_hand_over(steps: FaultSteps, behind_s: float = 2.0, late_ms: float = 200.0) -> Details:
+    """Like hand-over, but messages of the leader are late, before the kill and after the election.
+
+    The next leader has then heard less of what was committed than the clients. It must not answer them before it has
+    committed again, which takes a while because the minority has to catch up.
+    """
+    _delay_leader(steps, late_ms)
+    _swap_targets_for_minority(steps, behind_s)
+    details = _await_successor(steps)
+    _delay_leader(steps, late_ms)
+    steps.sleep(LATE_S)
+    return details
+
+
+@composite("hand-over:lost", Kill, **_LATE, brisk={"behind_s": 1.0})
+def lost_hand_over(steps: FaultSteps, behind_s: float = 2.0, late_ms: float = 200.0) -> Details:
+    """Like hand-over:late, but what the leader sent last is lost, and the next one is slow from its first message.
+
+    This fits systems whose elections take seconds: until then, late messages would have arrived.
+    """
+    _delay_leader(steps, late_ms)
+    _swap_targets_for_minority(steps, behind_s, loses_last_messages=True)
+    minority = steps.plan.cuts.get(steps.targets[0], ())
+    steps.delay(steps.others(*minority), late_ms)
+    details = _await_successor(steps)
+    _delay_leader(steps, late_ms)
+    steps.sleep(LATE_S)
+    return details
+
+
+def _swap_targets_for_minority(steps: FaultSteps, behind_s: float, *, loses_last_messages: bool = False) -> None:
+    """Let the minority fall behind, and reconnect it when the targets die.
+
+    It cannot catch up: it is connected to the surviving nodes first, and to the targets only once they are dead.
+    """
+    if steps.leave_behind(behind_s):
+        dying, cuts = frozenset(steps.targets), dict(steps.plan.cuts)
+        for name in cuts.keys() - dying:
+            cuts[name] = dying if loses_last_messages else dying.intersection(cuts[name])
+        steps.cut(cuts, sever=loses_last_messages)
+        steps.kill(steps.targets)
+        steps.reconnect()
+    steps.confirm()
+
+
+def _await_successor(steps: FaultSteps) -> Details:
+    """Wait for the planned end of the fault, and then until another node leads."""
+    end_s = steps.now_s() + ELECTIONS * steps.election_s
+    steps.await_end()
+    if not steps.has("status"):
+        return None
+
+    def successor() -> str | None:
+        return None if (leader := steps.leader()) in steps.targets else leader
+
+    return {"next_leader": steps.until(successor, end_s - steps.now_s(), "a leader")}
+
+
+def _delay_leader(steps: FaultSteps, late_ms: float) -> None:
+    leader = steps.leader()
+    steps.delay([] if leader is None else [leader], late_ms)

@@ -19,7 +19,7 @@ from capsize.history.verdict import Axis
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.executor import Nemesis
-from capsize.nemesis.faults.composite.hand_over import HandOver
+from capsize.nemesis.faults.composite.hand_over import hand_over
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.run.proxy_check import bypass_warning
@@ -78,7 +78,7 @@ def health_after(system, *faults, warnings=None):
 
 def test_cuts_do_not_land_if_servers_learn_the_real_addresses_of_their_peers():
     warnings = []
-    verdict = health_after(Gossiping(), Partition("n1"), HandOver("n1"), warnings=warnings)
+    verdict = health_after(Gossiping(), Partition("n1"), hand_over("n1"), warnings=warnings)
     assert "port: raft" in warnings[0]
     for kind in ("partition", "hand-over"):
         assert verdict.figures["faults"][kind]["landed"] == verdict.figures["faults"][kind]["failed"] == 0
