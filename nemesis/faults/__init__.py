@@ -30,7 +30,6 @@ FAMILIES = (
     "upgrade",
     "partition",
     "composite.late_return",
-    "composite.catch_up_kill",
     "composite.lost_replies",
     "composite.deposed_leader",
     "clients",
@@ -48,6 +47,7 @@ FAMILIES = (
     "composite.snapshot_kill",
     "composite.lead_after_restart",
     "composite.hand_over",
+    "composite.catch_up_kill",
     "crash_point",
     "recovery",
 )

@@ -19,9 +19,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
 
-from capsize.checker.cluster.probe_text import BYPASSED, in_a_sentence
+from capsize.checker.cluster.probe_text import BYPASSED
 from capsize.cluster.backends.proxy_bypass import find_bypassed_ports
-from capsize.errors import Declined, no_such
+from capsize.errors import no_such
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, Wait, preset, probe_each
 from capsize.nemesis.state.connectivity import Cuts, drops
@@ -330,11 +330,3 @@ def _bypassed_ports(plan: Plan, active: ActiveFaults) -> list[str]:
         return active.asks and port in active.admin.system.direct_ports
 
     return find_bypassed_ports([active.node(name) for name in active.names], plan.cuts, is_direct)
-
-
-def confirm_cut(plan: Plan, active: ActiveFaults) -> Errors:
-    """Probe the cut with which a fault of several steps begins. Raises Declined if the servers bypass it."""
-    cut = link_probe(plan, active, expected=True)
-    if BYPASSED in cut.seen:
-        raise Declined(in_a_sentence(cut.seen))
-    return {} if cut.holds else dict.fromkeys(cut.seen["still_open"], "its links were not cut")

@@ -6,11 +6,14 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from composite_faults import play
 from fake_cluster import FakeNode, World, nodes_of
+from virtual_time import VirtualWaiter
 
+from capsize.cluster.agent.agent import KILLED_WITHIN_S
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan
-from capsize.nemesis.faults.composite.catch_up_kill import KillCatchingUp, RenameNotes
+from capsize.nemesis.faults.composite.catch_up_kill import kill_catching_up
 from capsize.nemesis.faults.restarts import KillAgain
 
 
@@ -43,10 +46,13 @@ def test_a_node_without_snapshots_dies_when_it_has_applied_what_it_missed(
         applied[0] += 1
         return {"n1": SimpleNamespace(applied_index=4), "n2": SimpleNamespace(applied_index=applied[0])}
 
-    monkeypatch.setattr("capsize.nemesis.faults.composite.catch_up_kill.APPLIED_WITHIN_S", 60.0)
-    monkeypatch.setattr(FakeNode, "kill", lambda node, **how: kills.append((applied[0], "between" in how)))
+    def kill(node: FakeNode, **how: Any) -> None:
+        kills.append((applied[0], "between" in how))
+        waiter.advance(2 * KILLED_WITHIN_S if in_vain else 0)
+
+    monkeypatch.setattr(FakeNode, "kill", kill)
     active = active_faults(World(3), statuses=statuses)
-    if in_vain:
-        active.notes(RenameNotes).in_vain.add(1)
-    KillCatchingUp(when_applied=True).during(1, Plan(("n2",)), active, lambda _: bool(kills))
-    assert kills == [(4, False) if in_vain else (0, True)]
+    waiter = active.waiter = VirtualWaiter()
+    plan = Plan(("n2",), {"n2": frozenset({"n1", "n3"})})
+    play(kill_catching_up(when_applied=True), plan, active, wait=lambda _: len(kills) > 1)
+    assert kills == [(0, True), (4, False) if in_vain else (0, True)]
