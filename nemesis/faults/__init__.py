@@ -29,7 +29,6 @@ FAMILIES = (
     "restarts",
     "upgrade",
     "partition",
-    "composite.late_return",
     "composite.lost_replies",
     "composite.deposed_leader",
     "clients",
@@ -48,6 +47,7 @@ FAMILIES = (
     "composite.lead_after_restart",
     "composite.hand_over",
     "composite.catch_up_kill",
+    "composite.followers",
     "crash_point",
     "recovery",
 )

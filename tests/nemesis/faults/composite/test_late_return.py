@@ -6,12 +6,13 @@ import random
 from types import SimpleNamespace
 from typing import Any
 
+from composite_faults import play
 from fake_cluster import World, nodes_of
 from virtual_time import VirtualWaiter
 
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation, Skip
-from capsize.nemesis.faults.composite.late_return import LateReturn
+from capsize.nemesis.faults.composite.followers import late_return
 
 NAMES = ("n1", "n2", "n3", "n4", "n5")
 
@@ -31,8 +32,8 @@ def cluster(terms: dict[str, int] | None = None, election_s: float = 1.0) -> tup
 def plan_for(world: World, active: ActiveFaults, seed: int = 1) -> Plan | Skip:
     """Return the plan at the second look: only then is it known that no node is behind."""
     situation = Situation(tuple(world.names), "n2", 4)
-    LateReturn().plan(situation, random.Random(seed), active)
-    return LateReturn().plan(situation, random.Random(seed), active)
+    late_return().plan(situation, random.Random(seed), active)
+    return late_return().plan(situation, random.Random(seed), active)
 
 
 def test_a_minority_without_the_leader_is_cut_off() -> None:
@@ -53,8 +54,8 @@ def test_it_waits_until_all_nodes_have_caught_up() -> None:
     assert (plan.reason, plan.passing) == ("n5 is still catching up", True)
     terms["n5"] = 4
     situation = Situation(tuple(world.names), "n2", 4)
-    assert isinstance(LateReturn().plan(situation, random.Random(1), active), Plan)
-    assert isinstance(LateReturn().plan(situation, random.Random(1), active), Skip)  # the next fault looks anew
+    assert isinstance(late_return().plan(situation, random.Random(1), active), Plan)
+    assert isinstance(late_return().plan(situation, random.Random(1), active), Skip)  # the next fault looks anew
 
 
 def test_the_nodes_return_as_soon_as_one_is_in_a_later_term() -> None:
@@ -70,7 +71,7 @@ def test_the_nodes_return_as_soon_as_one_is_in_a_later_term() -> None:
             terms[plan.targets[1]] = 5
 
     active.waiter = VirtualWaiter(sleep)
-    seen = LateReturn().during(1, plan, active, lambda seconds: True)
+    seen = play(late_return(), plan, active).details
     assert seen == {"leader_in_term": 4, "returned_in_term": {plan.targets[1]: 5}}
     assert len(waited) == 3
 
@@ -81,5 +82,5 @@ def test_it_ends_if_no_node_ever_tries_to_become_leader() -> None:
     assert isinstance(plan, Plan)
     waited: list[float] = []
     active.waiter = VirtualWaiter(waited.append)
-    assert LateReturn().during(1, plan, active, lambda seconds: True)["returned_in_term"] == {}
+    assert play(late_return(), plan, active).details["returned_in_term"] == {}
     assert 2.9 < sum(waited) < 3.3

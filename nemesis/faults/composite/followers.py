@@ -1,0 +1,42 @@
+"""Composite faults that hit a minority, and leave the leader alone."""
+
+from __future__ import annotations
+
+from capsize.nemesis.faults.composite.kind import Details, composite
+from capsize.nemesis.faults.composite.steps import FaultSteps
+from capsize.nemesis.faults.partition import Partition
+
+POLL_S = 0.1
+ELECTIONS = 3
+"""A follower that hears nothing may wait longer for a leader than an election takes."""
+
+
+@composite(
+    "late-return",
+    Partition,
+    target="follower-minority",
+    sever=True,
+    hooks=frozenset({"status"}),
+    nodes=3,
+    claims="leaders",
+    when_caught_up=True,
+    phase=0.84,
+    last=1,
+)
+def late_return(steps: FaultSteps) -> Details:
+    """Cut off a minority of the followers until one of them tries to become leader, then reconnect them.
+
+    They return in a later term than the leader, which has to give way to a new one (Ongaro's thesis, §4.2.3). Nodes
+    that are still catching up when they are cut off may not try to become leader.
+    """
+    steps.inject()
+    steps.confirm()
+    admin = steps.active.admin
+    _, term = admin.leader()
+
+    def later_terms() -> dict[str, int]:
+        terms = {name: status.term or 0 for name, status in admin.statuses().items()}
+        return {name: terms[name] for name in steps.targets if terms.get(name, 0) > (term or 0)}
+
+    later = steps.until(later_terms, ELECTIONS * steps.election_s, "the fault late-return", every_s=POLL_S)
+    return {"leader_in_term": term, "returned_in_term": later or {}}
