@@ -29,7 +29,6 @@ FAMILIES = (
     "restarts",
     "upgrade",
     "partition",
-    "composite.lost_replies",
     "composite.deposed_leader",
     "clients",
     "shaping",

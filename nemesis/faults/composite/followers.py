@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from capsize.nemesis.faults.composite.kind import Details, composite
 from capsize.nemesis.faults.composite.steps import FaultSteps
-from capsize.nemesis.faults.partition import Partition
+from capsize.nemesis.faults.partition import Partition, split
 
 POLL_S = 0.1
 ELECTIONS = 3
 """A follower that hears nothing may wait longer for a leader than an election takes."""
+RESET_S = 0.3
+"""How long the old connections stay broken: TCP must try to send on them again within this time."""
 
 
 @composite(
@@ -40,3 +42,23 @@ def late_return(steps: FaultSteps) -> Details:
 
     later = steps.until(later_terms, ELECTIONS * steps.election_s, "the fault late-return", every_s=POLL_S)
     return {"leader_in_term": term, "returned_in_term": later or {}}
+
+
+@composite("lose-replies", Partition, target="follower-minority", shape="deaf", nodes=3, picks_leader=True, phase=0.56)
+def lose_replies(steps: FaultSteps, lost_s: float = 0.15, times: int = 2) -> None:
+    """Let followers send but not receive, then reset their connections, so that the replies are lost.
+
+    The leader commits what they forwarded during the cut. A follower that sends it again applies it twice; one
+    that reports a failure denies a committed write. New connections work at once, because a retry follows at once.
+
+    The first cut lasts until it is probed, which can outlast the clients' timeout. Each further one lasts `lost_s`.
+    """
+    steps.inject()
+    steps.confirm()
+    for nth in range(times):
+        if nth:
+            steps.reconnect()
+            steps.cut(steps.plan.cuts)
+            steps.sleep(lost_s)
+        steps.reset(split([steps.targets, steps.others()]))
+        steps.sleep(RESET_S)

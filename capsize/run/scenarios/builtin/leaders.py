@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any
 
 from capsize.errors import Refused
-from capsize.nemesis.faults.composite.lost_replies import LoseReplies
+from capsize.nemesis.faults.composite.followers import lose_replies
 from capsize.run.scenarios.basics import progress_of
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
@@ -100,7 +100,7 @@ def lost_replies(session: Session) -> None:
     node, leader = session.follower(), session.leader()
     if not objects[:4].change(node):
         raise Refused("followers do not forward commands, so there is nothing to lose")
-    with session.nemesis.healing(session.nemesis.begin(LoseReplies((node.name,), times=1))) as lost:
+    with session.nemesis.healing(session.nemesis.begin(lose_replies((node.name,), times=1))) as lost:
         objects[:6].submit(node)
         session.sleep(REPLICATION_S / 3)
         objects[:3].change(leader)  # a command that is sent again would undo these

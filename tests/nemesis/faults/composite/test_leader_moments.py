@@ -6,6 +6,7 @@ import random
 from types import SimpleNamespace
 
 import pytest
+from composite_faults import play
 from fake_cluster import World, nodes_of
 from virtual_time import VirtualWaiter
 
@@ -15,7 +16,7 @@ from capsize.nemesis.fault import Situation
 from capsize.nemesis.faults.composite import failed_transfer, late_transfer
 from capsize.nemesis.faults.composite.deposed_leader import PauseIsolated
 from capsize.nemesis.faults.composite.failed_transfer import FailedTransfer
-from capsize.nemesis.faults.composite.lost_replies import LoseReplies
+from capsize.nemesis.faults.composite.followers import lose_replies
 
 OTHERS = {"n1", "n3", "n4", "n5"}
 
@@ -50,11 +51,16 @@ def test_lost_replies_end_the_connections_and_open_the_links_in_one_step() -> No
     _, active, situation = cluster()
     active.waiter = VirtualWaiter()
     calls = []
-    active.node("n1").drop_from = lambda peers, severed: calls.append((len(peers), len(severed)))
-    fault = LoseReplies(("n1",), times=2)
+    drop_from = active.node("n1").drop_from
+
+    def note(peers, severed) -> None:
+        calls.append((len(peers), len(severed)))
+        drop_from(peers, severed=severed)
+
+    active.node("n1").drop_from = note
+    fault = lose_replies(("n1",), times=2)
     plan = fault.plan(situation, random.Random(1), active)
-    fault.inject(1, plan, active)
-    fault.during(1, plan, active, lambda _: True)
+    play(fault, plan, active)
     fault.heal(1, plan, active)
     assert calls == [(4, 0), (0, 4), (0, 0)] * 2
 
