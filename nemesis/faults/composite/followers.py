@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from capsize.errors import Declined
 from capsize.nemesis.faults.composite.kind import Details, composite
 from capsize.nemesis.faults.composite.steps import FaultSteps
 from capsize.nemesis.faults.partition import Partition, split
+from capsize.nemesis.faults.process import Kill
 
 POLL_S = 0.1
 ELECTIONS = 3
@@ -62,3 +64,23 @@ def lose_replies(steps: FaultSteps, lost_s: float = 0.15, times: int = 2) -> Non
             steps.sleep(lost_s)
         steps.reset(split([steps.targets, steps.others()]))
         steps.sleep(RESET_S)
+
+
+@composite(
+    "kill-after-snapshot",
+    Kill,
+    target="follower-minority",
+    hooks=frozenset({"snapshot"}),
+    claims="leaders",
+    when_caught_up=True,
+    only_waits=True,
+    phase=0.56,
+    last=1,
+)
+def kill_after_snapshot(steps: FaultSteps) -> None:
+    """Make nodes take a snapshot and compact their log, kill them at that moment, then restart them."""
+    if refusals := steps.active.on_each(steps.targets, steps.active.admin.snapshot):
+        raise Declined(f"the system refused the snapshot: {'; '.join(refusals.values())}")
+    steps.kill(steps.targets)
+    steps.confirm()
+    steps.await_end()

@@ -7,12 +7,13 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from composite_faults import play
 from fake_cluster import World, nodes_of
 
 from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation
-from capsize.nemesis.faults.composite.snapshot_kill import KillAfterSnapshot
+from capsize.nemesis.faults.composite.followers import kill_after_snapshot
 
 
 def test_a_minority_dies_after_its_snapshot_and_starts_again() -> None:
@@ -27,15 +28,15 @@ def test_a_minority_dies_after_its_snapshot_and_starts_again() -> None:
 
     admin: Any = SimpleNamespace(snapshot=snapshot, has=lambda hook: False)
     active = ActiveFaults(nodes_of(world), lambda node: node.start(None), admin)  # type: ignore[arg-type]
-    fault = KillAfterSnapshot()
+    fault = kill_after_snapshot()
     plan = fault.plan(Situation(tuple(world.names), "n2", 4), random.Random(1), active)
     assert isinstance(plan, Plan)
     assert len(plan.targets) == 2
-    assert fault.inject(1, plan, active) == {}
+    assert play(fault, plan, active).errors == {}
     assert sorted(world.orders[:2]) == [f"snapshot {name}" for name in plan.targets]
     assert {name for name, alive in world.alive.items() if not alive} == set(plan.targets)
     assert fault.heal(1, plan, active) == {}
     refuses = True
     with pytest.raises(Declined, match="no leader"):
-        fault.inject(2, plan, active)
+        play(fault, plan, active)
     assert all(world.alive.values())
