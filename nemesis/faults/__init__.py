@@ -42,7 +42,6 @@ FAMILIES = (
     "admin_requests",
     "composite.failed_transfer",
     "composite.late_transfer",
-    "composite.lead_after_restart",
     "composite.hand_over",
     "composite.catch_up_kill",
     "composite.followers",

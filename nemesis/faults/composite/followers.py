@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 from capsize.errors import Declined
+from capsize.nemesis.catching_up import catching_up
+from capsize.nemesis.fault import Plan
+from capsize.nemesis.faults.admin_requests import TransferLeadership
 from capsize.nemesis.faults.composite.kind import Details, composite
 from capsize.nemesis.faults.composite.steps import FaultSteps
 from capsize.nemesis.faults.partition import Partition, split
 from capsize.nemesis.faults.process import Kill
+from capsize.nemesis.promotion import promote
 
 POLL_S = 0.1
 ELECTIONS = 3
 """A follower that hears nothing may wait longer for a leader than an election takes."""
 RESET_S = 0.3
 """How long the old connections stay broken: TCP must try to send on them again within this time."""
+CAUGHT_UP_WITHIN_S = 5.0
+LEADS_WITHIN_S = 2.0
 
 
 @composite(
@@ -84,3 +90,46 @@ def kill_after_snapshot(steps: FaultSteps) -> None:
     steps.kill(steps.targets)
     steps.confirm()
     steps.await_end()
+
+
+@composite(
+    "lead-after-restart",
+    Kill,
+    target="follower-minority",
+    hooks=TransferLeadership.hooks,
+    claims="leaders",
+    picks_leader=True,
+    brisk={"target": "recovered", "dead_s": 0.0, "serve_s": 0.35, "grace_s": 0.3},
+    phase=0.9,
+)
+def lead_after_restart(steps: FaultSteps, dead_s: float = 0.2, serve_s: float = 0.7, grace_s: float = 3.0) -> Details:
+    """End a minority of the followers, restart them, and let each of them lead for a while.
+
+    The first one ends by SIGTERM, so it can save its state; the others by SIGKILL. Elections rarely choose a node that
+    has just started, so clients seldom see what it has forgotten. In the mix `brisk` it hits one node, whose log was
+    just repaired or replaced by a snapshot.
+    """
+    steps.stop(steps.targets[:1], grace_s)
+    steps.kill(steps.targets[1:])
+    steps.confirm()
+    steps.sleep(dead_s)
+    errors = steps.start(steps.targets)
+    return {"led": {name: errors.get(name) or _let_lead(steps, name, serve_s) for name in steps.targets}}
+
+
+def _let_lead(steps: FaultSteps, name: str, serve_s: float) -> str:
+    """Make `name` the leader as soon as it has caught up; return "yes", or why it does not lead."""
+    active = steps.active
+    if not steps.until(lambda: catching_up(active) is None, CAUGHT_UP_WITHIN_S, "a node to catch up", every_s=POLL_S):
+        return "it did not catch up in time"
+
+    def transfer(leader: str) -> None:
+        TransferLeadership((name,)).inject(steps.number, Plan((leader, name)), active)
+
+    try:
+        if not promote(name, steps.leader, transfer, active.waiter, within_s=LEADS_WITHIN_S, every_s=POLL_S):
+            return "there was no leader" if steps.leader() is None else "another node was elected"
+    except Declined as reason:
+        return str(reason)
+    steps.sleep(serve_s)
+    return "yes"

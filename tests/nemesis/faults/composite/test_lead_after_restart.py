@@ -7,13 +7,14 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from composite_faults import play
 from fake_cluster import World, nodes_of
 from virtual_time import VirtualWaiter
 
 from capsize.cluster.system import NodeStatus
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Situation
-from capsize.nemesis.faults.composite.lead_after_restart import LeadAfterRestart
+from capsize.nemesis.faults.composite.followers import lead_after_restart
 
 
 class Led:
@@ -26,7 +27,11 @@ class Led:
         self.led: list[str] = []
         self.looks = dict.fromkeys(self.world.names, 0)
         admin: Any = SimpleNamespace(
-            group=None, leader=lambda: (self.leader, 4), statuses=self.statuses, transfer=self.transfer
+            group=None,
+            has=lambda hook: True,
+            leader=lambda: (self.leader, 4),
+            statuses=self.statuses,
+            transfer=self.transfer,
         )
         self.active = ActiveFaults(nodes_of(self.world), lambda node: node.start(None), admin)  # type: ignore[arg-type]
 
@@ -53,15 +58,15 @@ def cluster() -> Led:
 
 
 def test_each_restarted_follower_leads_in_turn(cluster: Led) -> None:
-    fault = LeadAfterRestart()
+    fault = lead_after_restart()
     plan = fault.plan(Situation(tuple(cluster.world.names), "n2", 4), random.Random(1), cluster.active)
     assert isinstance(plan, Plan)
     assert len(plan.targets) == 2
     assert "n2" not in plan.targets
-    fault.inject(1, plan, cluster.active)
-    assert {name for name, alive in cluster.world.alive.items() if not alive} == set(plan.targets)
-    seen = fault.during(1, plan, cluster.active, lambda seconds: True)
-    assert seen == {"led": dict.fromkeys(plan.targets, "yes")}
+    played = play(fault, plan, cluster.active)
+    assert played.probe.holds
+    assert set(played.probe.seen) == set(plan.targets)
+    assert played.details == {"led": dict.fromkeys(plan.targets, "yes")}
     assert tuple(cluster.led) == plan.targets
     assert all(cluster.world.alive.values())
 
@@ -72,8 +77,7 @@ def test_a_refused_transfer_is_noted_and_harms_nothing(cluster: Led, monkeypatch
 
     monkeypatch.setattr(cluster.active.admin, "transfer", refuse)
     plan = Plan(("n1",))
-    fault = LeadAfterRestart()
-    fault.inject(1, plan, cluster.active)
-    assert "not now" in fault.during(1, plan, cluster.active, lambda seconds: True)["led"]["n1"]
+    fault = lead_after_restart()
+    assert "not now" in play(fault, plan, cluster.active).details["led"]["n1"]
     assert fault.heal(1, plan, cluster.active) == {}
     assert cluster.world.alive["n1"]
