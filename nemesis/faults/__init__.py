@@ -29,7 +29,6 @@ FAMILIES = (
     "restarts",
     "upgrade",
     "partition",
-    "composite.deposed_leader",
     "clients",
     "shaping",
     "messages",
@@ -45,6 +44,7 @@ FAMILIES = (
     "composite.hand_over",
     "composite.catch_up_kill",
     "composite.followers",
+    "composite.leaders",
     "crash_point",
     "recovery",
 )

@@ -14,9 +14,9 @@ from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Situation
 from capsize.nemesis.faults.composite import failed_transfer, late_transfer
-from capsize.nemesis.faults.composite.deposed_leader import PauseIsolated
 from capsize.nemesis.faults.composite.failed_transfer import FailedTransfer
 from capsize.nemesis.faults.composite.followers import lose_replies
+from capsize.nemesis.faults.composite.leaders import pause_isolated
 
 OTHERS = {"n1", "n3", "n4", "n5"}
 
@@ -37,10 +37,12 @@ def test_a_paused_leader_first_only_sends_and_resumes_while_it_is_still_cut_off(
         moments.append((active.held("paused", "n2"), set(world.drops["n2"]), set(world.drops["n1"])))
 
     active.waiter = VirtualWaiter(note)
-    fault = PauseIsolated()
+    fault = pause_isolated()
     plan = fault.plan(situation, random.Random(1), active)
-    assert not fault.inject(1, plan, active)
-    assert fault.probe(plan, active).holds
+    played = play(fault, plan, active)
+    assert not played.errors
+    assert played.probe.holds
+    assert "dropped" in played.probe.seen
     assert not fault.heal(1, plan, active)
     assert moments == [(False, OTHERS, set()), (False, OTHERS, {"n2"})]
     assert fault.heal_probe(plan, active).holds

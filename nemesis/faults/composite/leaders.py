@@ -1,0 +1,49 @@
+"""Composite faults that aim at one moment of a leader: it is replaced unawares, or hands over in vain."""
+
+from __future__ import annotations
+
+from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.fault import Plan, Probe
+from capsize.nemesis.faults.composite.kind import composite, isolated
+from capsize.nemesis.faults.composite.steps import FaultSteps
+from capsize.nemesis.faults.partition import link_probe
+from capsize.nemesis.faults.process import PauseProcess
+
+
+class PauseAndCut(PauseProcess):
+    """A pause whose probes also check the planned cuts."""
+
+    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+        return super().probe(plan, active) & link_probe(plan, active, expected=True)
+
+    def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+        return super().heal_probe(plan, active) & link_probe(plan, active, expected=False)
+
+
+@composite(
+    "pause-process:isolated",
+    PauseAndCut,
+    target="leader",
+    aim=isolated,
+    needs=PauseProcess.needs | {"network"},
+    nodes=3,
+    only_waits=True,
+    phase=0.24,
+)
+def pause_isolated(steps: FaultSteps, deaf_s: float = 0.1, alone_s: float = 0.4) -> None:
+    """Pause the leader with writes in flight, and resume it behind a partition, where it cannot learn of its successor.
+
+    A partition alone rarely shows such a leader, because it steps down about when the others elect. After a pause
+    alone, the waiting messages depose it at once.
+
+    For `deaf_s` before the pause it sends but does not receive: the next leader commits entries whose outcome the old
+    one does not know. For `alone_s` after the pause it answers clients from what it knew.
+    """
+    steps.cut({name: steps.plan.cuts[name] for name in steps.targets})
+    steps.sleep(deaf_s)
+    steps.pause()
+    steps.cut(steps.plan.cuts)
+    steps.confirm()
+    steps.await_heal()
+    steps.resume()
+    steps.sleep(alone_s)
