@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Probe
+from capsize.nemesis.faults.admin_requests import TransferLeadership, request_transfer
 from capsize.nemesis.faults.composite.kind import composite, isolated
 from capsize.nemesis.faults.composite.steps import FaultSteps
-from capsize.nemesis.faults.partition import link_probe
+from capsize.nemesis.faults.partition import Partition, link_probe
 from capsize.nemesis.faults.process import PauseProcess
+
+BEHIND_S = 0.1
+"""How long a follower misses entries before a transfer to it, so that the leader has to wait for it."""
+REFUSAL_S = 0.3
+"""How long a failing transfer may take to be answered. Some leaders answer only when a transfer has succeeded."""
 
 
 class PauseAndCut(PauseProcess):
@@ -47,3 +54,31 @@ def pause_isolated(steps: FaultSteps, deaf_s: float = 0.1, alone_s: float = 0.4)
     steps.await_heal()
     steps.resume()
     steps.sleep(alone_s)
+
+
+@composite(
+    "transfer-leader:failing",
+    Partition,
+    target="follower",
+    hooks=TransferLeadership.hooks,
+    nodes=3,
+    picks_leader=True,
+    only_waits=True,
+    phase=0.86,
+)
+def failing_transfer(steps: FaultSteps) -> None:
+    """Cut off a follower, and ask the leader to transfer leadership to it.
+
+    Leaders refuse writes during a transfer. This one must give up, and serve again. It may answer in any way.
+    """
+
+    def ask_leader() -> Probe:
+        leader, heir = steps.leader(), steps.targets[0]
+        if leader is None or leader in steps.targets:
+            raise Declined(f"the leader changed while {heir} was being cut off")
+        return Probe(True, {"leader": leader, "answer": request_transfer(steps.active, leader, heir, REFUSAL_S)})
+
+    steps.inject()
+    steps.sleep(BEHIND_S)
+    steps.confirm(ask_leader)
+    steps.await_end()

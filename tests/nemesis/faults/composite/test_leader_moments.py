@@ -13,10 +13,9 @@ from virtual_time import VirtualWaiter
 from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Situation
-from capsize.nemesis.faults.composite import failed_transfer, late_transfer
-from capsize.nemesis.faults.composite.failed_transfer import FailedTransfer
+from capsize.nemesis.faults.composite import late_transfer, leaders
 from capsize.nemesis.faults.composite.followers import lose_replies
-from capsize.nemesis.faults.composite.leaders import pause_isolated
+from capsize.nemesis.faults.composite.leaders import failing_transfer, pause_isolated
 
 OTHERS = {"n1", "n3", "n4", "n5"}
 
@@ -77,12 +76,11 @@ def test_a_transfer_to_a_node_that_is_cut_off_lands_whatever_the_leader_answers(
             raise error
 
     world, active, situation = cluster(transfer)
-    monkeypatch.setattr(failed_transfer, "BEHIND_S", 0.0)
-    monkeypatch.setattr(failed_transfer, "ANSWER_S", 60.0)
-    fault = FailedTransfer(("n3",))
+    monkeypatch.setattr(leaders, "BEHIND_S", 0.0)
+    monkeypatch.setattr(leaders, "REFUSAL_S", 60.0)
+    fault = failing_transfer(("n3",))
     plan = fault.plan(situation, random.Random(1), active)
-    fault.inject(1, plan, active)
-    assert fault.probe(plan, active).holds
+    assert play(fault, plan, active).probe.holds
     assert asked == [("n2", "n3", True)]
 
 
@@ -110,8 +108,7 @@ def test_a_late_transfer_asks_the_leader_while_only_the_messages_to_it_are_delay
 
 def test_a_failing_transfer_is_declined_if_its_target_has_become_leader() -> None:
     _, active, situation = cluster()
-    fault = FailedTransfer(("n2",))
+    fault = failing_transfer(("n2",))
     plan = fault.plan(situation, random.Random(1), active)
-    fault.inject(1, plan, active)
     with pytest.raises(Declined):
-        fault.probe(plan, active)
+        play(fault, plan, active)
