@@ -39,7 +39,6 @@ FAMILIES = (
     "pressure",
     "membership",
     "admin_requests",
-    "composite.late_transfer",
     "composite.hand_over",
     "composite.catch_up_kill",
     "composite.followers",

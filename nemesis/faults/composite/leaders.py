@@ -6,15 +6,19 @@ from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan, Probe
 from capsize.nemesis.faults.admin_requests import TransferLeadership, request_transfer
-from capsize.nemesis.faults.composite.kind import composite, isolated
+from capsize.nemesis.faults.composite.kind import Details, composite, isolated
 from capsize.nemesis.faults.composite.steps import FaultSteps
 from capsize.nemesis.faults.partition import Partition, link_probe
 from capsize.nemesis.faults.process import PauseProcess
+from capsize.nemesis.faults.shaping import Shaping
 
 BEHIND_S = 0.1
 """How long a follower misses entries before a transfer to it, so that the leader has to wait for it."""
 REFUSAL_S = 0.3
 """How long a failing transfer may take to be answered. Some leaders answer only when a transfer has succeeded."""
+TRANSFER_S = 1.0
+OVERLAP = 2.5
+"""For how many delays a late transfer goes on after the request: the election needs a round trip to start."""
 
 
 class PauseAndCut(PauseProcess):
@@ -82,3 +86,31 @@ def failing_transfer(steps: FaultSteps) -> None:
     steps.sleep(BEHIND_S)
     steps.confirm(ask_leader)
     steps.await_end()
+
+
+@composite(
+    "transfer-leader:late",
+    Shaping,
+    target="leader",
+    direction="in",
+    hooks=TransferLeadership.hooks,
+    nodes=3,
+    picks_leader=True,
+    phase=0.88,
+)
+def late_transfer(steps: FaultSteps, delay_ms: float = 150.0) -> Details:
+    """Delay messages to the leader, and ask it to transfer leadership.
+
+    A transfer elects a successor within milliseconds, while every lease of the old leader still runs. For `delay_ms`
+    two nodes then believe that they lead, and the old one has writes whose outcome it does not know.
+    """
+    steps.inject()
+    steps.confirm()
+    active = steps.active
+    heirs = [name for name in steps.others(*active.away) if not active.excused(name)]
+    if not heirs:
+        return None
+    heir = heirs[steps.number % len(heirs)]
+    answer = request_transfer(active, steps.targets[0], heir, TRANSFER_S)
+    steps.sleep(OVERLAP * delay_ms / 1000)
+    return {"heir": heir, "answer": answer}

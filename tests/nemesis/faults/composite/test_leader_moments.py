@@ -13,9 +13,9 @@ from virtual_time import VirtualWaiter
 from capsize.errors import Declined
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Situation
-from capsize.nemesis.faults.composite import late_transfer, leaders
+from capsize.nemesis.faults.composite import leaders
 from capsize.nemesis.faults.composite.followers import lose_replies
-from capsize.nemesis.faults.composite.leaders import failing_transfer, pause_isolated
+from capsize.nemesis.faults.composite.leaders import failing_transfer, late_transfer, pause_isolated
 
 OTHERS = {"n1", "n3", "n4", "n5"}
 
@@ -95,12 +95,11 @@ def test_a_late_transfer_asks_the_leader_while_only_the_messages_to_it_are_delay
     world, active, situation = cluster(
         lambda leader, heir: delayed.append({name for name, senders in world.shapes.items() if senders})
     )
-    monkeypatch.setattr(late_transfer, "OVERLAP", 0.0)
-    monkeypatch.setattr(late_transfer, "ANSWER_S", 60.0)
-    fault = late_transfer.LateTransfer()
+    monkeypatch.setattr(leaders, "OVERLAP", 0.0)
+    monkeypatch.setattr(leaders, "TRANSFER_S", 60.0)
+    fault = late_transfer()
     plan = fault.plan(situation, random.Random(1), active)
-    fault.inject(1, plan, active)
-    assert fault.during(1, plan, active, lambda _: True)["heir"] in OTHERS
+    assert play(fault, plan, active).details["heir"] in OTHERS
     assert delayed == [{"n2"}]
     fault.heal(1, plan, active)
     assert not any(world.shapes.values())
