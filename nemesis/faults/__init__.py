@@ -43,6 +43,7 @@ FAMILIES = (
     "composite.catch_up_kill",
     "composite.followers",
     "composite.leaders",
+    "composite.restarts",
     "crash_point",
     "recovery",
 )

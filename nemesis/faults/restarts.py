@@ -48,32 +48,6 @@ class Stop(Kill):
 
 
 @dataclass(frozen=True)
-class CrashLoop(Kill):
-    """Kill a node repeatedly, each time shortly after its restart.
-
-    The node runs for `every_s`, so some kills interrupt its recovery.
-    """
-
-    every_s: float = 0.4
-
-    word = "crash-loop"
-    hits = ("leader", "follower", "minority")
-    phase = 0.4
-
-    def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
-        kills = dict.fromkeys(plan.targets, 1)
-        while not wait(self.every_s):
-            started = active.bounce(number, plan.targets)
-            if wait(self.every_s):
-                break
-            running = [name for name in plan.targets if name not in started and active.may_die(name)]
-            errors = active.hold("down", number, running)
-            for name in running:
-                kills[name] += name not in errors
-        return {"kills": kills}
-
-
-@dataclass(frozen=True)
 class KillAgain(Kill):
     """Kill all nodes repeatedly, each time shortly after the cluster has a leader again.
 

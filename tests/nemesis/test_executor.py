@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from by_hand import ByHand
+from composite_faults import play
 from fake_cluster import World, nodes_of
 
 from capsize.cluster.groups import KnownGroups
@@ -20,10 +21,11 @@ from capsize.nemesis import targeting
 from capsize.nemesis.active import ActiveFaults, State
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault, Plan, Probe
+from capsize.nemesis.faults.composite.restarts import crash_loop
 from capsize.nemesis.faults.disk import DeadDisk, FullDisk, PauseDisk, PowerLoss, SlowDisk
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.process import Kill, PauseProcess
-from capsize.nemesis.faults.restarts import CrashLoop, KillAgain, KillInOrder, Stop
+from capsize.nemesis.faults.restarts import KillAgain, KillInOrder, Stop
 from capsize.nemesis.injection import ASKED
 from capsize.nemesis.schedule import Schedule, Step
 
@@ -71,7 +73,7 @@ class OnFakes:
 @pytest.mark.parametrize("fault", [
     Kill("leader"), PauseProcess("leader"), Partition("leader", "isolate"), PauseDisk("leader"), Kill(("n1", "n3")),
     SlowDisk("leader"), FullDisk("leader"), DeadDisk("leader"), PowerLoss("leader"), PowerLoss(("n1", "n3")),
-    Stop("leader"), CrashLoop(("n1", "n3"), every_s=0.03), KillInOrder(("n1", "n3"), "forward", 0.01),
+    Stop("leader"), crash_loop(("n1", "n3"), every_s=0.03), KillInOrder(("n1", "n3"), "forward", 0.01),
     KillAgain(("n1", "n3"), serve_s=0.03),
 ])  # fmt: skip
 def test_every_fault_is_intended_injected_probed_healed_and_probed_again(fault: Fault) -> None:
@@ -231,7 +233,7 @@ def test_a_fault_waits_for_a_disk_that_another_one_is_about_to_give_back() -> No
 
 
 def test_a_crash_loop_kills_and_starts_in_turn_and_leaves_the_node_running() -> None:
-    stage = OnFakes(CrashLoop(("n2",), every_s=0.05), duration_s=600.0)
+    stage = OnFakes(crash_loop(("n2",), every_s=0.05), duration_s=600.0)
     stage.play(until=lambda: stage.world.orders.count("kill n2") >= 3)
     orders = [order for order in stage.world.orders if order.endswith("n2")]
     assert orders[:5] == ["kill n2", "start n2", "kill n2", "start n2", "kill n2"]
@@ -243,7 +245,7 @@ def test_a_crash_loop_kills_and_starts_in_turn_and_leaves_the_node_running() -> 
 def test_a_crash_loop_does_not_start_a_node_that_another_fault_keeps_down() -> None:
     stage = OnFakes()
     active, plan, waits = stage.nemesis._active, Plan(("n2",)), itertools.count()
-    loop, power_loss = CrashLoop(("n2",)), PowerLoss(("n2",))
+    loop, power_loss = crash_loop(("n2",)), PowerLoss(("n2",))
 
     def wait(seconds: float | None) -> bool:
         number = next(waits)
@@ -251,8 +253,7 @@ def test_a_crash_loop_does_not_start_a_node_that_another_fault_keeps_down() -> N
             assert not power_loss.inject(2, plan, active)
         return number >= 6
 
-    assert not loop.inject(1, plan, active)
-    loop.during(1, plan, active, wait)
+    assert not play(loop, plan, active, wait=wait).errors
     assert not loop.heal(1, plan, active)
     assert not power_loss.heal(2, plan, active)
     orders = [order for order in stage.world.orders if order.endswith("n2")]
