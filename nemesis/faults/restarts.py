@@ -6,23 +6,17 @@ Every upgrade does a rolling restart.
 
 from __future__ import annotations
 
-import contextlib
 import random
 from collections.abc import Mapping, Sequence
-from concurrent import futures
-from dataclasses import dataclass, replace
-from functools import partial
+from dataclasses import dataclass
 from typing import Any
 
-from capsize.cluster.client import in_background
 from capsize.errors import UsageError
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, Wait
 from capsize.nemesis.faults.process import Kill, StopNotes, probe_running, stop_gracefully, wait_settled
-from capsize.nemesis.trigger import ANSWER_S
 
 UP_WITHIN_S = 10.0
-POLL_S = 0.05
 
 
 @dataclass(frozen=True)
@@ -45,40 +39,6 @@ class Stop(Kill):
         probe = super().probe(plan, active)
         ended_by = active.notes(StopNotes).ended_by
         return Probe(probe.holds, {**probe.seen, "ended_by": {name: ended_by.get(name) for name in plan.targets}})
-
-
-@dataclass(frozen=True)
-class KillAgain(Kill):
-    """Kill all nodes repeatedly, each time shortly after the cluster has a leader again.
-
-    The cluster serves for `serve_s` between two kills, so that there are new writes to lose. With `in_snapshot`, every
-    second kill comes while the nodes take a snapshot: what they have saved by then must fit together.
-    """
-
-    target: tuple[str, ...] | str = "all"
-    serve_s: float = 0.5
-    in_snapshot: bool = False
-
-    word = "kill-again"
-    hits = ("all",)
-    stretch = 2.0
-    phase = 0.22
-
-    def shortened(self) -> Fault:
-        return replace(self, in_snapshot=True)
-
-    def during(self, number: int, plan: Plan, active: ActiveFaults, wait: Wait) -> Mapping[str, Any]:
-        kills = 1
-        while not wait(0.0):
-            active.bounce(number, plan.targets)
-            snapshots = self.in_snapshot and kills % 2 == 1 and active.asks and active.admin.has("snapshot")
-            if _wait_for_leader(active, wait) or wait(self.serve_s / 2 if snapshots else self.serve_s):
-                break
-            if snapshots:
-                _begin_snapshots(plan.targets, active, self.serve_s)
-            active.hold("down", number, [name for name in plan.targets if active.may_die(name)])
-            kills += 1
-        return {"kills": kills}
 
 
 @dataclass(frozen=True)
@@ -186,27 +146,6 @@ class RollingRestart(StateFault):
 
     def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
         return _restarted([name for name in plan.targets if name in active.notes(StopNotes).pid_before], active)
-
-
-def _wait_for_leader(active: ActiveFaults, wait: Wait) -> bool:
-    """Wait until the cluster has a leader, or as long as an election may take; return whether the fault must end."""
-    if not active.asks:
-        return wait(0.0)
-    if not active.admin.has("status"):
-        return wait(active.admin.system.election_s)
-    over = wait(0.0)
-    while not over and active.admin.leader(ANSWER_S)[0] is None:
-        over = wait(POLL_S)
-    return over
-
-
-def _begin_snapshots(names: Sequence[str], active: ActiveFaults, within_s: float) -> None:
-    """Ask these nodes for a snapshot; return when the first one has taken it, or after `within_s`."""
-    asked = [in_background(f"snapshot-{name}", partial(active.admin.snapshot, name)) for name in names]
-    with contextlib.suppress(TimeoutError):
-        for answer in futures.as_completed(asked, within_s):
-            if answer.exception() is None:
-                return
 
 
 def _restarted(names: Sequence[str], active: ActiveFaults) -> Probe:

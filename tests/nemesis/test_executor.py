@@ -21,11 +21,11 @@ from capsize.nemesis import targeting
 from capsize.nemesis.active import ActiveFaults, State
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault, Plan, Probe
-from capsize.nemesis.faults.composite.restarts import crash_loop
+from capsize.nemesis.faults.composite.restarts import crash_loop, kill_again
 from capsize.nemesis.faults.disk import DeadDisk, FullDisk, PauseDisk, PowerLoss, SlowDisk
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.process import Kill, PauseProcess
-from capsize.nemesis.faults.restarts import KillAgain, KillInOrder, Stop
+from capsize.nemesis.faults.restarts import KillInOrder, Stop
 from capsize.nemesis.injection import ASKED
 from capsize.nemesis.schedule import Schedule, Step
 
@@ -74,7 +74,7 @@ class OnFakes:
     Kill("leader"), PauseProcess("leader"), Partition("leader", "isolate"), PauseDisk("leader"), Kill(("n1", "n3")),
     SlowDisk("leader"), FullDisk("leader"), DeadDisk("leader"), PowerLoss("leader"), PowerLoss(("n1", "n3")),
     Stop("leader"), crash_loop(("n1", "n3"), every_s=0.03), KillInOrder(("n1", "n3"), "forward", 0.01),
-    KillAgain(("n1", "n3"), serve_s=0.03),
+    kill_again(("n1", "n3"), serve_s=0.03),
 ])  # fmt: skip
 def test_every_fault_is_intended_injected_probed_healed_and_probed_again(fault: Fault) -> None:
     stage = OnFakes(fault)

@@ -14,7 +14,7 @@ from capsize.cluster.agent.agent import KILLED_WITHIN_S
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.fault import Plan
 from capsize.nemesis.faults.composite.catch_up_kill import kill_catching_up
-from capsize.nemesis.faults.restarts import KillAgain
+from capsize.nemesis.faults.composite.restarts import kill_again
 
 
 def active_faults(world: World, **hooks: Any) -> ActiveFaults:
@@ -30,9 +30,9 @@ def test_every_second_kill_follows_a_request_for_a_snapshot(
     asked_after: list[int] = []
     monkeypatch.setattr(FakeNode, "kill", lambda node, **_: kills.append(node.name))
     active = active_faults(World(1), snapshot=lambda name: asked_after.append(len(kills)))
-    fault, plan = KillAgain(serve_s=60.0, in_snapshot=in_snapshot), Plan(("n1",))
-    fault.inject(1, plan, active)
-    assert fault.during(1, plan, active, lambda _: len(kills) >= 5) == {"kills": 5}
+    fault, plan = kill_again(serve_s=60.0, in_snapshot=in_snapshot), Plan(("n1",))
+    active.waiter = VirtualWaiter()
+    assert play(fault, plan, active, wait=lambda _: len(kills) >= 5).details == {"kills": 5}
     assert asked_after == expected
 
 
