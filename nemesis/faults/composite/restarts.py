@@ -4,14 +4,20 @@ from __future__ import annotations
 
 import contextlib
 import math
+import random
+from collections.abc import Sequence
 from concurrent import futures
 from functools import partial
 
 from capsize.cluster.client import in_background
+from capsize.nemesis.active import ActiveFaults
+from capsize.nemesis.fault import Plan, Probe, Situation, Skip, StateFault
 from capsize.nemesis.faults.composite.kind import Details, composite
 from capsize.nemesis.faults.composite.steps import FaultSteps
-from capsize.nemesis.faults.process import Kill
+from capsize.nemesis.faults.process import Kill, StopNotes, probe_running, wait_settled
 from capsize.nemesis.trigger import ANSWER_S
+
+UP_WITHIN_S = 10.0
 
 
 @composite("crash-loop", Kill, hits=("leader", "follower", "minority"), phase=0.4)
@@ -72,3 +78,59 @@ def _await_first_snapshot(steps: FaultSteps, within_s: float) -> None:
         for answer in futures.as_completed(asked, within_s):
             if answer.exception() is None:
                 return
+
+
+class Restarts(StateFault):
+    """Its probes expect new processes: the first one on the first target, and that of the heal on all of them."""
+
+    state = "down"
+    needs = frozenset({"processes"})
+    impairs = False
+
+    def plan(self, situation: Situation, rng: random.Random, active: ActiveFaults) -> Plan | Skip:
+        plan = super().plan(situation, rng, active)
+        if isinstance(plan, Skip):
+            return plan
+        able = tuple(name for name in plan.targets if _can_restart(name, active))
+        return Plan(able) if able else Skip(f"{', '.join(plan.targets)} is down, or its disk is paused", passing=True)
+
+    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+        return _probe_new_processes(plan.targets[:1], active)
+
+    def heal_probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+        stopped = active.notes(StopNotes).pid_before
+        return _probe_new_processes([name for name in plan.targets if name in stopped], active)
+
+
+@composite("rolling-restart", Restarts, target="all", phase=0.7)
+def rolling_restart(steps: FaultSteps, pause_s: float = 0.3, grace_s: float = 3.0) -> Details:
+    """Restart all nodes, one after the other.
+
+    Never two at once: the next node follows `pause_s` after the last one answers (if its status can be read). It goes
+    on after its planned end, because a rolling restart is complete or useless.
+    """
+
+    def restart(name: str) -> str:
+        errors = steps.stop([name], grace_s) | steps.start([name])
+        wait_settled(steps.active, name)
+        return errors.get(name, steps.active.notes(StopNotes).ended_by.get(name, ""))
+
+    restart(steps.targets[0])
+    steps.confirm()
+    ended_by: dict[str, str] = {}
+    for name in steps.targets[1:]:
+        steps.ends_within(pause_s)
+        is_free = _can_restart(name, steps.active)
+        ended_by[name] = restart(name) if is_free else "skipped: another fault keeps it down or its disk paused"
+    return {"restarted": ended_by}
+
+
+def _can_restart(name: str, active: ActiveFaults) -> bool:
+    return not active.excused(name) and active.may_die(name)
+
+
+def _probe_new_processes(names: Sequence[str], active: ActiveFaults) -> Probe:
+    probe = probe_running(names, active, wait_s=UP_WITHIN_S)
+    before = {name: active.notes(StopNotes).pid_before.get(name) for name in probe.seen}
+    same = [name for name, pid in before.items() if pid is not None and probe.seen[name].get("pid") == pid]
+    return Probe(probe.holds and not same, {**probe.seen, "pid_before": before})
