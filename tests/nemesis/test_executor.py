@@ -21,7 +21,9 @@ from capsize.nemesis import targeting
 from capsize.nemesis.active import ActiveFaults, State
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault, Plan, Probe
+from capsize.nemesis.faults.composite.leaders import pause_isolated
 from capsize.nemesis.faults.composite.restarts import crash_loop, kill_again
+from capsize.nemesis.faults.composite.steps import FaultSteps
 from capsize.nemesis.faults.disk import DeadDisk, FullDisk, PauseDisk, PowerLoss, SlowDisk
 from capsize.nemesis.faults.partition import Partition
 from capsize.nemesis.faults.process import Kill, PauseProcess
@@ -230,6 +232,22 @@ def test_a_fault_waits_for_a_disk_that_another_one_is_about_to_give_back() -> No
     full.heal()
     power_loss.until("probe").heal()
     assert all(value["landed"] for _, value in stage.lines if value["phase"] in ("probe", "heal-probe"))
+
+
+def test_a_composite_fault_that_heals_in_steps_begins_with_them_only_after_liveness_mode() -> None:
+    stage = OnFakes(pause_isolated(deaf_s=0.0, alone_s=0.0), duration_s=0.0)
+    clock, paused_while_held = stage.nemesis.clock, []
+    clock.wait_while_held = lambda waiter: paused_while_held.append((stage.phases(), stage.world.stopped["n1"])) or True
+    assert stage.play() == ["intend", "inject", "probe", "heal", "heal-probe"]
+    assert (["intend", "inject", "probe"], True) in paused_while_held
+    assert stage.line("heal-probe")["landed"] is True
+
+
+def test_a_composite_fault_that_fails_half_way_is_healed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(FaultSteps, "confirm", lambda steps: 1 / 0)
+    stage = OnFakes(pause_isolated(deaf_s=0.0))
+    assert stage.play() == ["intend", "error", "heal", "heal-probe"]
+    assert not any([*stage.world.stopped.values(), *stage.world.drops.values()])
 
 
 def test_a_crash_loop_kills_and_starts_in_turn_and_leaves_the_node_running() -> None:

@@ -490,6 +490,40 @@ def test_a_kill_of_somebody_else_strikes_while_the_node_stands_at_the_place() ->
     stage.nemesis.stop()
 
 
+@pytest.mark.parametrize("name", ["crash-loop", "kill-catching-up", "lead-after-restart"])
+def test_a_crash_at_a_failpoint_replaces_the_first_steps_of_a_composite_kill(name: str) -> None:
+    when = {"failpoint": "after_append", "node": "n2"}
+    stage = OnFakes(json.dumps({"duration_s": 0.1, "when": when, "fault": {"fault": name, "target": "n2"}}))
+    stage.use(Failing(dies="n2"))
+    stage.world.orders.clear()
+    orders_when_probed: list[str] = []
+    stage.nemesis._shared.record = lambda word, value: (
+        orders_when_probed.extend(stage.world.orders if value["phase"] == "probe" else ()),
+        stage.lines.append((word, value)),
+    )
+    stage.nemesis.start()
+    stage.until("probe")
+    stage.nemesis._active.waiter.cancel()
+    stage.nemesis.stop()
+    assert stage.line("probe")["landed"] is True
+    assert stage.line("probe")["detail"]["n2"]["alive"] is False
+    assert orders_when_probed == []
+    assert stage.world.alive["n2"]
+
+
+def test_a_node_at_a_failpoint_goes_on_once_a_composite_fault_is_in_place() -> None:
+    when = {"failpoint": "after_append", "node": "n1"}
+    stage = OnFakes(json.dumps({"duration_s": 600, "when": when, "fault": {"fault": "crash-loop", "target": "n3"}}))
+    system = Failing()
+    stage.use(system)
+    stage.nemesis.start()
+    stage.wait_for(lambda: "n1" in system.armed)
+    stage.world.stopped["n1"] = True
+    stage.until("probe")
+    assert not stage.world.stopped["n1"]
+    stage.nemesis.stop()
+
+
 def test_threads_of_triggers_end_with_the_nemesis() -> None:
     stage = OnFakes(kill('{"leader": "any"}'), kill('{"log": "never", "node": "any"}'))
     stage.nemesis.start()
