@@ -312,19 +312,12 @@ class ClusterAdmin:
                 raise last or CapsizeError("no node responds")
             self._waiter.sleep(AGAIN_S, "a change of members")
 
-    def learners_of(self, name: str) -> tuple[str, ...]:
-        """Return the learners according to `name`; none if it does not answer, or the system lists none."""
-        try:
-            return tuple(self.system_of(name).learners(self.node(name))) if self.has("learners") else ()
-        except Exception as error:  # a client call
-            log.debug("%s does not list its learners: %s", name, error)
-            return ()
-
-    def listed_by(self, name: str) -> tuple[str, ...]:
+    def listed_by(self, name: str, *, only_learners: bool = False) -> tuple[str, ...]:
         """Return the voters and learners according to `name`; none if it does not answer."""
         node, system = self.node(name), self.system_of(name)
         try:
-            return (*system.members(node), *(system.learners(node) if self.has("learners") else ()))
+            voters = () if only_learners else system.members(node)
+            return (*voters, *(system.learners(node) if self.has("learners") else ()))
         except Exception as error:  # a client call
             log.debug("%s does not list its members: %s", name, error)
             return ()

@@ -108,7 +108,8 @@ class Basics:
 
     def ask_for_learners(self, leader: Node) -> None:
         """Update `voters` from the leader's list: some systems report the role of a follower for a learner."""
-        self._listed_learners = self.run.active.admin.learners_of(leader.name) if self.group is None else ()
+        admin = self.run.active.admin
+        self._listed_learners = admin.listed_by(leader.name, only_learners=True) if self.group is None else ()
 
     def others(self, *nodes: Node) -> list[Node]:
         """Return the voters without these."""
