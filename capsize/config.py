@@ -273,9 +273,11 @@ class DefaultRun:
     brisk_faults: Sequence[tuple[str, ...]] = ()
     """Further groups for the mix `brisk`, which has time for more."""
     after_scenarios: Sequence[tuple[str, ...]] = ()
-    """Replaces both lists after the scenarios, if the mix is `brisk`: the faults that these do not cover."""
+    """The faults that no scenario covers. With the mix `brisk`, they replace both lists after the scenarios."""
+    covered_by: Mapping[str, frozenset[str]] = field(default_factory=dict[str, frozenset[str]])
+    """A fault of `after_scenarios` is left out if all these scenarios can be played: they need capsize's own disk."""
     outages: Sequence[tuple[str, ...]] = (OUTAGES,)
-    """The first of these groups; all of them if there are no scenarios, and the run has the time."""
+    """A run uses the first of these groups. Without scenarios it uses all of them, if it has the time."""
     usual_sizes: bool = False
     """Whether the options that force rare states keep their defaults, because they hide the usual states: with a
     snapshot every 20 entries, no follower ever repairs its log."""
@@ -309,6 +311,7 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
             ("transfer-leader",),
             ("crash-point",),
         ),
+        covered_by={"kill-again": frozenset({"restart:power", "crash-points"})},
         outages=(OUTAGES, OUTAGES[::-1]),
     ),
     "default-2": DefaultRun(

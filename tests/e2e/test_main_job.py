@@ -51,6 +51,7 @@ def test_the_clean_raft_is_valid_and_every_default_fault_lands_in_its_turn(backe
     steps = json.loads((folder / "schedule.json").read_text())["steps"]
     required = {step["kind"] for step in steps if not step.get("optional")}
     planned = {usual[0] for usual in (*default.after_scenarios, OUTAGES)}
+    planned -= {fault for fault, scenarios in default.covered_by.items() if scenarios.isdisjoint(record["unplayable"])}
     assert {step["kind"] for step in steps} == planned | (SCENARIOS.keys() - record["unplayable"].keys())
     assert required == planned - {"crash-point"} <= set(faults)
     faults = {kind: count for kind, count in faults.items() if kind in planned}

@@ -5,7 +5,7 @@ The tables are `DEFAULT_RUNS` and the adapter's `default_faults`. They only fill
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 
 from capsize.cluster.loading.find import load, make
@@ -42,6 +42,13 @@ class DefaultFaults:
     """Replaces `groups` in a run that plays most scenarios."""
     fallback: Sequence[tuple[str, ...]]
     """The system's own groups, if nothing of `groups` but a long outage is possible."""
+    covered_by: Mapping[str, frozenset[str]]
+    """See `DefaultRun`; without the faults that the adapter names itself."""
+
+    def after(self, scenarios: Collection[str]) -> list[tuple[str, ...]]:
+        """Return the groups that follow these scenarios."""
+        covered = {name for name, needed in self.covered_by.items() if needed.issubset(scenarios)}
+        return [group for group in self.after_scenarios if covered.isdisjoint(group)]
 
 
 def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, DefaultFaults | None]:
@@ -64,14 +71,17 @@ def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, 
     own = tuple(profile or DEFAULT_FAULTS)
     groups = after_scenarios = own if name == DEFAULT else tuple(run.faults)
     is_complete = bool(profile) and profile.pattern is not None  # the adapter names all faults of its first run
+    covered_by: Mapping[str, frozenset[str]] = {}
     if pattern.mix == "brisk" and not is_complete:
-        after_scenarios = (*(() if own == DEFAULT_FAULTS else own), *run.after_scenarios)
+        declared = () if own == DEFAULT_FAULTS else own
+        after_scenarios = (*declared, *run.after_scenarios)
+        covered_by = {fault: by for fault, by in run.covered_by.items() if not any(fault in each for each in declared)}
         groups = (*groups, *run.brisk_faults)
     has_outage = any(FAULTS[each].is_outage for group in groups for each in group if each in FAULTS)
     if not has_outage and not (is_complete and name == DEFAULT):
         after_scenarios = (*after_scenarios, run.outages[0])
         groups = (*groups, *(run.outages if _has_time_for_two_outages(config, profile) else run.outages[:1]))
-    return config, DefaultFaults(groups, after_scenarios, own)
+    return config, DefaultFaults(groups, after_scenarios, own, covered_by)
 
 
 def _has_time_for_two_outages(config: RunConfig, profile: FaultProfile) -> bool:

@@ -200,7 +200,8 @@ def _choose_default_faults(
     """Return the default faults for this backend, and why others are left out. Raises Refused if there is none."""
     faults = plan.default_faults
     assert faults is not None
-    groups = faults.after_scenarios if scenarios_replace_faults(_playable(plan, unplayable)) else faults.groups
+    playable = _playable(plan, unplayable)
+    groups = faults.after([kind.word for kind in playable]) if scenarios_replace_faults(playable) else faults.groups
     chosen, left_out = _choose_possible(groups, plan, backend)
     if all(find(name).is_outage or issubclass(find(name), AtCrashPoint) for name in chosen):
         outages = [(name,) for name in chosen]

@@ -53,7 +53,7 @@ def test_a_default_run_plays_every_scenario_and_then_the_faults_that_they_do_not
     assert {(step.optional, step.queue, step.duration_s) for step in first} == {(True, QUEUE, MAX_PLAY_S)}
     assert faults(plan) == {
         "partition", "kill-leader", "pause-disk", "slow-disk:followers", "transfer-leader:failing", "crash-point",
-        "transfer-leader:late", "kill-again", "partition:long", "snapshot", "transfer-leader",
+        "transfer-leader:late", "partition:long", "snapshot", "transfer-leader",
     }  # fmt: skip
     assert (plan.unplayable, plan.left_out) == ({}, ())
     assert parse(plan.schedule.to_text(), where="schedule.json") == plan.schedule
@@ -84,6 +84,15 @@ def test_a_given_time_limit_waits_only_for_the_faults_that_fit_into_their_share(
     first = {"partition", "kill-leader", "pause-disk", "slow-disk:followers", "partition:long"}
     assert required("--time-limit 20") == first
     assert required("--time-limit 60") == required("") > first
+
+
+def test_kill_again_stays_where_the_scenarios_that_cover_it_are_impossible() -> None:
+    assert "kill-again" in faults(planned(able=tuple(each for each in EVERYTHING if each != "fuse")))
+
+
+def test_kill_again_stays_if_the_adapter_names_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(load("raft"), "default_faults", FaultProfile([("kill-again",)]))
+    assert "kill-again" in faults(planned())
 
 
 def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
