@@ -6,10 +6,11 @@ import contextlib
 import json
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from capsize.campaign.candidate import is_scenario
 from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.project_folder import in_project
 from capsize.campaign.finding.rate import MAX_TRIES, Tally
@@ -122,7 +123,14 @@ class Finding:
         """What the rate is about."""
         if isinstance(self.scenario, SimulatedScenario):
             return self.scenario.unshrunk
-        return self.scenario.anchored(self.directory)[1].to_json()
+        scenario = self.scenario.anchored(self.directory)[1]
+        steps = scenario.schedule.steps
+        if steps and all(map(is_scenario, steps)):  # further tries may change the number of rounds
+            first = {step.kind: step for step in reversed(steps)}
+            scenario = replace(
+                scenario, schedule=scenario.schedule.only([first[kind] for kind in sorted(first)]), every_s=None
+            )
+        return scenario.to_json()
 
     @property
     def exact(self) -> bool:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from statistics import median, median_low, mode
 
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.finding.scenario import RealScenario
@@ -16,6 +18,7 @@ from capsize.checker.assumptions.fit import family_of
 
 MIN_HISTORIES = 3
 """Fewer failing histories leave too many assumptions that fit by chance."""
+MIN_ROUNDS = 3
 
 
 def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path) -> Finding:
@@ -26,9 +29,10 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
     without = {name: tally_of(search.log.of(control)) for name, control in controls_of(best).items()}
     point = _majority(outcome.points[0].point if outcome.points else None for outcome in failures)
     crashes = [sum(strike.point == point for strike in outcome.strikes) for outcome in failures]
+    counted = _with_counted_rounds(best, failures) if search.rate_of(best).came_back else best
     return Finding(
         anomaly if 2 * names[anomaly] >= len(failures) else names.most_common(1)[0][0],
-        fixed.shrunk_to(best),
+        fixed.shrunk_to(counted),
         directory,
         failures[-1].fingerprint,
         search.rate_of(best),
@@ -38,7 +42,7 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
         {name: tally for name, tally in without.items() if tally.tries},
         common_causes([each.outcome for each in (search.first, *search.log.tries)]),
         _common_operations(failures),
-        _clean_run_s(search),
+        _clean_run_s(search, best.time_limit_s if counted is best else _play_s(counted, failures)),
         search.first.outcome.run or None,
         must_survive=mode(outcome.failed_step for outcome in failures),
         landed=_usual_faults(failures) if search.log.of(best) else {},
@@ -53,6 +57,30 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
         in_last_look=any(outcome.in_last_look for outcome in failures),
         unasked=_common([outcome.unasked or () for outcome in failures if outcome.in_last_look]),
     )
+
+
+def _with_counted_rounds(best: Candidate, failures: Sequence[Outcome]) -> Candidate:
+    """Return a loop of scenarios as a fixed number of required rounds: twice as many as the latest failure took.
+
+    Every failure came within these rounds, so the rate holds for them. With a time limit instead, a busy machine would
+    give the bug fewer chances, and an idle one would play more rounds than a fix needs.
+    """
+    if not best.is_loop_of_scenarios or not all(outcome.strikes for outcome in failures):
+        return best
+    in_round = len(best.schedule.steps)
+
+    def rounds_for(outcome: Outcome) -> int:
+        played = max(strike.step for strike in outcome.strikes) // in_round + 1
+        return played if outcome.seen_s is None else 2 * played  # an anomaly without a time came after all rounds
+
+    steps = best.unrolled.steps[: in_round * max(MIN_ROUNDS, *map(rounds_for, failures))]
+    return replace(best.only([replace(step, optional=False) for step in steps]), every_s=None)
+
+
+def _play_s(counted: Candidate, failures: Sequence[Outcome]) -> float:
+    """Return how long the scenarios of a candidate take."""
+    usual_s = median(strike.end_s - strike.start_s for outcome in failures for strike in outcome.strikes)
+    return len(counted.schedule.steps) * usual_s
 
 
 def _common(lists: Sequence[Sequence[str]]) -> tuple[str, ...]:
@@ -83,14 +111,14 @@ def _common_operations(failures: Sequence[Outcome]) -> tuple[str, ...]:
     return _common([outcome.witness or outcome.served for outcome in failures])
 
 
-def _clean_run_s(search: Search) -> float | None:
+def _clean_run_s(search: Search, load_s: float) -> float | None:
     """Return how long a clean run of the best candidate takes: its whole load, and the cluster's start and end."""
     overheads_s = [
         max(0.0, each.outcome.seconds - (each.outcome.seen_s or each.candidate.time_limit_s))
         for each in search.log.tries
         if each.outcome.doubt is None
     ]
-    return round(search.best.time_limit_s + median_low(overheads_s), 1) if overheads_s else None
+    return round(load_s + median_low(overheads_s), 1) if overheads_s else None
 
 
 def common_causes(outcomes: Sequence[Outcome]) -> tuple[str, ...]:

@@ -10,6 +10,7 @@ from stand_in_bug import original, run_search
 
 from capsize.campaign.finding.confirmation import weigh
 from capsize.campaign.finding.outcome import Outcome, Strike, observe
+from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.recorded_schedule import only_struck, pin_targets
 from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.shrink.search import Search
@@ -115,6 +116,21 @@ def test_a_scenario_gets_more_rounds_and_all_nodes_before_the_whole_run_is_repea
     finding, tried = shrunk(bug_in("second-term", **needs))
     assert (tried[0].others["nodes"], finding.tally.came_back) == (3, 10)
     assert {candidate.kinds for candidate in tried} <= {("second-term",), ()}
+
+
+@pytest.mark.parametrize(("in_round", "rounds"), [(0, 3), (3, 8)])
+def test_a_finding_plays_twice_the_rounds_of_its_latest_failure_however_slow_the_machine_is(in_round, rounds):
+    finding, _ = shrunk(bug_in("second-term", in_round=in_round))
+    steps = finding.scenario.trial.schedule.steps
+    assert [(step.nth, step.optional) for step in steps] == [(nth, False) for nth in range(rounds)]
+    assert finding.run_s == 3 * rounds + 4
+
+
+def test_more_tries_replace_a_finding_even_if_they_lower_its_rate_and_add_rounds(tmp_path):
+    earlier = replace(shrunk(bug_in("second-term"))[0], directory=tmp_path, tally=Tally(3, 3))
+    steps = earlier.scenario.schedule.steps
+    longer = replace(earlier.scenario, schedule=earlier.scenario.schedule.only([*steps, replace(steps[-1], nth=3)]))
+    assert replace(earlier, scenario=longer, tally=Tally(4, 6)).supersedes(earlier)
 
 
 def test_slow_runs_measure_the_rate_of_a_scenario_before_they_simplify_it():

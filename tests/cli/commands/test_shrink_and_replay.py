@@ -107,7 +107,7 @@ def test_the_failure_of_a_scenario_is_shrunk_to_it_and_its_fix_is_confirmed(tmp_
 
     shrink_until_frequent(tmp_path)
     finding = read_finding(tmp_path / "tests" / "bug.json")
-    assert [step.kind for step in finding.scenario.schedule.steps] == [finding.shown_in]
+    assert {step.kind for step in finding.scenario.schedule.steps} == {finding.shown_in}
 
     before = capsize("replay tests/bug.json --workers 1", tmp_path)
     expect_exit(before.returncode, 1, before.stdout + before.stderr)
