@@ -2,8 +2,8 @@
 
     python bench/run_cost.py OTHER/bin/python --figures FILE
 
-Both releases make the same default run of a planted server without its bugs, one after the other. capsize's share is
-that of all its Python processes: the controller, the agents, the disks and the client programs.
+Both releases make the default run of a planted server without its bugs. They do so at the same time, so that other work
+on the machine hits both alike. capsize's share is that of all its Python processes.
 """
 
 from __future__ import annotations
@@ -11,10 +11,12 @@ from __future__ import annotations
 import argparse
 import contextlib
 import json
+import os
 import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -25,14 +27,33 @@ from capsize.run.origin.provenance import commit
 
 SAMPLE_S = 0.5
 LIMIT_S = 900
+PARTS = {
+    "capsize run": "controller",
+    "agent.server": "agents",
+    "disk.mount": "disks",
+    "network.proxy": "proxy",
+    "client.py": "clients",
+}
+"""A text in the command of a process, and the part that it belongs to."""
 
 
-def measure(python: str, server: str, store: Path) -> dict[str, Any]:
-    """Make one run, and return its verdict, its time and its CPU time."""
+def part_of(process: psutil.Process) -> str:
+    """Return which part of capsize a Python process is."""
+    command = " ".join(process.cmdline())
+    return next((part for text, part in PARTS.items() if text in command), "other")
+
+
+def command_of(python: str, server: str, store: Path) -> list[str]:
+    """Return the command of the default run."""
     (config,) = default_runs(server, NO_BUG, [1])
     argv = [python, "-P", "-m", "capsize", "run", "--json", "--quiet", "--system", config.system, "--nodes=3"]
-    argv += ["--backend=local", "--seed=1", f"--store={store}"]
+    return [*argv, "--backend=local", "--seed=1", f"--store={store}"]
+
+
+def measure(argv: list[str]) -> dict[str, Any]:
+    """Make one run, and return its verdict, its time and its CPU time."""
     used_s: dict[psutil.Process, float] = {}
+    parts: dict[psutil.Process, str] = {}
     with tempfile.TemporaryFile() as output, subprocess.Popen(argv, stdout=output) as run:
         began_s, controller = time.monotonic(), psutil.Process(run.pid)
         while run.poll() is None and time.monotonic() - began_s < LIMIT_S:
@@ -40,6 +61,7 @@ def measure(python: str, server: str, store: Path) -> dict[str, Any]:
                 for process in [controller, *controller.children(recursive=True)]:
                     with contextlib.suppress(psutil.Error):
                         if process.name().startswith("python"):
+                            parts[process] = parts.get(process) or part_of(process)
                             used_s[process] = sum(process.cpu_times()[:2])
             time.sleep(SAMPLE_S)
         run.terminate()
@@ -47,12 +69,13 @@ def measure(python: str, server: str, store: Path) -> dict[str, Any]:
         output.seek(0)
         answer = json.load(output)
     operations, cpu_s = answer["figures"]["health"]["operations"], sum(used_s.values())
+    parts_s = {part: sum(used_s[each] for each in used_s if parts[each] == part) for part in sorted({*parts.values()})}
     return {
         "valid": answer["valid"],
         "seconds": round(seconds, 1),
         "operations": operations,
         "cpu_s": round(cpu_s, 1),
-        "controller_s": round(used_s[controller], 1),
+        "parts_s": {part: round(seconds, 1) for part, seconds in parts_s.items()},
         "ms_per_operation": round(1000 * cpu_s / operations, 2),
     }
 
@@ -64,10 +87,18 @@ def main() -> int:
     parser.add_argument("--server", choices=WITH_CLASS, default="brook")
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
     asked = parser.parse_args()
-    with tempfile.TemporaryDirectory(prefix="capsize-cost-") as store:
-        other, this = (measure(python, asked.server, Path(store)) for python in (asked.python, sys.executable))
+    with tempfile.TemporaryDirectory(prefix="capsize-cost-") as folder:
+        os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+        os.environ.setdefault("PYTHONPYCACHEPREFIX", f"{folder}/bytecode")
+        pythons = {"other": asked.python, "this": sys.executable}
+        commands = [command_of(python, asked.server, Path(folder, name)) for name, python in pythons.items()]
+        for argv in commands:  # a first run also builds the server, and compiles capsize
+            subprocess.run([*argv, "--faults=none", "--time-limit=1"], capture_output=True, check=False)
+        with ThreadPoolExecutor() as threads:
+            other, this = threads.map(measure, commands)
     ratio = round(this["ms_per_operation"] / other["ms_per_operation"], 2)
-    line = json.dumps({"server": asked.server, "other": other, "this": this, "ratio": ratio, "commit": commit()})
+    figures = {"server": asked.server, "other": other, "this": this, "ratio": ratio}
+    line = json.dumps({**figures, "load": round(os.getloadavg()[1], 1), "commit": commit()})
     with asked.figures.open("a") as lines:
         lines.write(line + "\n")
     print(line)
