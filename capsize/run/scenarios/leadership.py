@@ -130,14 +130,14 @@ class Leadership:
                 yield session.leader(without=away)
 
     def _await_deposition(self, node: Node) -> None:
-        """Wait until the nodes that were away follow. One of them may return with a later term, and end this one."""
+        """Wait until all voters follow `node`, or one other. A node that was away may return with a later term."""
         session = self._session
 
         def have_followed() -> bool:
             statuses = [session.status(each) for each in session.others(node)]
-            term = session.status(node).term
-            return all(
-                each.role not in ("leader", "candidate") and (each.term == term or each.term_lags) for each in statuses
-            )
+            own = session.status(node)
+            rivals = [each.role for each in statuses if each.role in ("leader", "candidate")]
+            has_lost = rivals == ["leader"] and own.role == "follower"
+            return (has_lost or not rivals) and all(each.term == own.term or each.term_lags for each in statuses)
 
         session.until(have_followed, session.run.probes.limits.suspect_s, "a node to catch up")
