@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from operator import itemgetter
 from typing import Any, Literal, Union
 
 Scalar = None | bool | int | float | str
@@ -22,6 +23,8 @@ OK, FAIL, INFO = 0, 1, 2
 OUTCOME_CODES: dict[str, int] = {"ok": OK, "fail": FAIL, "info": INFO}
 NEMESIS = "nemesis"
 """The process name of fault events."""
+_SCALARS = frozenset({type(None), bool, int, float, str})
+_first = itemgetter(0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +111,8 @@ class Unordered(tuple[Any, ...]):
         """
         entries = list(pairs)
         by_text = not _sortable([key for key, _ in entries])
-        return cls(sorted(entries, key=lambda entry: repr(entry[0]) if by_text else entry[0]))
+        entries.sort(key=(lambda entry: repr(entry[0])) if by_text else _first)
+        return cls(entries)
 
     @classmethod
     def of_set(cls, elements: Iterable[Any]) -> Unordered:
@@ -123,7 +127,8 @@ _EMPTY_SET = Unordered()
 
 def _sortable(items: Sequence[Any]) -> bool:
     """Return whether all items are integers, or all are strings."""
-    return set(map(type, items)) in ({int}, {str})
+    types = set(map(type, items))
+    return len(types) == 1 and (str in types or int in types)
 
 
 def freeze(value: object) -> Value:
@@ -134,14 +139,14 @@ def freeze(value: object) -> Value:
     >>> freeze([1, [2, None]]), freeze({"b": 2, "a": [1]})
     ((1, (2, None)), (('a', (1,)), ('b', 2)))
     """
-    if value is None or isinstance(value, bool | int | float | str):
+    if value is None or isinstance(value, (str, int, float)):  # a tuple of types is faster than their union
         return value
     if isinstance(value, Unordered):
         return Unordered(map(freeze, value)) or value
-    if isinstance(value, list | tuple):
-        return tuple(freeze(item) for item in value)
-    if isinstance(value, Mapping):
-        return Unordered.of_map((freeze(key), freeze(item)) for key, item in value.items())
+    if isinstance(value, (list, tuple)):
+        return tuple(map(freeze, value))
+    if isinstance(value, (dict, Mapping)):
+        return Unordered.of_map(zip(map(freeze, value), map(freeze, value.values()), strict=True))
     raise TypeError(f"{type(value).__name__} is no operation value: expected null, boolean, number, string or array")
 
 
@@ -159,6 +164,8 @@ def thaw(value: Any) -> Any:
     >>> thaw(freeze({"b": {}, "a": [1]}))
     {'a': [1], 'b': {}}
     """
+    if type(value) in _SCALARS:
+        return value
     if isinstance(value, dict) or is_object(value):
-        return {name: thaw(item) for name, item in dict(value).items()}
-    return [thaw(item) for item in value] if isinstance(value, tuple | list) else value
+        return {name: item if type(item) in _SCALARS else thaw(item) for name, item in dict(value).items()}
+    return list(map(thaw, value)) if isinstance(value, (tuple, list)) else value

@@ -22,6 +22,7 @@ NONE = 0
 MAX_DEPTH = 64
 _PLAIN = frozenset({int, str, type(None)})
 """Types whose values Python's own equality distinguishes."""
+_TEXT = frozenset({str})
 
 
 class ValueTable:
@@ -59,6 +60,8 @@ class ValueTable:
         if type(value) in _PLAIN:
             code = self._codes.get(value)
             return code if code is not None else self._add(value, value)
+        if type(value) is dict and level < MAX_DEPTH and set(map(type, value)) == _TEXT:
+            return self._object(value, level)
         if type(value) is list or isinstance(value, tuple | list):
             return self._array(value, level)
         if isinstance(value, Mapping):
@@ -136,6 +139,28 @@ class ValueTable:
     def _add(self, identity: Hashable, value: Any) -> int:
         code = self._codes[identity] = len(self._values)
         self._values.append(value)
+        return code
+
+    def _object(self, fields: dict[str, Any], level: int) -> int:
+        """Return the code of a JSON object with fields. `_array` of its sorted pairs does the same, but slowly."""
+        known, values, whole_floats = self._codes, self._values, self._whole_floats
+        entries: list[int] = []
+        for name in sorted(fields):
+            item = fields[name]
+            pair = (
+                known.get(name) or self._add(name, name),
+                (type(item) in _PLAIN and known.get(item)) or self.code(item, level + 2),
+            )
+            if (entry := known.get(pair)) is None:
+                entry = self._add(pair, (values[pair[0]], values[pair[1]]))
+                self._pairs[entry] = pair
+            entries.append(entry)
+        codes = tuple(entries)
+        if (code := known.get(codes)) is None:
+            code = self._add(codes, Unordered(map(values.__getitem__, codes)))
+            if len(codes) == 2:
+                self._pairs[code] = codes
+        self.inexact += type(values[code]) is not Unordered or self._whole_floats != whole_floats
         return code
 
     def _array(self, items: Sequence[Any], level: int) -> int:

@@ -50,11 +50,16 @@ def as_answer(value: Any) -> Any:
     """Return a copy of what a method returned, made of lists, dicts and single values. Raises TypeError."""
     if type(value) in _LEAVES:
         return value
+    if type(value) is list:
+        return list(map(as_answer, value))
     if isinstance(value, Guarded):
         return unguarded(value)
     if isinstance(value, dict):
         items = getattr(value, "unordered_items", value.items)()  # see `state.Watched`
-        entries = {_as_name(name): as_answer(item) for name, item in items}
+        entries = {
+            name if type(name) is str else _as_name(name): item if type(item) in _LEAVES else as_answer(item)
+            for name, item in items
+        }
         return Including(entries) if isinstance(value, Including) else entries
     if isinstance(value, AnyOrder | Set):
         return AnyOrder(map(as_answer, value))

@@ -13,6 +13,7 @@ from capsize.checker.spec.ledger import Ledger
 MAX_WAYS = 6000
 """The most ways to assign the items of one answer to unknown ids: enough for seven ids."""
 _WITH_IDS = frozenset({UnknownId, TextWithIds})
+_PLAIN = frozenset({int, str})
 
 
 class Matcher:
@@ -80,6 +81,9 @@ class Matcher:
     def _match_each(self, expected: Sequence[Any], actual: Sequence[Any], bound: Bindings) -> list[Bindings]:
         ways = [bound]
         for wanted, item in zip(expected, actual, strict=True):
+            if type(wanted) in _PLAIN and type(item) is type(wanted) and wanted == item:  # what `match` would find
+                self.comparisons += len(ways)
+                continue
             ways = [extended for way in ways for extended in self.match(wanted, item, way)]
             if not ways:
                 break

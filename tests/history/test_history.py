@@ -18,7 +18,7 @@ from capsize.history import load_history
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.formats.jsonl import GrowingHistory
-from capsize.history.operation import Operation
+from capsize.history.operation import Operation, freeze
 from capsize.history.value_table import ValueTable
 
 HEADER = b'{"capsize":"history","version":1}\n'
@@ -130,6 +130,23 @@ def test_true_and_one_are_different_values_and_one_point_zero_is_one() -> None:
     assert table[codes[1]] is True
     assert table.find((1, True)) == codes[3]
     assert table.pairs()[codes[3]].tolist() == [codes[0], codes[1]]
+
+
+def test_an_object_is_coded_like_its_sorted_pairs() -> None:
+    draw = random.Random(1)
+
+    def value(depth: int) -> Any:
+        names = draw.sample("abc", draw.randrange(4))
+        if not depth:
+            return draw.choice([None, True, 0, 1, 1.0, "a", "d"])
+        fields = {name: value(draw.randrange(depth)) for name in names}
+        return draw.choice([fields, fields, [[name, fields[name]] for name in sorted(names)]])
+
+    direct, frozen = ValueTable(), ValueTable()
+    for each in (value(3) for _ in range(500)):
+        assert (direct.code(each), direct.inexact) == (frozen.code(freeze(each)), frozen.inexact), each
+    assert [(type(each), each) for each in direct] == [(type(each), each) for each in frozen]
+    assert direct.pairs().tolist() == frozen.pairs().tolist()
 
 
 @pytest.mark.parametrize(

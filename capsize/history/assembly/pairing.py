@@ -133,14 +133,18 @@ class Pairing:
         times = _checked_numbers("time", events.time_ns)
         rows, still_open, ended = self._pair(events)
         codes = self.table.transactions if set(words) == {"txn"} else self.table.codes
-        is_ok, inexact = [kind == OK for kind in kinds], self.table.inexact
+        is_ok, before = [kind == OK for kind in kinds], self.table.inexact
         try:
             keys, values = self.table.codes(keys), codes(values)
+            between = self.table.inexact
             results = codes(list(compress(events.result, is_ok)))
         except TypeError as reason:
             raise _Refused(str(reason)) from None
-        if self.table.inexact != inexact:
-            for column, given, mask in (("value", events.value, is_call), ("result", events.result, is_ok)):
+        for column, given, mask, is_inexact in (
+            ("value", events.value, is_call, between != before),
+            ("result", events.result, is_ok, self.table.inexact != between),
+        ):
+            if is_inexact:
                 self._extras.keep_exact(self.table, column, list(compress(rows, mask)), list(compress(given, mask)))
 
         self.open = still_open
