@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Generator, Mapping
+from contextlib import AbstractContextManager
 from typing import Any
 from unittest.mock import patch
 
@@ -11,6 +12,7 @@ from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Step
+from capsize.run.ending import Ending
 from capsize.run.session import ClusterSession
 from capsize.waiter import Waiter
 
@@ -48,6 +50,11 @@ class ByHand:
         self._waiter.cancel()
         self._thread.join(WAIT_S)
         assert not self._thread.is_alive(), self._phases
+
+
+def without_last_elections() -> AbstractContextManager[object]:
+    """Let a default run in this block end without making each voter lead. In a `World`, every such try fails."""
+    return patch.object(Ending, "_look_at_every_node", lambda ending: None)
 
 
 @contextlib.contextmanager

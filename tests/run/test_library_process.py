@@ -14,6 +14,7 @@ from typing import Any
 import psutil
 import pytest
 from again import expect_same_verdict
+from by_hand import without_last_elections
 
 from capsize.analysis import library_verdict
 from capsize.campaign import library_runs
@@ -90,7 +91,8 @@ def test_only_a_run_with_usual_faults_simulates_the_library(
     begun: list[Path] = []
     monkeypatch.setattr("capsize.run.session.LibrarySimulation", Counted)
     config = RunConfig(system=SYSTEM, nodes=3, seed=5, backend="local", time_limit_s=1.0, faults=faults)
-    finished = run(config, tmp_path, open_backend=place, library_module=library_runs.__name__)
+    with without_last_elections():
+        finished = run(config, tmp_path, open_backend=place, library_module=library_runs.__name__)
     assert bool(begun) is (faults == ("default",))
     assert ("runs" in finished.verdict.figures["library"]) is bool(begun)
     expect_same_verdict(finished.folder)

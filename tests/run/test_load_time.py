@@ -6,6 +6,7 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
+from by_hand import without_last_elections
 from fake_cluster import World, cluster_of
 
 from capsize.campaign.finding.sources import config_of
@@ -68,7 +69,8 @@ def test_a_run_goes_on_for_its_faults_names_them_and_stores_its_length(
     def create(plan, label) -> CreatedCluster:
         return CreatedCluster(cluster_of(World(), plan.system, ("processes", "network")), "fake")
 
-    finished = runner.run(config, tmp_path, open_backend=create, listener=listener)
+    with without_last_elections():
+        finished = runner.run(config, tmp_path, open_backend=create, listener=listener)
     assert "before its turn" not in (finished.folder / store.HISTORY).read_text()
     assert any("1 more fault: " in call.args[0].waits_for for call in listener.show.call_args_list)
     assert config_of(store.read_json(finished.folder / store.RUN)).time_limit_s > 2

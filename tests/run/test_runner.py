@@ -14,7 +14,7 @@ from unittest.mock import Mock
 
 import pytest
 from again import expect_same_verdict
-from by_hand import load_lasts_until
+from by_hand import load_lasts_until, without_last_elections
 from fake_cluster import LOSSY_WRITES, FakeNode, FakeSystem, World, cluster_of
 from retry import expect_verdict
 
@@ -363,7 +363,7 @@ def test_a_place_that_cannot_pause_disks_refuses_before_anything_starts(tmp_path
 
 def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid(tmp_path: Path) -> None:
     heard: list[str] = []
-    with load_lasts_until(lambda session: not session.nemesis.without_turn):
+    with load_lasts_until(lambda session: not session.nemesis.without_turn), without_last_elections():
         how = {"faults": ("default",), "skip_faults": ",".join(SCENARIOS), "listener": Hears(heard)}
         finished = execute(tmp_path, World(), able=("processes", "network"), **how)
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
@@ -382,7 +382,8 @@ def test_of_the_default_faults_a_place_gets_those_it_can_do_and_the_run_is_valid
 def test_a_run_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     write = Mock(wraps=store.write_text)
     monkeypatch.setattr(store, "write_text", write)
-    execute(tmp_path, World(), faults=("default-2",), time_limit_s=1.0)
+    with without_last_elections():
+        execute(tmp_path, World(), faults=("default-2",), time_limit_s=1.0)
     assert [call.args[0].name for call in write.call_args_list].count(store.SCHEDULE) == 1
 
 
