@@ -49,7 +49,7 @@ def build(name: str, command: str, to: Path) -> None:
     "name",
     [
         pytest.param("etcd-raft", marks=pytest.mark.program("go")),
-        pytest.param("canonical-raft", marks=pytest.mark.program("cc")),
+        pytest.param("canonical-raft", marks=[pytest.mark.program("cc"), pytest.mark.long]),
         pytest.param("raft-rs", marks=[pytest.mark.program("cargo"), pytest.mark.long]),
         pytest.param("microraft", marks=[pytest.mark.program("mvn"), pytest.mark.long]),
     ],
@@ -133,6 +133,7 @@ def hashicorp(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 
 @pytest.mark.program("go")
+@pytest.mark.long
 def test_hashicorps_raft_repeats_its_runs_and_is_valid(hashicorp: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert invoke(["simulate", "--core", hashicorp, "--seed", "3", "--runs", "4", "--twice"]) == 0
     assert "4 simulated runs of hashicorp/raft 1.8.0" in capsys.readouterr().out

@@ -97,6 +97,7 @@ def test_the_table_of_the_guide_is_that_of_the_client():
 
 
 @real
+@pytest.mark.long
 @pytest.mark.usefixtures("inventory")
 def test_one_edited_line_leads_from_init_to_a_bug_of_snapshots():
     edit("inventory.go", *PLANT_THE_BUG)

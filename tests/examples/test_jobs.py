@@ -102,7 +102,8 @@ class TestOnRealNodes:
         edit("scheduler.go", bug, correct)
         assert capsize(REPLAY, 0)["findings"][0]["clean_runs"] >= 3
 
-    def test_an_early_expiry_is_found_and_shrunk_and_its_fix_is_confirmed(self):
+    @pytest.mark.parametrize("fixes", [False, pytest.param(True, marks=pytest.mark.long)], ids=["run", "all"])
+    def test_an_early_expiry_is_found_and_shrunk_and_its_fix_is_confirmed(self, fixes):
         correct, bug = re.search(r"```diff\n-(.*)\n\+(.*)", TIMEOUTS).groups()
         run, reduce, replay = re.findall(r"^\$ capsize (.+)", TIMEOUTS, re.MULTILINE)
         shutil.copy(EXAMPLE / "capsize-tests" / "timeouts.py", "capsize-tests")
@@ -110,6 +111,8 @@ class TestOnRealNodes:
         cheaply = "--backend local --disk plain --nodes 1 --rate 100 --time-limit 3 --stop-at-anomaly"
         anomalies = capsize(f"{run} {cheaply}", 1)["anomalies"]
         assert {anomaly["name"] for anomaly in anomalies} == {"early-timer"}
+        if not fixes:  # in CI, test_checkpoint.py shrinks and replays on real nodes
+            return
         if not (shrink(reduce, "3m") or shrink(reduce, "12m")):
             raise Inconclusive("the bug did not reproduce reliably")
         edit("scheduler.go", bug, correct)

@@ -10,8 +10,8 @@ from capsize.history import History
 
 SEEDS = [
     pytest.param(range(2), id="few"),
-    pytest.param(range(2, 25), id="more", marks=pytest.mark.slow),
-    pytest.param(range(25, 400), id="many", marks=[pytest.mark.slow, pytest.mark.long]),
+    pytest.param(range(2, 12), id="more", marks=pytest.mark.slow),
+    pytest.param(range(12, 400), id="many", marks=[pytest.mark.slow, pytest.mark.long]),
 ]
 
 

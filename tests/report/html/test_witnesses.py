@@ -120,7 +120,15 @@ def test_what_is_told_of_a_scenario_is_small_proven_and_true(bug: str, tmp_path:
     check(played(bug, tmp_path))
 
 
-COSTLY = ("disk.same_term_rewrite", "log.truncate_always", "leader.append_after_stepdown", "log.no_prev_check")
+COSTLY = (
+    "log.never_truncate",
+    "quorum.offbyone_even",
+    "quorum.minority",
+    "disk.same_term_rewrite",
+    "log.truncate_always",
+    "leader.append_after_stepdown",
+    "log.no_prev_check",
+)
 
 
 @pytest.mark.slow
