@@ -21,14 +21,14 @@ Arguments = TypeVarTuple("Arguments")
 
 
 class Part(StrEnum):
-    """The parts of capsize, by what the servers lose with them."""
+    """The parts of capsize, grouped by what the servers lose if one ends."""
 
     WATCHER = "watcher"
-    """Nothing: a thread or process that sends requests, injects faults or observes."""
+    """A thread or process that sends requests, injects faults or observes. The servers lose nothing."""
     SERVICE = "service"
-    """Their network or their clocks."""
+    """A part that provides the servers' network or clocks."""
     STORAGE = "storage"
-    """Their data: the process of a disk, or the agent that owns it."""
+    """A part that holds the servers' data: the process of a disk, or the agent that owns it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Whether a node has caught up: faults, scenarios and the end of a run all ask a `Goal`."""
+"""Decides whether a node has caught up. Faults, scenarios and the end of a run all use `Goal` for that."""
 
 from __future__ import annotations
 

@@ -48,7 +48,7 @@ class Bisection:
     missing: dict[str, str] = field(default_factory=dict[str, str])
     """Versions that cannot be installed or tested, with the reason."""
     loads: int = 1
-    """The attempts take turns with this many loads, of which only one may show the bug."""
+    """The number of loads that the attempts use in turn. Perhaps only one of them shows the bug."""
 
     def search(self) -> Bisected:
         """Find both changes. Raises UsageError if `versions` lacks the known one."""

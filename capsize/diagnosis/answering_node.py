@@ -12,7 +12,7 @@ from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly, facts_of
 
 LOST = ("lost-write", "lost-element")
-"""For these, the checker names the write, but the answer without it is wrong."""
+"""For these anomalies the checker names the lost write, but the wrong answer is the read that lacks it."""
 POLL_DELAY_NS = 500_000_000
 """A new leader may answer for this long before a poll sees it."""
 
@@ -32,7 +32,7 @@ def answered_ns(op: Operation) -> int:
 
 
 class AnsweringNodes:
-    """Tells for the operations of a run whose state answered.
+    """Finds, for each operation of a run, the node whose state gave the answer.
 
     `alone` are nodes that answer from their own state, as other evidence shows.
     """

@@ -293,7 +293,7 @@ def _run_checks(cluster: ExaminedCluster, names: list[str], report: Callable[[Ch
 
 
 def _unless_crashed(cluster: ExaminedCluster, name: str, check: Check) -> list[CheckResult]:
-    """Return the results of a check. If the server crashed, they would blame or praise the wrong part."""
+    """Return the results of a check, or instead the server's crash, which would make them misleading."""
     try:
         results = list(check(cluster))
     except Exception:  # the adapter may raise anything

@@ -34,7 +34,7 @@ MAX_REFUSALS = 60
 """A node does not serve if no command succeeds among this many requests."""
 RETRY_S = 0.1
 ROUNDS = MAX_CODES + 2
-"""This many writes and reads show which numbers in their replies vary."""
+"""How many writes and reads it takes to see which numbers in their replies vary."""
 
 
 class Situation(Enum):

@@ -18,7 +18,7 @@ MEANINGS = "ok, absent, not-leader, fail or info"
 NO_SERVICE = ("502", "503", "504", "UNAVAILABLE")
 """HTTP and gRPC define these statuses for a server that cannot serve."""
 MAX_LENGTH, WINDOW = 1000, 100
-"""Of a longer reply, a pattern keeps windows: its two ends, and where it differs from other replies."""
+"""A reply longer than `MAX_LENGTH` is cut to windows: its two ends, and where it differs from other replies."""
 MAX_CODES = 3
 """A number that takes more values in otherwise equal replies is no error code."""
 NAME_OR_ADDRESS = re.compile(

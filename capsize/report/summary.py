@@ -54,7 +54,7 @@ LOG_SLACK_NS = 10**9
 OF_ONE_NODE = ("own-state", "wrong-node")
 """The assumptions that set one node's answers apart from those of all others."""
 MIN_OLD_READS = 3
-"""So many old reads through one node, and none through another, show that this node answers them itself."""
+"""A node answers reads itself if at least this many old reads came through it, and none through another node."""
 
 
 @dataclass(frozen=True, slots=True)

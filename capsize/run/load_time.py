@@ -11,9 +11,9 @@ LATE_S = 15.0
 OPEN_ENDED_SHARE_S = 10.0
 SHARE = 0.4
 SCENARIOS_S = 60.0
-"""Of a long time limit, the scenarios get this much."""
+"""The most time that the scenarios get of a given time limit."""
 TIMED_SHARE, TIMED_S = 0.6, 30.0
-"""Faults at fixed times and upgrades need this long, but get at most this share of a given time limit for it."""
+"""Upgrades and faults at fixed times need `TIMED_S`. They get it up to `TIMED_SHARE` of a given time limit."""
 
 
 def random_share_s(config: RunConfig, has_scenarios: bool) -> float:

@@ -24,7 +24,7 @@ SHORTAGE, STOOD_STILL, STARVED, COPY_LACKS = "shortage", "stood-still", "starved
 PART_ENDED = "part-ended"
 """The line for a thread or helper process of capsize that has ended unexpectedly."""
 NOTICED_NS = 2_000_000_000
-"""Such an end is recorded within this time."""
+"""The longest time between the end of a part and its line."""
 NEW_PROCESS = "new-process"
 """The line that says whether a client in a new process was served, after those in capsize's process were not."""
 SHORTAGE_NS = 2_000_000_000

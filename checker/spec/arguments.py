@@ -18,13 +18,13 @@ RECENT, RECENT_SHARE = 4, 0.7
 """This share of `seen` arguments is one of the last few values, which are most likely still in use."""
 BOUNDARY_SHARE = 0.5
 SAMPLES = 2000
-"""A function is called this often to see which values it repeats, and which enums it uses."""
+"""How often a function is called to see which values it repeats, and which enums it uses."""
 MAX_SAMPLED_LENGTH = 2_000_000
 """The sampling ends early once its values have this many characters."""
 MAX_TRIED_LENGTH = 15_000
-"""The calls for a value among the samples end after about this many characters."""
+"""The search for a sampled value gives up after it has generated about this many characters."""
 TRIES = 8
-"""A function is called this often for a value that is like a rare one."""
+"""How many values a function generates so that the one most like a rare example can be chosen."""
 
 
 class Arguments(dict[str, Any]):

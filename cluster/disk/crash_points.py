@@ -39,7 +39,7 @@ ON_NAMES = {
 WRITE_FLAGS_AT = 20
 MAX_RECENT = 6
 ANY_TARGET = " to **"
-"""After the recorded name of a rename: whatever the file becomes."""
+"""Added to the recorded name of a rename, it matches any target."""
 
 
 def point_regex(pattern: str) -> re.Pattern[str]:
@@ -66,13 +66,13 @@ class FileOperation:
     def __init__(self, name: str, text: str) -> None:
         self.name, self.text = name, text
         self.with_target: tuple[str, ...] = ()
-        """Both again, for a rename whose target they leave out."""
+        """For a rename, `name` and `text` with the rename's target added."""
         self.count = 0
         self.is_armed = False
 
 
 class Trap:
-    """The points at which one fault waits: those that are true in `points`, and of all others those of `patterns`.
+    """The points at which one fault waits. `points` decides for those that it lists, and `patterns` for the rest.
 
     `points` has recorded names, which must be equal. `patterns` are what users write.
     """

@@ -8,7 +8,7 @@ from functools import lru_cache
 MAX_KINDS = 24
 """Of one folder and extension. A server with more probably names its files after keys or users."""
 MAX_PLACES = 64
-"""Of random names in one folder. Each new name is compared with all of them."""
+"""The most patterns of random names in one folder. Each new name is compared with all of them."""
 MIN_RANDOM = 6
 """The shortest random name, that of mkstemp."""
 GENERATED = re.compile(

@@ -39,7 +39,7 @@ class FileRequests:
         """The number of an open folder -> its entries when the listing began."""
         self.opened = 0
         self.refused: list[str] = []
-        """The calls that only this disk lacks, in the order of their first use."""
+        """The calls that this disk refused although ext4 serves them, in the order of their first use."""
         attributes = AttributeRequests(volume)
         self.answers: dict[int, Callable[[Inode, memoryview, int, int], bytes]] = {
             fuse.LOOKUP: self.lookup,

@@ -35,7 +35,7 @@ class Hold:
 
     def __init__(self, volume: Volume, announce: Callable[[], object]) -> None:
         self.is_active = False
-        """Whether it has to see requests and replies."""
+        """Whether the disk must show its requests and replies to this hold."""
         self._announce = announce
         self._points = CrashPoints(volume)
         self._trap = Trap([], {}, 1)

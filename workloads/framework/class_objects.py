@@ -33,9 +33,9 @@ class _Object:
     target: ServerObject
     rng: Random
     commands: list[Invocation] = field(default_factory=list[Invocation])
-    """Those that succeeded."""
+    """The commands that succeeded."""
     script: Script | None = None
-    """Its setup has been sent, and its action comes first when the object is drained."""
+    """A script whose setup has been sent. Its action comes first when the object is drained."""
 
 
 class ClassObjects:

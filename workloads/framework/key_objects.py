@@ -14,7 +14,7 @@ from capsize.seed import stream
 from capsize.workloads.framework.workload import Workload
 
 FIRST_KEY, FIRST_VALUE = 2_000_000, 600_000_000
-"""The random load uses smaller ones."""
+"""The first key and value of scenarios. The random load uses smaller ones."""
 _REGISTER = (("write", "cas", "delete"),)
 COMMANDS: Mapping[str, tuple[tuple[str, ...], ...]] = {
     "register": _REGISTER,

@@ -76,7 +76,7 @@ class Finding:
     after_crashes: int = 0
     """The crash point that usually led to the anomaly, and the usual number of crashes there until then."""
     file_operations: tuple[str, ...] = ()
-    """Those of the program with the bug, if it was crashed at points. They show which points of a fix are new."""
+    """The file operations of the program with the bug, if it had crash points. They show which points a fix adds."""
     shown_in: str | None = None
     """The scenario of its schedule that usually showed the anomaly. A run that does not reach it does not count."""
     scenario_points: tuple[str, ...] = ()

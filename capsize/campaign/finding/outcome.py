@@ -35,7 +35,7 @@ from capsize.report.stored_run import StoredRun
 from capsize.run.origin.fingerprint import is_same_program
 
 CHOOSING_A_LEADER = ("lead", "transfer-leader", "partition", "pause-process")
-"""Which of these a scenario needs depends on who happens to lead."""
+"""The faults and steps that make a node lead. Whether a scenario needs them depends on the present leader."""
 
 
 def are_related(name: str, other: str) -> bool:
@@ -89,7 +89,7 @@ class Strike(NamedTuple):
 
     @property
     def name(self) -> str:
-        """What tells it from the other faults of a finding. At a crash point, the point decides which node is hit."""
+        """Its kind and its target. At a crash point it has no target: the point decides which node is hit."""
         return self.kind if self.target is None or self.point is not None else f"{self.kind} on {self.target}"
 
 

@@ -39,7 +39,7 @@ MIN_SERIES = 5
 STRAY_POLLS = 2
 """One temporary file is seen by at most this many polls."""
 MIN_LOOP_S, MAX_LOOP_S = 12.0, 30.0
-"""The load under a loop at other points. Shorter runs would spend most of their time on starting and ending."""
+"""The length of a run that crashes at other points. A shorter one would mostly start and stop its cluster."""
 
 
 @dataclass
@@ -50,11 +50,11 @@ class PointEvidence:
     needed: int
     known: KnownPoints = field(default_factory=KnownPoints)
     runs: dict[str, float] = field(default_factory=dict[str, float])
-    """By point, how many clean runs its crashes are worth."""
+    """For each point, how many clean runs its crashes are worth."""
     missed: Counter[str] = field(default_factory=Counter[str])
-    """By point, the series that began with it, and had too few crashes there."""
+    """For each point, the number of series that began with it, but crashed there too seldom."""
     _seldom: set[str] = field(default_factory=set[str])
-    """Those of them that had any."""
+    """The points of `missed` that had at least one crash."""
     _matched: set[str] = field(default_factory=set[str])
     """The patterns that have led to a crash. One may name a file's path, which `known` does not have."""
     _unprompted: set[str] = field(default_factory=set[str])
@@ -132,7 +132,7 @@ class PointEvidence:
         return [original] if operation_of(original) in self.known.seen else []
 
     def _heirs(self, original: str) -> list[str]:
-        """Return the points that need evidence in place of one of the finding."""
+        """Return the heirs of a point of the finding: the points that need evidence in its place."""
         points = self._points
         matches = [point for point in self._matches(original) if point == original or point in points]
         alike = [point for point in points if action_of(point) == action_of(original)]
@@ -147,14 +147,14 @@ class PointEvidence:
         return list(dict.fromkeys([*matches, *filter(self._is_new, alike)]))
 
     def _is_essential(self, point: str, original: str) -> bool:
-        """Return whether a fix stays open if runs do not reach this heir. Others may be rare work of their own."""
+        """Return whether a fix needs crashes at this heir. Other heirs may belong to rare, unrelated work."""
         if point == original:
             return True
         may_be_renamed = action_of(point) == action_of(original) and original not in self.known.points
         return self._is_new(point) and (may_be_renamed or point in self._seldom)
 
     def _has_successor(self, original: str) -> bool:
-        """Return whether the program still does such work. If not, it may merely come later than a run lasts."""
+        """Return whether the program has a point like `original`. If not, a run may just be too short to reach it."""
         return any(
             action_of(point) == action_of(original)
             or _file(point) == _file(original)
@@ -237,7 +237,7 @@ class PointEvidence:
         )
 
     def add(self, of_run: KnownPoints, schedule: Schedule, outcome: Outcome) -> None:
-        """Take what a run saw, with the schedule that it followed."""
+        """Add the crash points and the outcome of a run that followed `schedule`."""
         if not self._originals:
             return
         if self.removed and any(map(chooses_point, schedule.steps)):
@@ -276,7 +276,7 @@ class PointEvidence:
         return {"known": self.known.to_json(), "runs": self.runs, **names}
 
     def restore(self, data: JsonObject) -> None:
-        """Take what `to_json` wrote, before the first run."""
+        """Load the evidence that `to_json` wrote. Call it before the first run."""
         runs = data.child("runs")
         self.known = KnownPoints.from_json(data.child("known"))
         self._matched, self._unprompted = set(data.texts("matched")), set(data.texts("unprompted"))

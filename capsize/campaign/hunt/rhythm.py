@@ -52,7 +52,7 @@ def time_needed_s(kinds: Sequence[type[Fault]], system: System) -> float:
 
 
 def focused_recipe(config: RunConfig, system: System, kinds: Sequence[type[Fault]], rhythm: Rhythm) -> Recipe:
-    """Return the recipe for these kinds. Only its first fault must land: a later run repeats a kind without luck."""
+    """Return the recipe for these kinds. Only the first fault must land: later runs repeat kinds that did not."""
     limit_s = config.time_limit_s
     short = [kind for kind in kinds if not kind.is_outage]
     recipe = Recipe(

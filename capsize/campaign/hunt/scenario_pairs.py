@@ -19,7 +19,7 @@ Pair = tuple[type[Scenario], type[Scenario]]
 
 
 def nth_pair(kinds: Sequence[type[Scenario]], index: int, seed: int) -> Pair:
-    """Return a hunt's pair with this index. None comes again before all have come.
+    """Return a hunt's pair with this index. No pair repeats until all pairs have been played.
 
     In each round of `len(kinds)` pairs, every scenario is the first one once, and the second one once.
     """

@@ -16,7 +16,7 @@ MAX_FAILURES = 3
 
 
 def operations_of(workload: Workload) -> dict[str, bool]:
-    """Return for each operation whose answer shows that a node serves whether it is a query."""
+    """Return the operations whose answers show that a node serves, each with whether it is a query."""
     if isinstance(workload, SpecWorkload):
         return {name: each.is_query for name, each in workload.definition.methods.items() if not each.is_local}
     words = () if workload.model is None else workload.model.words
@@ -24,7 +24,7 @@ def operations_of(workload: Workload) -> dict[str, bool]:
 
 
 class Routing:
-    """Tells commands from queries, because followers may serve only the latter. Safe from any thread.
+    """Tracks which nodes serve commands, and which serve queries, as followers may. Safe from any thread.
 
     `is_query` has the operations whose answers show that a node serves.
     """

@@ -80,7 +80,7 @@ class RunPlan:
     unplayable: Mapping[str, str] = field(default_factory=dict[str, str])
     """The scenarios that `--faults default` does not play here, each with the reason."""
     chosen_options: Mapping[str, str] = field(default_factory=dict[str, str])
-    """Those of `config.options` that capsize chose instead of the adapter's defaults."""
+    """The options whose values capsize chose instead of the adapter's defaults."""
 
     @property
     def faults(self) -> tuple[type[Fault], ...]:

@@ -48,7 +48,7 @@ class NoLeader(NotLanded, AdapterError):
 
 
 class Basics:
-    """`run` is the cluster with its recording. Every wait is bounded, and ends with NotLanded when `waiter` does."""
+    """The base of `Session`. Every wait is bounded, and raises NotLanded once `waiter` is cancelled."""
 
     nemesis: ManualNemesis
     """Injects faults: `with session.nemesis("kill", on=node): …`."""

@@ -73,7 +73,7 @@ class SnapshotWatch:
 
 
 class Compaction:
-    """`fill` sends a number of commands. Remembers if the system takes no snapshots, so that no time is spent twice."""
+    """Makes nodes take snapshots, and remembers if the system takes none. `fill` sends a number of commands."""
 
     def __init__(self, session: Basics, fill: Callable[[int], int]) -> None:
         self._session, self._fill = session, fill

@@ -32,7 +32,7 @@ from capsize.workloads.framework.spec_workload import SpecWorkload
 OBJECTS = 12
 WATCHED = 4
 FILLERS, FILLER_COMMANDS = 4, 40
-"""The log is filled through this many objects at a time, which are replaced after this many commands each."""
+"""`fill_log` uses `FILLERS` objects at a time, and replaces them after `FILLER_COMMANDS` commands each."""
 HOLD_S = 0.4
 DELAY_MS = 80.0
 

@@ -30,7 +30,7 @@ from capsize.workloads.framework.objects import ObjectSource
 SCRIPT_SHARE, SHARED_SHARE = 0.8, 0.1
 """The part of --rate for a class with scripts, and for one without. The random load has the rest."""
 KEYS, WATCHED = 24, 2
-"""The registers of a batch, and the objects of a batch that watchers follow."""
+"""How many registers a batch has, and how many objects of a batch are watched."""
 SAVED_S = 2.0
 """The scripts may make up for this much time in which they could not send."""
 LEISURELY_S, TIMED_S, URGENT_S = 0.0, 0.2, 3.0

@@ -26,11 +26,11 @@ from capsize.waiter import IDLE
 
 POLL_S = 0.02
 QUIET_NS, MAX_AGE_NS = 8 * 10**9, 25 * 10**9
-"""A batch is finished at this age if no fault has come, and if the nodes that its fault hit do not serve."""
+"""A batch is finished after `QUIET_NS` without a fault, or after `MAX_AGE_NS` if its fault's nodes do not serve."""
 RETURN_NS = 3 * 10**9
 """A node that was killed gets this time to accept connections again."""
 STRIKERS, STRIKE_NS = 2, 300_000_000
-"""So many clients send commands for this long after a fault has begun, each until one gets no answer."""
+"""When a fault begins, `STRIKERS` clients send commands for `STRIKE_NS`. Each stops at its first missing answer."""
 
 Deal = Callable[[], Sequence[Prepared]]
 

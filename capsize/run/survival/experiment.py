@@ -38,7 +38,7 @@ FIRST_CLONES = 3
 """One clone is enough to prove a bug, so the other changed objects get theirs only if these few prove none."""
 SETTLED = (Result.SAME, Result.DIFFERENT)
 SCENARIO_OBJECTS = 16
-"""This many of the objects of scenarios are compared, too."""
+"""How many objects of the scenarios are compared, too."""
 TRIES_PER_VOTER = 2
 """Without a transfer, an election may choose a node that has led already."""
 REPLACED_BY = {

@@ -28,7 +28,7 @@ CLIENT_FILE, DESCRIPTORS_FILE = "client.py", "api.binpb"
 GUIDE = "docs/how-to/test-a-grpc-server.md"
 STREAMS = "left out, because they are streams"
 MAX_NAMED = 8
-"""Of the services that are passed over for one reason."""
+"""The most services that one note names."""
 MAY_REFUSE = "fields of replies that may report a refusal; the doctor finds out what they mean"
 EMPTY = ClientFiles({}, ("{python}", CLIENT_FILE), spec_class="Api", protocol="grpc")
 

@@ -20,7 +20,7 @@ FOREIGN_PACKAGES = ("google.", "grpc.", "opentelemetry.")
 SECONDARY = frozenset({"example", "examples", "test", "tests", "testdata", "docs", "build", "bench", "benches"})
 TOKEN = re.compile(r"""//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|[\w.]+|\s+|.""", re.DOTALL)
 SERVICE = re.compile(r"//[^\n]*|/\*.*?\*/|\"[^\"\n]*\"|\bservice\s+(\w+)\s*\{", re.DOTALL)
-"""Comments and texts match, too, but without a name."""
+"""Matches a service and captures its name. Comments and strings match, too, but capture nothing."""
 CLOSING = {"{": "}", "[": "]", "(": ")"}
 
 

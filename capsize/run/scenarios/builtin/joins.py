@@ -6,7 +6,7 @@ from capsize.run.scenarios.session import Session
 
 
 def join(session: Session) -> None:
-    """A node is replaced by an empty one. That finds no leader at its first start, and needs a snapshot without it."""
+    """An empty node replaces a member. It finds no leader at its first start, and then needs a snapshot."""
     objects = session.objects(8).fill()
     node = session.follower()
     wiped = session.nemesis.strike("wipe-rejoin", on=node)

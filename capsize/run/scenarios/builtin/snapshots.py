@@ -14,7 +14,7 @@ MISSED_ENTRIES = 48
 """Servers keep some entries behind a snapshot. The second try misses eight times as many."""
 DELAY_S = 0.2
 OPEN_FOR = (0, 0.4, 0.8, 1.2, 1.6, 2, 3)
-"""How many delays pass between the probe of a heal and the next break. One break meets the snapshot on its way."""
+"""How long the links stay open before each break, in units of `DELAY_S`. One break meets the snapshot on its way."""
 
 
 class Behind(NamedTuple):
@@ -23,7 +23,7 @@ class Behind(NamedTuple):
     last_index: int | None
     operations: list[str]
     watch: SnapshotWatch
-    """Of the node that is behind."""
+    """Watches the node that is behind."""
 
 
 def leave_behind(session: Session, node: Node, objects: Objects) -> Behind:
