@@ -24,11 +24,15 @@ RECEIVED_S = 2.0
 def points_between(operations: Sequence[str]) -> list[str]:
     """Return one point for each gap in a sequence of file operations. Those between two files come first.
 
+    So does a file that was just emptied. A node lists its operations in their first order, where that may come last.
+
     >>> points_between(["create a.tmp", "write a.tmp", "rename a.tmp", "create b.tmp", "rename b.tmp"])
     ['after rename a.tmp', 'before rename a.tmp', 'before rename b.tmp', 'after create a.tmp', 'after rename b.tmp']
+    >>> points_between(["write a", "truncate a"])
+    ['after truncate a', 'before truncate a']
     """
     changes = [each for each in operations if not each.startswith("sync")]  # a kill cannot tell what was synced
-    ranks = {f"after {each}": 3 for each in changes[-1:]}
+    ranks = {f"after {each}": 0 if each.startswith("truncate") else 3 for each in changes[-1:]}
     for earlier, later in pairwise(changes):
         if earlier.startswith(SWITCHES):
             ranks[f"after {earlier}"] = 0

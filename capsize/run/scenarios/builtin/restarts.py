@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Generator
 
+from capsize.run.manual_nemesis import InjectedFault, NotLanded
 from capsize.run.scenarios.basics import progress_of
 from capsize.run.scenarios.compaction import SnapshotWatch
+from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.recording import HiddenBySnapshot
 from capsize.run.scenarios.session import Session
 
@@ -62,20 +65,55 @@ def restart_from_snapshot(session: Session) -> None:
 
 
 def power_loss(session: Session) -> None:
-    """All nodes lose their power during writes, soon after they have renamed files; and again after their recovery."""
+    """All nodes lose their power soon after they have renamed files; then in the middle of a write; and soon again.
+
+    The last loss shows whether a node can read what it has written behind a torn record.
+    """
     objects = session.objects().fill()
-    for fault in ("power-loss:renames", "power-loss:all"):
-        session.compaction.request(session.voters())
-        objects.change()
-        with session.load():
-            session.sleep(WRITES_S)
-            lost = session.nemesis.strike(fault if session.can(fault) else "power-loss", on="all")
-        session.nemesis.heal(lost)
-        session.reached(None, "all nodes lost their power")
-        if session.has("status"):
-            session.leader()
-        objects.query()
+    session.compaction.request(session.voters())
+    objects.change()
+    with session.load():
+        session.sleep(WRITES_S)
+        lost = _cut_power(session, "power-loss:renames")
+    _recover(session, lost, objects)
+    with _unsynced_writes(session, objects[:4]):
+        lost = _cut_power(session, "power-loss:all")
+    _recover(session, lost, objects[:4])
+    objects[4:8].add()
+    _recover(session, _cut_power(session, "power-loss"), objects)
     objects.examine()
+
+
+@contextlib.contextmanager
+def _unsynced_writes(session: Session, objects: Objects) -> Generator[None, None, None]:
+    """Keep each voter between a write and its fsync during the block. If that cannot be done, let clients write."""
+    with contextlib.ExitStack() as stack:
+        if not session.has("status") or not session.can("slow-disk:fsync"):
+            stack.enter_context(session.load())
+            session.sleep(WRITES_S)
+            yield
+            return
+        leader = session.leader()
+        for nodes in (session.others(leader), [leader]):  # a leader that waits for its disk may send nothing
+            for node in nodes:
+                stack.enter_context(session.hold(node, "before sync **", seconds=5))
+            objects.submit(leader)
+            session.sleep(WRITES_S / 3)
+        yield
+        with contextlib.suppress(NotLanded):  # not every server calls fsync
+            stack.close()
+
+
+def _cut_power(session: Session, fault: str) -> InjectedFault:
+    return session.nemesis.strike(fault if session.can(fault) else "power-loss", on="all")
+
+
+def _recover(session: Session, lost: InjectedFault, objects: Objects) -> None:
+    session.nemesis.heal(lost)
+    session.reached(None, "all nodes lost their power")
+    if session.has("status"):
+        session.leader()
+    objects.query()
 
 
 def failing_disk(session: Session) -> None:

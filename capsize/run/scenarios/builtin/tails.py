@@ -89,6 +89,8 @@ def figure_8(session: Session) -> None:
                 second = session.leader(without=away)
                 cut_off = cuts.enter_context(session.cut(second))  # its first entries are still on their way
                 contested = session.status(second).last_index
+                if session.can("kill"):
+                    session.restart(voters)  # no entry shows them the term in which they have voted
         third = session.leader(without=[second, *away[1:]])
         session.require(third is first, f"{third.name} was elected in place of {first.name}")
         _await_entry(session, voters, contested)
