@@ -6,6 +6,7 @@ operations without which the model would expect something else, and those that s
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
@@ -32,6 +33,8 @@ SEARCH_STEPS = 4
 """Steps of the best-first search that count as one step of an explanation."""
 MAX_MENTIONS = 8
 """A value counts as an id if at most this many changes mention it."""
+MAX_PINNED = 2
+"""The operations with an id of the wrong answer are always shown, if it has at most this many."""
 MAX_STATES = 200
 MAX_DESCRIBED = 12
 
@@ -142,7 +145,9 @@ def _needed(failure: Failure, model: Model[Any], budget: SearchBudget) -> list[I
             by_value[value].append(item)
     by_id = {value: items for value, items in by_value.items() if len(items) <= MAX_MENTIONS}
     ids = [value for value in _values(wrong) if value in by_id]
-    pinned = [item for value in ids for item in by_id[value]] if len(ids) <= 2 else []
+    if len(ids) > MAX_PINNED:  # those that the state lacks are the surprising ones
+        ids = [value for value in ids if json.dumps(value, ensure_ascii=False) not in failure.state]
+    pinned = [item for value in ids for item in by_id[value]] if len(ids) <= MAX_PINNED else []
     pinned += [item for item in queries if (item.checked.f, item.checked.value) == (wrong.f, wrong.value)][-1:]
 
     def gives_up() -> bool:

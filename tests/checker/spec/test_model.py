@@ -266,6 +266,13 @@ def test_the_terminal_marks_the_wrong_answer_and_prints_objects(tmp_path, capsys
     assert 'total() → {"money": 1}' in next(line for line in output.splitlines() if "✗" in line)
 
 
+def test_the_evidence_keeps_the_operations_with_the_item_that_is_too_many(tmp_path, capsys):
+    orders = [("order", {"id": name}, {}) for name in "abcd"]
+    steps = [*orders, ("cancel", "cancelled", {"order": "a"}), ("listing", list("abcd"), {})]
+    assert check_file(tmp_path, *steps) == 1
+    assert 'cancel(order="a")' in capsys.readouterr().out
+
+
 def test_arguments_reach_the_method_as_they_are_in_the_file(tmp_path):
     values = [{}, [], 1, 1.0, {"a": {}}, {"a": []}, [["a", []]], {"a": 1.0}, {"a": 1}]
     for each in (values, values[::-1]):
