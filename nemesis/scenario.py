@@ -87,7 +87,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
     [
         _scenario("no-fault", "Send long, varied sequences, and requests that collide", hooks=(), nodes=1),
         _scenario("restart", "Let a node replay its log, and then lead", "processes", nodes=1, snapshots=False),
-        _scenario("restart:power", "Cut the power of all nodes during writes, twice", "power", hooks=(), nodes=1),
+        _scenario("restart:power", "Cut the power of all nodes during writes, three times", "power", hooks=(), nodes=1),
         _scenario("new-leader", "Ask a new leader about entries whose commit it does not know", "network"),
         _scenario("old-leader:deaf", "Let a leader's last entries commit without it while its clients wait", "network"),
         _scenario(

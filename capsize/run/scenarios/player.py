@@ -111,8 +111,9 @@ class ScenarioPlayer:
             is_over = self._waiter.is_cancelled or self.problem is not None
             may_be_left = step.optional and number > max(required, default=0)
             if is_over or (may_be_left and self._waiter.now_s() >= until_s):
+                reason = (self.problem or ENDED) if is_over else self._session.pointless.get(step.kind, NO_TIME)
                 if step.nth == 0:
-                    recording.skip((self.problem or ENDED) if is_over else NO_TIME, left=not is_over)
+                    recording.skip(reason, left=reason == NO_TIME)
                 continue
             function = type(step.fault).function or FUNCTIONS[step.fault.word]
             self._session.rng = stream(self._run.plan.schedule.seed, "scenario", step.kind, step.nth)

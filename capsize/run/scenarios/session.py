@@ -49,6 +49,8 @@ class Session(Basics):
         """The node that the scenario is about, if its step names one."""
         self.tries = 1
         """Which try of the scenario this is."""
+        self.pointless: dict[str, str] = {}
+        """By scenario, why it seems not to apply to this system. If there is no time for it, `next` leaves it out."""
         self.paused_load: Load | None = None
         """The run's random load, while scenarios are played."""
         self._scenario: Recording | None = None

@@ -11,6 +11,7 @@ import pytest
 from capsize.cluster.system import NodeStatus
 from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.builtin.crashes import MAX_CRASHES, crash_in_own_snapshot, crash_in_received_snapshot
+from capsize.run.scenarios.builtin.no_fault import no_fault
 from capsize.run.scenarios.builtin.restarts import restart, restart_from_snapshot
 from capsize.run.scenarios.builtin.snapshots import OPEN_FOR, broken_transfer, installed_snapshot
 from capsize.run.scenarios.builtin.tails import cut_off_leader, lost_tail
@@ -120,3 +121,12 @@ def test_a_restart_names_an_older_snapshot(base_index, earlier):
     session.status.return_value = NodeStatus("n2", "follower", commit_index=90, base_index=base_index)
     restart(session)
     assert session.reached.call_args.args[1] == "restarted from an older snapshot and its log"
+
+
+@pytest.mark.parametrize(("changed", "pointless"), [((0, 12, 0), ["lost-replies"]), ((12, 12, 12), [])])
+def test_next_does_not_offer_lost_replies_if_only_one_node_takes_commands(changed, pointless):
+    session = MagicMock(pointless={})
+    session.run.cluster.client_nodes, session.run.clients.player = ["n1", "n2", "n3"], None
+    session.objects().fill().change.side_effect = chain(changed, repeat(12))
+    no_fault(session)
+    assert list(session.pointless) == pointless

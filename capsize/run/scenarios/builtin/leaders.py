@@ -18,6 +18,7 @@ ANSWER_S = 0.5
 """How long a scenario waits for answers that may never come. Their clients go on waiting."""
 NEWS_MS = 200.0
 """How late a node hears of a commit. A second try halves it, because votes are as late and may miss their election."""
+NO_FORWARDING = "followers do not forward commands, so there is nothing to lose"
 
 
 def new_leader(session: Session) -> None:
@@ -99,7 +100,7 @@ def lost_replies(session: Session) -> None:
     objects = session.objects().fill()
     node, leader = session.follower(), session.leader()
     if not objects[:4].change(node):
-        raise Refused("followers do not forward commands, so there is nothing to lose")
+        raise Refused(NO_FORWARDING)
     with session.nemesis.healing(session.nemesis.begin(lose_replies((node.name,), times=1))) as lost:
         objects[:6].submit(node)
         session.sleep(REPLICATION_S / 3)

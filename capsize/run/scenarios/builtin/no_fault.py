@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import Event
+from capsize.run.scenarios.builtin.leaders import NO_FORWARDING
 from capsize.run.scenarios.session import Session
 from capsize.run.scripts.deck import Deck
 from capsize.run.scripts.races import collide, meet_deadlines
@@ -20,9 +21,12 @@ def no_fault(session: Session) -> None:
     with session.load():
         objects = session.objects().fill()
         session.sleep(LOAD_S)
+    changed: list[int] = []
     for node in session.run.cluster.client_nodes:
         objects.query(node)
-        objects.change(node)
+        changed.append(objects.change(node))
+    if sum(map(bool, changed)) == 1:
+        session.pointless["lost-replies"] = NO_FORWARDING
     objects.change(times=5)
     objects.collide()
     objects.examine()
