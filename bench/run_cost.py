@@ -65,6 +65,7 @@ def measure(argv: list[str]) -> dict[str, Any]:
                             used_s[process] = sum(process.cpu_times()[:2])
             time.sleep(SAMPLE_S)
         run.terminate()
+        run.wait()
         seconds = time.monotonic() - began_s
         output.seek(0)
         answer = json.load(output)

@@ -22,7 +22,6 @@ NONE = 0
 MAX_DEPTH = 64
 _PLAIN = frozenset({int, str, type(None)})
 """Types whose values Python's own equality distinguishes."""
-_TEXT = frozenset({str})
 
 
 class ValueTable:
@@ -60,7 +59,7 @@ class ValueTable:
         if type(value) in _PLAIN:
             code = self._codes.get(value)
             return code if code is not None else self._add(value, value)
-        if type(value) is dict and level < MAX_DEPTH and set(map(type, value)) == _TEXT:
+        if type(value) is dict and level < MAX_DEPTH and set(map(type, value)) == {str}:
             return self._object(value, level)
         if type(value) is list or isinstance(value, tuple | list):
             return self._array(value, level)
