@@ -44,7 +44,10 @@ def suspect_scenarios(timeline: Timeline, anomaly: Anomaly, node: str | None) ->
     hit = [each for each in reversed(begun) if _lasts_until(each, since_ns) and _has_hit(timeline, each, node)]
     if not current and any(_is_random(fault) and fault.start_ns <= at_ns for fault in timeline.faults.values()):
         hit = []
-    ordered = [*current, *(each for each in maker if each in hit), *hit[:1], *maker, *hit]
+    # Several scenarios may share a key of the random load, and a later one may only be the first to read it again.
+    last_ns = max((op.call_ns for op in anomaly.operations if answered_ns(op) < at_ns), default=0)
+    user = [each for each in begun if each.start_ns <= last_ns and _lasts_until(each, last_ns)]
+    ordered = [*current, *(each for each in maker or user if each in hit), *hit[:1], *maker, *hit]
     return [SuspectScenario(each, each not in current) for each in {id(each): each for each in ordered}.values()]
 
 

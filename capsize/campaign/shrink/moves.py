@@ -71,24 +71,20 @@ def _queued(step: Step, at_s: float) -> Step:
 def single_scenarios(base: Candidate, failure: Try) -> Iterator[Candidate]:
     """Yield loops of the suspect scenarios, the likeliest first.
 
-    A scenario needs only three nodes, and finds most bugs in its first rounds, so the first loop is small and short.
-    The second has the run's nodes and more rounds, each with other requests. A scenario that followed up another on
-    the same node comes with that one, too. Last comes the likeliest after the one before it, which may have left
-    what it needs.
+    A scenario needs only three nodes, and finds most bugs in its first rounds, so each gets a small and short loop.
+    Then the likeliest gets the run's nodes and more rounds, each with other requests. Last it comes after the scenario
+    before it, which may have left what it needs; so does any that followed up another on the same node.
     """
     steps, suspects = failure.candidate.unrolled.steps, failure.outcome.scenarios[:MAX_SCENARIOS]
     base = replace(base, schedule=replace(base.schedule, crash_points=None))
+    small = base.with_options(nodes=SMALL_CLUSTER) if base.others.get("nodes", 0) > SMALL_CLUSTER else base
     for index in suspects:
-        alone = loop(base, [_on_any_node(steps[index])])
-        if index == suspects[0]:
-            yield alone.with_options(nodes=SMALL_CLUSTER) if base.others.get("nodes", 0) > SMALL_CLUSTER else alone
-            yield replace(alone, time_limit_s=LONG_LOOP_S)
-        else:
-            yield alone
-        if steps[index].fault.target == "recovered" and index:
+        yield loop(small, [_on_any_node(steps[index])])
+    for index in suspects[:1]:
+        yield replace(loop(base, [_on_any_node(steps[index])]), time_limit_s=LONG_LOOP_S)
+    for index in suspects:
+        if index and (index == suspects[0] or steps[index].fault.target == "recovered"):
             yield loop(base, [_on_any_node(steps[index - 1]), steps[index]])
-    if suspects and (index := suspects[0]) and steps[index].fault.target != "recovered":
-        yield loop(base, [_on_any_node(steps[index - 1]), steps[index]])
 
 
 def _on_any_node(step: Step) -> Step:

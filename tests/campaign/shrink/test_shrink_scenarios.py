@@ -13,6 +13,7 @@ from capsize.campaign.finding.outcome import Outcome, Strike, observe
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.recorded_schedule import only_struck, pin_targets
 from capsize.campaign.finding.sources import read_finding
+from capsize.campaign.shrink.moves import single_scenarios
 from capsize.campaign.shrink.search import Search
 from capsize.campaign.shrink.tries import Purpose, Try, TryLog
 from capsize.campaign.trial import Trial, TrialResult
@@ -224,10 +225,9 @@ def last_look(*unasked, reached=True):
     return lines
 
 
-def failure_at(folder, at_s, *parts):
-    wrong = request(at_s, "n2", "read", result=4)
-    written(folder, wrong, *parts)
-    anomaly = Anomaly("stale-read", ("4 is old.",), tuple(history_of(wrong)), key=7)
+def failure_with(folder, proof, *parts):
+    written(folder, proof, *parts)
+    anomaly = Anomaly("stale-read", ("4 is old.",), tuple(history_of(proof)), key=7)
     (folder / store.VERDICT).write_text(json.dumps(Verdict("run", {Axis.SAFETY: Finding(False)}, (anomaly,)).to_json()))
     (folder / store.RUN).write_text("{}")
     result = TrialResult(Trial(1, {}, SCHEDULE), False, ("stale-read",), evidence=folder.name)
@@ -237,7 +237,7 @@ def failure_at(folder, at_s, *parts):
 @pytest.mark.parametrize(("at_s", "is_needed"), [(9, False), (11, True), (13, False)])
 def test_a_replay_must_ask_the_voters_at_the_end_if_the_anomaly_showed_there(tmp_path, at_s, is_needed):
     played, bug = scenario(1, "second-term", 1, 4, "n1", "led again"), bug_in("second-term")
-    failure = failure_at(tmp_path, at_s, played, last_look("n3"))
+    failure = failure_with(tmp_path, request(at_s, "n2", "read", result=4), played, last_look("n3"))
     finding, _ = shrunk(lambda each: replace(bug(each), in_last_look=failure.in_last_look, unasked=failure.unasked))
     replace(finding, directory=tmp_path).write(tmp_path / "bug.json")
     stored = read_finding(tmp_path / "bug.json")
@@ -248,3 +248,11 @@ def test_a_replay_must_ask_the_voters_at_the_end_if_the_anomaly_showed_there(tmp
     assert counts(last_look())
     assert counts(last_look("n3"))  # the failures left it out, too
     assert [counts(look) for look in ([], last_look(reached=False), last_look("n2"))] == [not is_needed] * 3
+
+
+def test_the_scenario_that_lost_a_write_is_tried_right_after_the_one_that_read_it_much_later(tmp_path):
+    proof = [*request(1.5, "n1", "write", 4), *request(2.2, "n1", "write", 5), *request(9, "n1", "read", result=4)]
+    later = [*scenario(3, "second-term", 4, 7, "n1", "led again"), *scenario(4, "lost-tail", 7, 10, "n1", "restarted")]
+    outcome = failure_with(tmp_path, proof, [line(0, "leader", leader="n1")], FIRST_TWO, later)
+    tried = [candidate.kinds for candidate in single_scenarios(WHOLE, Try(WHOLE, Purpose.SEARCH, outcome))]
+    assert tried[:2] == [("lost-tail",), ("restart",)]

@@ -99,11 +99,11 @@ def test_the_bug_of_pebble_is_found_shrunk_repaired_and_confirmed(tmp_path):
 @pytest.mark.program("go")
 @pytest.mark.timeout(900)
 def test_the_failure_of_a_scenario_is_shrunk_to_it_and_its_fix_is_confirmed(tmp_path):
-    (tmp_path / "brook").symlink_to(TOP / "bench" / "planted" / "brook")
-    run = "run --system brook/capsize-tests/system.toml --backend local --disk plain -n 3 --opt bug=stale-cache"
-    run += " -f lost-replies,second-term --stop-at-anomaly"
+    (tmp_path / "raftkv").symlink_to(TOP / "bench" / "planted" / "raftkv")
+    run = "run --system raftkv/system.toml --backend local --disk plain -n 3 --opt bug=leader-local-read"
+    run += " -f restart,old-leader:paused --stop-at-anomaly"
     if not any(capsize(f"{run} -s {seed}", tmp_path).returncode == 1 for seed in (1, 2, 3)):
-        raise Inconclusive("no leader answered from its old cache")
+        raise Inconclusive("no client read from the old leader")
 
     shrink_until_frequent(tmp_path)
     finding = read_finding(tmp_path / "tests" / "bug.json")
