@@ -33,6 +33,8 @@ log = logging.getLogger(__name__)
 
 REST_S = 0.25
 REST_FACTOR = 4
+DEFERRED_S = 10.0
+"""The longest time for which a check is deferred: on a broken server, a scenario can take minutes."""
 ONLY_WHEN_CALLED = 1 << 62
 JOIN_S = 5.0
 BUDGET = Budget(steps=100_000, bytes=1 << 26)
@@ -86,7 +88,8 @@ class EarlyStop:
         self._led_terms: dict[tuple[str | None, str], int] = {}
         """By group and node, the highest term in which it led."""
         self.is_deferred = False
-        """Whether only `catch_up` checks the answers. Each check of a key begins at its first operation."""
+        """Whether checks are left to `catch_up`. Each check of a key begins at its first operation."""
+        self._checked_s = time.monotonic()
         self._lock = threading.Lock()
         self._offset = 0
         self._last_ns = 0
@@ -119,7 +122,8 @@ class EarlyStop:
 
     def _poll(self) -> None:
         while self.anomaly is None and not self._broke and self._waiter.sleep(REST_S, IDLE):
-            self._read(checks=not self.is_deferred, rest=self._rest)
+            is_due = not self.is_deferred or time.monotonic() - self._checked_s > DEFERRED_S
+            self._read(checks=is_due, rest=self._rest)
 
     def _read(self, *, checks: bool, rest: Callable[[], bool]) -> None:
         """Take the new lines of the history."""
@@ -138,6 +142,7 @@ class EarlyStop:
                 self._take(events)
                 if checks:
                     self._check(rest)
+                    self._checked_s = time.monotonic()
             except Exception as error:  # a bug here must not stop the run
                 log.exception("the search for a first anomaly broke")
                 self._broke = in_words(error)

@@ -28,7 +28,7 @@ from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule
-from capsize.run import load_phase
+from capsize.run import early_stop, load_phase
 from capsize.run.early_stop import EarlyStop
 from capsize.run.ending import Ending
 
@@ -242,3 +242,12 @@ def test_an_illegal_prefix_ends_the_load_unless_the_whole_history_is_legal(tmp_p
     early_stop = EarlyStop(recorder.live, [KnowsLeaders(Counter())])
     early_stop.catch_up()
     assert (early_stop.anomaly is None) is is_explained
+
+
+@pytest.mark.parametrize(("age_s", "checks"), [(-3600.0, False), (early_stop.DEFERRED_S + 1, True)])
+def test_a_long_scenario_does_not_defer_the_check_to_its_end(age_s: float, checks: bool) -> None:
+    watcher = EarlyStop(Mock(), [])
+    watcher.is_deferred, watcher._checked_s = True, time.monotonic() - age_s
+    watcher._waiter, watcher._read = Mock(sleep=Mock(side_effect=[True, False])), Mock()
+    watcher._poll()
+    assert watcher._read.call_args.kwargs["checks"] is checks
