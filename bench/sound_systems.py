@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any
 
 from default_runs import NoVerdict, make_run
-from own_server import NO_BUG, SERVERS, default_runs
+from own_server import NO_BUG, SERVERS, WITH_CLASS, default_runs
 
 from capsize.cluster.loading.find import make
 from capsize.config import RunConfig
@@ -37,7 +37,9 @@ SEEDS = range(101, 111)
 SYSTEMS = {
     "reference": RunConfig(seed=0, backend="local"),
     "etcd": RunConfig(seed=0, backend="local", system="etcd"),
-    **{server: default_runs(server, NO_BUG)[0] for server in (*SERVERS, "leased")},
+    "nats": RunConfig(seed=0, backend="local", nodes=3, system="nats"),
+    "zookeeper": RunConfig(seed=0, backend="local", nodes=3, system="zookeeper"),
+    **{server: default_runs(server, NO_BUG)[0] for server in (*SERVERS, *WITH_CLASS)},
     "jobs": RunConfig(seed=0, backend="local", system=str(JOBS / "system.toml"), workload=f"{JOBS / 'spec.py'}:Jobs"),
     "timeouts": RunConfig(
         seed=0, backend="local", system=str(JOBS / "system.toml"), workload=f"{JOBS / 'timeouts.py'}:Timeouts"
