@@ -94,7 +94,7 @@ def test_a_saved_vote_does_not_end_a_broken_transfer():
 def test_without_indexes_only_the_disk_shows_that_a_node_replays_its_log(after, event):
     session = session_with_disk({}, after)
     restart(session)
-    assert session.reached.call_args.args[1] == event
+    assert session.reached.call_args_list[0].args[1] == event
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Generator
 
+from capsize.cluster.node import Node
 from capsize.run.manual_nemesis import InjectedFault, NotLanded
 from capsize.run.scenarios.basics import progress_of
 from capsize.run.scenarios.compaction import SnapshotWatch
@@ -19,9 +20,18 @@ SNAPSHOT_BEGINS = ("before create **", "before truncate **")
 
 
 def restart(session: Session) -> None:
-    """A node replays the last changes from its log."""
+    """A node replays the last changes from its log: as a follower, and again after it has led."""
     objects = session.objects().fill()
     node = session.follower()
+    _replay_changes(session, node, objects)
+    session.lead(node)
+    objects.query(node)
+    with contextlib.suppress(HiddenBySnapshot):  # once is enough to count
+        _replay_changes(session, node, objects)
+    session.examine(node, objects)
+
+
+def _replay_changes(session: Session, node: Node, objects: Objects) -> None:
     if session.status(node).base_index:  # so that no snapshot is due soon
         session.compaction.request([node])
     watch = SnapshotWatch(session, node)
@@ -39,7 +49,6 @@ def restart(session: Session) -> None:
         event = "restarted from an older snapshot and its log" if has_snapshot else "restarted from its log"
     session.restart(node)
     session.reached(node, event, base_index=base, last_index=last)
-    session.examine(node, objects)
 
 
 def restart_from_snapshot(session: Session) -> None:
