@@ -9,6 +9,7 @@ from typing import Any
 from capsize.errors import Refused
 from capsize.nemesis.faults.composite.followers import lose_replies
 from capsize.run.scenarios.basics import progress_of
+from capsize.run.scenarios.builtin.syncs import holding_syncs
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
@@ -26,14 +27,20 @@ def new_leader(session: Session) -> None:
     objects = session.objects().fill()
     node = session.follower()
     session.caught_up()
-    old, last = session.leader(), objects[:4]
+    old, last = session.leader(), objects[:8]
     acknowledged: list[int] = []
-    delayed = session.delay(node, NEWS_MS / session.tries)
-    with delayed, session.leadership.electing(node, lambda: acknowledged.append(last.add(old))) as new:
+
+    def send_last_entries() -> None:
+        additions = [session.beside(partial(each.add, old)) for each in last]
+        acknowledged.extend(addition.result() for addition in additions)
+
+    with session.delay(node, NEWS_MS / session.tries), session.leadership.electing(node, send_last_entries) as new:
         session.require(new is node and any(acknowledged), f"{node.name} did not follow {old.name} as the leader")
-        answers = session.beside(lambda: last.query(node))
-        session.reached(node, "was elected right after its last entries had been acknowledged")
-        answers.result()
+        answers = [session.beside(partial(each.query, node)) for each in last]
+        with holding_syncs(session, session.others(node, old), ANSWER_S):  # heartbeats go on, and nothing commits
+            session.reached(node, "was elected right after its last entries had been acknowledged")
+            for answer in answers:
+                answer.result()
     objects.examine(node)
 
 

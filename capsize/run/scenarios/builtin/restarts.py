@@ -6,8 +6,9 @@ import contextlib
 from collections.abc import Generator
 
 from capsize.cluster.node import Node
-from capsize.run.manual_nemesis import InjectedFault, NotLanded
+from capsize.run.manual_nemesis import InjectedFault
 from capsize.run.scenarios.basics import progress_of
+from capsize.run.scenarios.builtin.syncs import holding_syncs
 from capsize.run.scenarios.compaction import SnapshotWatch
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.recording import HiddenBySnapshot
@@ -96,21 +97,19 @@ def power_loss(session: Session) -> None:
 @contextlib.contextmanager
 def _unsynced_writes(session: Session, objects: Objects) -> Generator[None, None, None]:
     """Keep each voter between a write and its fsync during the block. If that cannot be done, let clients write."""
-    with contextlib.ExitStack() as stack:
-        if not session.has("status") or not session.can("slow-disk:fsync"):
-            stack.enter_context(session.load())
+    if not session.has("status") or not session.can("slow-disk:fsync"):
+        with session.load():
             session.sleep(WRITES_S)
             yield
-            return
-        leader = session.leader()
-        for nodes in (session.others(leader), [leader]):  # a leader that waits for its disk may send nothing
-            for node in nodes:
-                stack.enter_context(session.hold(node, "before sync **", seconds=5))
+        return
+    leader = session.leader()
+    with holding_syncs(session, session.others(leader), 5):  # first, because a leader that waits may send nothing
+        objects.submit(leader)
+        session.sleep(WRITES_S / 3)
+        with holding_syncs(session, [leader], 5):
             objects.submit(leader)
             session.sleep(WRITES_S / 3)
-        yield
-        with contextlib.suppress(NotLanded):  # not every server calls fsync
-            stack.close()
+            yield
 
 
 def _cut_power(session: Session, fault: str) -> InjectedFault:
