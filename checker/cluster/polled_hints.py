@@ -205,7 +205,9 @@ class Era:
         for number, (last, status) in enumerate(pairwise(answers), 1):
             before = JsonObject.of(status.line).child("before").whole(index)
             node, since_ns = status.node, status.last_call_ns or last.call_ns
-            if before is None or not self._kept_running(node, since_ns, status.time_ns):
+            if before is None or _is_at_snapshot(status, index):
+                continue
+            if not self._kept_running(node, since_ns, status.time_ns):
                 continue
             if not status.line.get(index):  # it may be loading a snapshot: the next index that it names counts
                 status = next((each for each in answers[number:] if each.line.get(index)), answers[-1])
@@ -233,12 +235,21 @@ class Era:
         """Return whether the node served after `first`, and its index then stayed below `before` or fell again."""
         value = integer(again.line.get(index))
         fell = index in JsonObject.of(again.line).child("before")
-        if not value or not (fell or value < before):
+        if not value or not (fell or value < before) or _is_at_snapshot(again, index):
             return False
         since_ns = (again.last_call_ns or first.call_ns) if fell else first.call_ns
         if not self._kept_running(first.node, since_ns, again.time_ns):
             return False
         return self._served(first.node, first.time_ns, again.call_ns)
+
+
+def _is_at_snapshot(status: Status, index: str) -> bool:
+    """Return whether an applied index may be that of a snapshot which the node has just installed.
+
+    A leader may send one that is older than the node's state. The node then applies the later entries again.
+    """
+    applied, base = integer(status.line.get(index)), integer(status.line.get("base_index"))
+    return index == "applied_index" and applied is not None and base is not None and 0 < applied <= base
 
 
 def _term(status: Status) -> int | None:

@@ -186,6 +186,20 @@ def test_a_commit_index_may_only_go_back_with_its_process(word: str, expected: l
     assert names(verdict) == expected
 
 
+@pytest.mark.parametrize(
+    ("index", "base_index", "valid"),
+    [("applied_index", 8, True), ("applied_index", 7, "unknown"), ("commit_index", 8, "unknown")],
+)
+def test_only_the_applied_index_may_go_back_to_a_snapshot(index: str, base_index: int, valid: object) -> None:
+    back = says("n1", "follower", 2, base_index=base_index, before={index: 9}, **{index: 8})
+    assert judged(says("n1", "follower", 2, **{index: 9}), back).valid == valid
+
+
+def test_a_step_back_to_a_snapshot_confirms_no_other_decrease() -> None:
+    back = [says("n1", "follower", 2, applied_index=8, base_index=base, before={"applied_index": 9}) for base in (1, 8)]
+    assert judged(says("n1", "follower", 2, applied_index=9), back[0], *write("n1"), back[1]).valid == "unknown"
+
+
 def test_a_fault_that_failed_on_its_way_may_have_restarted_the_node_all_the_same() -> None:
     """It was killed so that its file could be damaged; there was no file, so the fault never landed."""
     failed = [
