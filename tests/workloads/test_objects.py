@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 
 from capsize.history.operation import Invocation, freeze
@@ -100,3 +102,39 @@ def test_a_repeated_operation_of_the_history_has_its_arguments_as_a_mapping():
 
     again = workload_of(Dial)(1, 3).recordable_repetition(Invocation("turn", 0, freeze({"to": 2})))
     assert dict(again.value.items()) == {"to": 2}
+
+
+class Journal(Spec):
+    def __init__(self):
+        self.lines = []
+
+    @command(line=unique(), expect=range(5))
+    def append(self, line, expect=None):
+        if expect in (None, len(self.lines)):
+            self.lines.append(line)
+            self.emit(line)
+
+    @query
+    def read(self):
+        return self.lines
+
+
+def test_an_addition_has_no_optional_argument_but_other_commands_do():
+    source = source_of(workload_of(Journal)(1, 3))
+    keys = source.new_keys(20)
+    assert {tuple(dict(op.value)) for key in keys for op in source.addition(key)} == {("line",)}
+    assert any("expect" in dict(op.value) for key in keys for op in source.change(key))
+
+
+def test_watchers_mostly_follow_the_objects_of_the_present_scenario():
+    workload, rng = workload_of(Journal)(1, 1), Random(1)
+
+    def share_of(key):
+        watched = [op.key for _ in range(2000) if (op := workload._watch(0, rng))]
+        return watched.count(key) / len(watched)
+
+    workload.watch_also(range(100, 109))
+    workload.watch_also([200], are_busy=True)
+    assert share_of(200) > 0.6
+    workload.watch_also([], are_busy=True)
+    assert share_of(200) < 0.2

@@ -82,8 +82,10 @@ class ClassObjects:
         return self._commands(key, {name: 1 if name == turn else OUT_OF_TURN for name in names}, 1)
 
     def addition(self, key: int) -> Iterator[Invocation]:
+        """Leave optional arguments out: they are often conditions, or ids that make a repetition harmless."""
         growing = self._workload.growing_commands
-        return self._commands(key, {name: 1 if name in growing else OUT_OF_TURN for name in self._weights}, 1)
+        weights = {name: 1 if name in growing else OUT_OF_TURN for name in self._weights}
+        return self._commands(key, weights, 1, only_required=True)
 
     def removal(self, key: int) -> Iterator[Invocation]:
         removing = self._workload.removing_commands or self._consuming
@@ -126,12 +128,14 @@ class ClassObjects:
         growing = self._workload.growing_commands
         return {name: weight for name, weight in self._weights.items() if name not in growing} or self._weights
 
-    def _commands(self, key: int, weights: Mapping[str, float], count: int) -> Iterator[Invocation]:
+    def _commands(
+        self, key: int, weights: Mapping[str, float], count: int, *, only_required: bool = False
+    ) -> Iterator[Invocation]:
         target = self._objects[key].target
         for _ in range(count):
             if self.has_own_keys and target.unknown >= MAX_UNKNOWN:
                 return
-            if (op := self._workload.random_command(target, weights)) is not None:
+            if (op := self._workload.random_command(target, weights, only_required=only_required)) is not None:
                 yield op
 
     def _requests(self, key: int, actions: Iterable[object]) -> Iterator[Invocation]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Collection, Generator, Mapping
+from dataclasses import replace
 from functools import cached_property
 from random import Random
 from typing import Any
@@ -71,14 +72,22 @@ class SpecScripts(SpecRequests):
             arguments: Any = action.resolve(Supply(self._rng_of(target), self._numbers, target.seen))
         return None if arguments is None else Invocation(action.method.name, target.key, arguments)
 
-    def random_command(self, target: ServerObject, weights: Mapping[str, float]) -> Invocation | None:
+    def random_command(
+        self, target: ServerObject, weights: Mapping[str, float], *, only_required: bool = False
+    ) -> Invocation | None:
         """Return a command with new arguments; None if the object can take none of those that have a weight."""
         with self._lock:
             rng = self._rng_of(target)
             supply, left_out = Supply(rng, self._numbers, target.seen), self._left_out(target)
             ready = [each for each in self._commands if each.name not in left_out and each.is_ready(supply)]
             chances = [weights.get(each.name, 0.0) for each in ready]
-            return self._generate(rng.choices(ready, chances), target, rng) if any(chances) else None
+            if not any(chances):
+                return None
+            (method,) = rng.choices(ready, chances)
+            if only_required:
+                required = {name: each for name, each in method.arguments.items() if name not in method.optional}
+                method = replace(method, arguments=required)
+            return self._generate([method], target, rng)
 
     @property
     def growing_commands(self) -> Collection[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Sequence
 from random import Random
 from typing import Any
 
@@ -19,6 +19,8 @@ from capsize.workloads.framework.spec_watchers import Watchers
 from capsize.workloads.framework.workload import LIVE_KEYS
 
 MAX_SCRIPTED_WATCHES = 10
+NEWEST_SHARE = 0.75
+"""The share of watches that follow the objects of the present scenario."""
 WATCH_SHARE = 0.5
 """The share of watches among the requests of a client that only reads; half of that if no client does."""
 
@@ -31,6 +33,7 @@ class SpecWorkload(SpecScripts):
         self._time = self._rehearsal.time
         self.watchers = Watchers()
         self._scripted_watches: deque[Value] = deque(maxlen=MAX_SCRIPTED_WATCHES)
+        self._newest_watches: list[Value] = []
         if self._time.has_events and WATCH in self.definition.methods:
             raise SpecError(
                 f"{type(self).__name__} emits events, so capsize needs the name {WATCH}; rename that method"
@@ -74,9 +77,10 @@ class SpecWorkload(SpecScripts):
         target = self._objects[key]
         return target.commands == target.unknown
 
-    def watch_also(self, keys: Iterable[Value]) -> None:
-        """Let the watchers follow these objects of scripts, in place of the oldest ones."""
+    def watch_also(self, keys: Sequence[Value], *, are_busy: bool = False) -> None:
+        """Let the watchers follow these objects, in place of the oldest ones; mostly these, if no others change."""
         with self._lock:
+            self._newest_watches = list(keys) if are_busy else []
             self._scripted_watches.extend([key for key in keys if key not in self._scripted_watches])
 
     def takes_rollbacks(self) -> bool:
@@ -107,6 +111,8 @@ class SpecWorkload(SpecScripts):
             share = 1 - OLD_SHARE
         if rng.random() >= share:
             return None
+        if self._newest_watches and rng.random() < NEWEST_SHARE:
+            return self.watchers.request(thread, self._newest_watches, rng)
         keys = [each.key for each in (*self._live, *self._old[-LIVE_KEYS:])]
         return self.watchers.request(thread, [*keys, *self._scripted_watches], rng)
 

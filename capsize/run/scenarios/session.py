@@ -73,6 +73,7 @@ class Session(Basics):
             yield
         finally:
             self.nemesis.close()
+            self._watch(())
         if self._errors_beside:
             raise self._errors_beside[0]
 
@@ -150,10 +151,13 @@ class Session(Basics):
     def objects(self, count: int = OBJECTS) -> Objects:
         """Return new, empty objects or keys. A class with one state has only one object."""
         __tracebackhide__ = True
-        objects, workload = self._new_objects(count), self.run.plan.workload
-        if isinstance(workload, SpecWorkload):
-            workload.watch_also(objects.keys[:WATCHED])
+        objects = self._new_objects(count)
+        self._watch(objects.keys[:WATCHED])
         return objects
+
+    def _watch(self, keys: Sequence[int]) -> None:
+        if isinstance(workload := self.run.plan.workload, SpecWorkload):
+            workload.watch_also(keys, are_busy=True)
 
     def _new_objects(self, count: int) -> Objects:
         keys = self._source.new_keys(count)

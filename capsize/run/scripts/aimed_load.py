@@ -120,7 +120,7 @@ class AimedLoad:
 
         def deal() -> list[PreparedObject]:
             objects = deal_objects(deck, timed, batch_size(deck, self._aim))
-            player.workload.watch_also(each.target.key for each in objects[:WATCHED] if event in SPANNED)
+            player.workload.watch_also([each.target.key for each in objects[:WATCHED] if event in SPANNED])
             return objects
 
         if not scripts:

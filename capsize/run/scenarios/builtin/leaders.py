@@ -27,20 +27,15 @@ def new_leader(session: Session) -> None:
     objects = session.objects().fill()
     node = session.follower()
     session.caught_up()
-    old, last = session.leader(), objects[:8]
+    old, last = session.leader(), objects[:4]
     acknowledged: list[int] = []
-
-    def send_last_entries() -> None:
-        additions = [session.beside(partial(each.add, old)) for each in last]
-        acknowledged.extend(addition.result() for addition in additions)
-
-    with session.delay(node, NEWS_MS / session.tries), session.leadership.electing(node, send_last_entries) as new:
+    delayed = session.delay(node, NEWS_MS / session.tries)
+    with delayed, session.leadership.electing(node, lambda: acknowledged.append(last.add(old))) as new:
         session.require(new is node and any(acknowledged), f"{node.name} did not follow {old.name} as the leader")
-        answers = [session.beside(partial(each.query, node)) for each in last]
+        answers = session.beside(lambda: last.query(node))
         with holding_syncs(session, session.others(node, old), ANSWER_S):  # heartbeats go on, and nothing commits
             session.reached(node, "was elected right after its last entries had been acknowledged")
-            for answer in answers:
-                answer.result()
+            answers.result()
     objects.examine(node)
 
 

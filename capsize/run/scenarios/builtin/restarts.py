@@ -81,9 +81,9 @@ def power_loss(session: Session) -> None:
     """
     objects = session.objects().fill()
     session.compaction.request(session.voters())
-    objects.change()
     with session.load():
         session.sleep(WRITES_S)
+        objects.change()  # so that the last writes are of objects that are queried next
         lost = _cut_power(session, "power-loss:renames")
     _recover(session, lost, objects)
     with _unsynced_writes(session, objects[:4]):
