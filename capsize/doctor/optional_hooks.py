@@ -65,7 +65,7 @@ def snapshot(cluster: ExaminedCluster) -> Iterator[CheckResult]:
     """Check that a node still has everything after a snapshot, also after a restart."""
     if "snapshot" not in cluster.system.capabilities():
         yield skipped("snapshot", why_missing(cluster.system, ["snapshot"]))
-        yield note("snapshot", SHORT_LOG)
+        yield note("snapshot", f"unless it does so already: {SHORT_LOG}")
         return
     key, value = cluster.key(), cluster.number()
     cluster.store(key, value)

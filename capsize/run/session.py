@@ -69,7 +69,7 @@ from capsize.run.teardown import (
 )
 from capsize.run.voter_watch import VoterWatch
 from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
-from capsize.text.progress_lines import backend_line, left_out_line, options_line, warning
+from capsize.text.progress_lines import backend_line, left_out_lines, options_line, warning
 from capsize.waiter import IDLE, Waiter
 
 logger = logging.getLogger(__name__)
@@ -223,9 +223,8 @@ class ClusterSession:
             raise
 
     def _advance_plan(self, plan: RunPlan) -> None:
-        for reason in plan.left_out:
-            if reason not in self.plan.left_out:
-                self.log(left_out_line(reason))
+        for line in left_out_lines([reason for reason in plan.left_out if reason not in self.plan.left_out]):
+            self.log(line)
         self.plan = plan
 
     def _start_recording(self) -> None:
