@@ -205,9 +205,7 @@ class Era:
         for number, (last, status) in enumerate(pairwise(answers), 1):
             before = JsonObject.of(status.line).child("before").whole(index)
             node, since_ns = status.node, status.last_call_ns or last.call_ns
-            if before is None or _is_at_snapshot(status, index):
-                continue
-            if not self._kept_running(node, since_ns, status.time_ns):
+            if before is None or not self._kept_running(node, since_ns, status.time_ns):
                 continue
             if not status.line.get(index):  # it may be loading a snapshot: the next index that it names counts
                 status = next((each for each in answers[number:] if each.line.get(index)), answers[-1])
@@ -215,13 +213,17 @@ class Era:
                 is_open = after > 0 or self._is_last(status)
                 if after >= before or not is_open or not self._kept_running(node, since_ns, status.time_ns):
                     continue
+            if _may_follow_snapshot(last, status, index):
+                continue
             because = (
                 f"{node} reported at {seconds(status.time_ns)} that its {index.replace('_', ' ')} is "
                 f"{status.line.get(index)}, after it had reported {before}; no restart is recorded in between.",
             )
             hint = Hint("commit-went-back", node, because, (last, status), UNREPEATED)
-            for again in answers[number + 1 :]:
-                if self._is_lower_again(status, again, index, before):
+            for earlier, again in pairwise(answers[number:]):
+                if self._is_lower_again(status, again, index, before) and not _may_follow_snapshot(
+                    earlier, again, index
+                ):
                     restarted = self._roster.may_have_restarted(node, since_ns, status.time_ns)
                     more = f"It then served clients, and reported a decrease again at {seconds(again.time_ns)}."
                     hint = replace(hint, because=(*because, more), doubt=UNDECLARED if restarted else None)
@@ -235,7 +237,7 @@ class Era:
         """Return whether the node served after `first`, and its index then stayed below `before` or fell again."""
         value = integer(again.line.get(index))
         fell = index in JsonObject.of(again.line).child("before")
-        if not value or not (fell or value < before) or _is_at_snapshot(again, index):
+        if not value or not (fell or value < before):
             return False
         since_ns = (again.last_call_ns or first.call_ns) if fell else first.call_ns
         if not self._kept_running(first.node, since_ns, again.time_ns):
@@ -243,13 +245,16 @@ class Era:
         return self._served(first.node, first.time_ns, again.call_ns)
 
 
-def _is_at_snapshot(status: Status, index: str) -> bool:
-    """Return whether an applied index may be that of a snapshot which the node has just installed.
+def _may_follow_snapshot(last: Status, status: Status, index: str) -> bool:
+    """Return whether an applied index may be low because the node has installed a snapshot since its `last` answer.
 
     A leader may send one that is older than the node's state. The node then applies the later entries again.
     """
     applied, base = integer(status.line.get(index)), integer(status.line.get("base_index"))
-    return index == "applied_index" and applied is not None and base is not None and 0 < applied <= base
+    if index != "applied_index" or not applied or not base:
+        return False
+    last_base = integer(last.line.get("base_index"))
+    return applied <= base or (last_base is not None and last_base < base)
 
 
 def _term(status: Status) -> int | None:

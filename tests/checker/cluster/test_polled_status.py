@@ -195,6 +195,18 @@ def test_only_the_applied_index_may_go_back_to_a_snapshot(index: str, base_index
     assert judged(says("n1", "follower", 2, **{index: 9}), back).valid == valid
 
 
+@pytest.mark.parametrize(("old_base", "valid"), [(2, True), (5, "unknown")])
+def test_a_node_may_be_seen_while_it_applies_the_entries_behind_a_new_snapshot(old_base: int, valid: object) -> None:
+    back = says("n1", "follower", 2, applied_index=7, base_index=5, before={"applied_index": 9})
+    assert judged(says("n1", "follower", 2, applied_index=9, base_index=old_base), back).valid == valid
+
+
+def test_a_node_may_report_no_index_while_it_loads_an_older_snapshot() -> None:
+    loading = says("n1", "follower", 2, applied_index=0, before={"applied_index": 9})
+    loaded = says("n1", "follower", 2, applied_index=8, base_index=8)
+    assert judged(says("n1", "follower", 2, applied_index=9), loading, loaded).valid is True
+
+
 def test_a_step_back_to_a_snapshot_confirms_no_other_decrease() -> None:
     back = [says("n1", "follower", 2, applied_index=8, base_index=base, before={"applied_index": 9}) for base in (1, 8)]
     assert judged(says("n1", "follower", 2, applied_index=9), back[0], *write("n1"), back[1]).valid == "unknown"
