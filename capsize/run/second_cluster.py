@@ -17,6 +17,8 @@ from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.session import ClusterSession
 
+MISSED = tuple(f"{name} never landed" for name in SCENARIOS)
+
 
 def second_config(session: ClusterSession) -> RunConfig | None:
     """Return the run for the scenarios that were tried in vain, and that snapshots can hide; None if there are none."""
@@ -34,9 +36,11 @@ def second_config(session: ClusterSession) -> RunConfig | None:
 def summarize(verdict: Verdict, folder: str) -> dict[str, Any]:
     """Return what the first run records of the second. A missed scenario is no problem, but any other doubt is."""
     for axis, finding in verdict.axes.items():
-        if finding.valid is not True and (axis is not Axis.COVERAGE or finding.valid is False):
+        is_doubt = axis is Axis.COVERAGE and finding.valid == "unknown"
+        reasons = [each for each in finding.because if not (is_doubt and each.startswith(MISSED))]
+        if finding.valid is not True and (reasons or not is_doubt):
             result = "invalid" if verdict.valid is False else "unknown"
-            reason = "".join(f": {each}" for each in finding.because[:1])
+            reason = "".join(f": {each}" for each in reasons[:1])
             return {"folder": folder, "reached": [], "problem": f"the second cluster ({folder}) was {result}{reason}"}
     figures = JsonObject.of(verdict.figures.get(FIGURE))
     return {"folder": folder, "reached": figures.texts("reached"), "not_reached": dict(figures.child("not_reached"))}

@@ -59,7 +59,8 @@ def first_verdict(monkeypatch, folder, second):
 @pytest.mark.parametrize(
     ("axis", "valid", "has_passed"),
     [
-        (Axis.COVERAGE, "unknown", True),
+        (Axis.COVERAGE, True, True),
+        (Axis.COVERAGE, "unknown", False),
         (Axis.SAFETY, "unknown", False),
         (Axis.LIVENESS, "unknown", False),
         (Axis.HARNESS, "unknown", False),
@@ -82,6 +83,8 @@ def test_a_second_cluster_that_does_not_start_passes_only_if_it_is_impossible(mo
 
 def test_a_scenario_that_both_clusters_missed_has_the_reason_of_the_second(monkeypatch, tmp_path):
     missed = {"not_reached": {"restart": "n1 won"}}
-    second = Verdict("run", {Axis.COVERAGE: Finding("unknown", ("missed",))}, figures={"scenarios": missed})
+    second = Verdict(
+        "run", {Axis.COVERAGE: Finding("unknown", ("restart never landed: a snapshot",))}, figures={"scenarios": missed}
+    )
     first = first_verdict(monkeypatch, tmp_path, second)
     assert (first.valid, first.figures["scenarios"]["not_reached"]) == (True, missed["not_reached"])
