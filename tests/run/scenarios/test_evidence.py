@@ -89,7 +89,8 @@ def test_a_saved_vote_does_not_end_a_broken_transfer():
 
 
 @pytest.mark.parametrize(
-    ("after", "event"), [({"write log": 9}, "restarted from its log"), ({"rename a": 1}, "restarted")]
+    ("after", "event"),
+    [({"write log": 9}, "restarted from its log"), ({"rename a": 1}, "restarted, perhaps from a snapshot")],
 )
 def test_without_indexes_only_the_disk_shows_that_a_node_replays_its_log(after, event):
     session = session_with_disk({}, after)
@@ -115,12 +116,14 @@ def test_without_indexes_and_our_disk_a_scenario_says_only_what_it_did(scenario,
     assert claim not in session.reached.call_args.args[1]
 
 
-@pytest.mark.parametrize(("base_index", "earlier"), [(40, {}), (None, {"rename snapshot": 1})])
-def test_a_restart_names_an_older_snapshot(base_index, earlier):
+@pytest.mark.parametrize(
+    ("base_index", "earlier", "words"), [(40, {}, "from an older snapshot"), (None, {"rename a": 1}, "perhaps")]
+)
+def test_a_restart_names_an_older_snapshot(base_index, earlier, words):
     session = session_with_disk(earlier, {**earlier, "write log": 9})
     session.status.return_value = NodeStatus("n2", "follower", commit_index=90, base_index=base_index)
     restart(session)
-    assert session.reached.call_args.args[1] == "restarted from an older snapshot and its log"
+    assert words in session.reached.call_args.args[1]
 
 
 @pytest.mark.parametrize(("changed", "pointless"), [((0, 12, 0), ["lost-replies"]), ((12, 12, 12), [])])
@@ -130,3 +133,10 @@ def test_next_does_not_offer_lost_replies_if_only_one_node_takes_commands(change
     session.objects().fill().change.side_effect = chain(changed, repeat(12))
     no_fault(session)
     assert list(session.pointless) == pointless
+
+
+def test_a_base_index_that_stays_shows_no_installed_snapshot():
+    session = session_with_disk({}, {"create snapshot": 1})
+    session.status.return_value = NodeStatus("n2", "follower", base_index=40)
+    with pytest.raises(NotLanded, match="caught up from the log"):
+        installed_snapshot(session)

@@ -43,11 +43,10 @@ def _replay_changes(session: Session, node: Node, objects: Objects) -> None:
     last, base = progress_of(session.status(node)), session.status(node).base_index
     if last is not None and base is not None and last - base < len(objects):
         raise HiddenBySnapshot(f"a snapshot had replaced the log of {node.name}; let it take fewer")
-    has_snapshot = watch.has_ever_switched() if base is None else base > 0
-    if base is None and not watch.rules_out_snapshot():
-        event = "restarted"
+    if base is None and (watch.has_ever_switched() or not watch.rules_out_snapshot()):
+        event = "restarted, perhaps from a snapshot"
     else:
-        event = "restarted from an older snapshot and its log" if has_snapshot else "restarted from its log"
+        event = "restarted from an older snapshot and its log" if base else "restarted from its log"
     session.restart(node)
     session.reached(node, event, base_index=base, last_index=last)
 

@@ -48,7 +48,10 @@ def await_installation(session: Session, node: Node, behind: Behind) -> str:
     session.caught_up(node)
     base, last = session.status(node).base_index, behind.last_index
     reason = f"{node.name} caught up from the log; let the leader keep fewer entries behind a snapshot"
-    session.require(not behind.watch.rules_out_snapshot() if base is None or last is None else base > last, reason)
+    if base is None:
+        session.require(not behind.watch.rules_out_snapshot(), reason)
+    else:
+        session.require(behind.watch.evidence(0) if last is None else base > last, reason)
     return "installed a snapshot" if behind.watch.can_tell else "caught up with a leader that was asked for a snapshot"
 
 
