@@ -75,7 +75,7 @@ def run(
 
     `on_finished` gets it earlier: before the cluster is gone, which may take long. `library_module` is the program
     that simulates the system's Raft library beside a run with default faults (`library_process.py`). `is_generated`
-    says that capsize chose the faults of `config.schedule`, so that the run may do without them.
+    says that capsize chose the faults of `config`, so that the run may do without them.
 
     Raises CapsizeError if there is nothing to check, for example for an unknown fault or an unavailable backend. After
     Ctrl-C or SIGTERM, the run heals, checks what it recorded, and cleans up.
@@ -133,6 +133,8 @@ def _attempt(
                 LoadPhase(session, scenarios).run()
                 if plan.default_faults is not None:
                     _make_unstarted_faults_optional(session)
+                elif is_generated and not config.schedule:  # the steps of a schedule say which of them are optional
+                    record.update(kinds=[])
             Ending(session, scenarios).run()
             second = _play_on_second_cluster(session, root, listener, open_backend)
             with session.advise_on_errors():
@@ -168,7 +170,7 @@ def _play_on_second_cluster(
         return None
     session.log(f"again     {', '.join(config.faults)}, on a second cluster with the adapter's own options")
     try:
-        second = run(config, root, listener=listener, open_backend=open_backend)
+        second = run(config, root, listener=listener, open_backend=open_backend, is_generated=True)
     except CapsizeError as error:
         problem = f"the second cluster did not run: {error}"
         session.warn(problem)

@@ -13,11 +13,9 @@ from capsize.analysis.scenario_checklist import FIGURE
 from capsize.config import RunConfig, SchedulePattern
 from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Axis, Verdict
+from capsize.history.verdict import Verdict
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.session import ClusterSession
-
-MISSED = tuple(f"{name} never landed" for name in SCENARIOS)
 
 
 def second_config(session: ClusterSession) -> RunConfig | None:
@@ -34,13 +32,11 @@ def second_config(session: ClusterSession) -> RunConfig | None:
 
 
 def summarize(verdict: Verdict, folder: str) -> dict[str, Any]:
-    """Return what the first run records of the second. A missed scenario is no problem, but any other doubt is."""
-    for axis, finding in verdict.axes.items():
-        is_doubt = axis is Axis.COVERAGE and finding.valid == "unknown"
-        reasons = [each for each in finding.because if not (is_doubt and each.startswith(MISSED))]
-        if finding.valid is not True and (reasons or not is_doubt):
+    """Return what the first run records of the second: the scenarios that it reached, or why it did not pass."""
+    for finding in verdict.axes.values():
+        if finding.valid is not True:
             result = "invalid" if verdict.valid is False else "unknown"
-            reason = "".join(f": {each}" for each in reasons[:1])
+            reason = "".join(f": {each}" for each in finding.because[:1])
             return {"folder": folder, "reached": [], "problem": f"the second cluster ({folder}) was {result}{reason}"}
     figures = JsonObject.of(verdict.figures.get(FIGURE))
     return {"folder": folder, "reached": figures.texts("reached"), "not_reached": dict(figures.child("not_reached"))}

@@ -66,3 +66,8 @@ def test_a_run_does_without_skips_that_capsize_chose_and_keeps_the_history_of_th
 def test_the_user_may_skip_a_fault_of_a_schedule(execute):
     finished, _ = execute([SKIP], skip_faults="skip-time")
     expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+
+
+def test_a_run_need_not_reach_the_faults_that_capsize_named_for_it(execute):
+    finished, kinds = execute(faults=("skip-time",), is_generated=True)
+    assert (finished.verdict.axes[Axis.COVERAGE].valid, kinds) == (True, set())

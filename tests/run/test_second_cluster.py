@@ -83,8 +83,7 @@ def test_a_second_cluster_that_does_not_start_passes_only_if_it_is_impossible(mo
 
 def test_a_scenario_that_both_clusters_missed_has_the_reason_of_the_second(monkeypatch, tmp_path):
     missed = {"not_reached": {"restart": "n1 won"}}
-    second = Verdict(
-        "run", {Axis.COVERAGE: Finding("unknown", ("restart never landed: a snapshot",))}, figures={"scenarios": missed}
-    )
+    second = Verdict("run", {Axis.COVERAGE: Finding(True)}, figures={"scenarios": missed})
     first = first_verdict(monkeypatch, tmp_path, second)
     assert (first.valid, first.figures["scenarios"]["not_reached"]) == (True, missed["not_reached"])
+    assert runner.run.call_args.kwargs["is_generated"], "otherwise the missed scenario makes the second run unknown"
