@@ -45,7 +45,7 @@ from capsize.run.liveness.liveness_mode import LivenessMode
 from capsize.run.liveness.write_probes import Probes, choose_limits
 from capsize.run.machine_watch import MachineWatch, raise_file_limit
 from capsize.run.node_data import keep_data
-from capsize.run.plan.missing_hooks import is_users_own
+from capsize.run.plan.missing_hooks import is_users_own, join_faults_without_hooks
 from capsize.run.plan.planner import (
     ClusterFactory,
     RunPlan,
@@ -69,7 +69,7 @@ from capsize.run.teardown import (
 )
 from capsize.run.voter_watch import VoterWatch
 from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
-from capsize.text.progress_lines import backend_line, left_out_lines, options_line, warning
+from capsize.text.progress_lines import backend_line, left_out_line, options_line, warning
 from capsize.waiter import IDLE, Waiter
 
 logger = logging.getLogger(__name__)
@@ -223,8 +223,9 @@ class ClusterSession:
             raise
 
     def _advance_plan(self, plan: RunPlan) -> None:
-        for line in left_out_lines([reason for reason in plan.left_out if reason not in self.plan.left_out]):
-            self.log(line)
+        new = {name: sentence for name, sentence in plan.left_out.items() if name not in self.plan.left_out}
+        for sentence in join_faults_without_hooks(new, plan.system):
+            self.log(left_out_line(sentence))
         self.plan = plan
 
     def _start_recording(self) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 
 class WarningLine(str):
@@ -36,17 +36,3 @@ def options_line(options: Mapping[str, str]) -> SharedLine:
 def left_out_line(text: str) -> SharedLine:
     """Return a line that says why a fault or a workload is not used."""
     return SharedLine(f"left out  {text}")
-
-
-def left_out_lines(reasons: Sequence[str]) -> list[SharedLine]:
-    """Return a line for each reason, but one for all faults that only lack an optional hook.
-
-    >>> left_out_lines([f"{fault} needs a_hook, which the adapter of x does not have" for fault in ("a", "b")])
-    ['left out  a, b: they need optional hooks (docs/reference/hooks.md)']
-    """
-    for_hooks = [reason for reason in reasons if ", which the adapter of " in reason]
-    if len(for_hooks) < 2:
-        return [left_out_line(reason) for reason in reasons]
-    faults = ", ".join(reason.split()[0] for reason in for_hooks)
-    together = f"{faults}: they need optional hooks (docs/reference/hooks.md)"
-    return [left_out_line(reason) for reason in (*(each for each in reasons if each not in for_hooks), together)]

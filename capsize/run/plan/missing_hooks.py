@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from capsize.cluster.loading.declarative import LEFT_OUT
@@ -52,6 +52,16 @@ def missing_hooks(system: System, able: Collection[str]) -> list[MissingHooks]:
 def needs_changed_code(group: MissingHooks) -> bool:
     """Return whether these hooks usually need changes to the server."""
     return not NEED_CHANGED_CODE.isdisjoint(group.hooks)
+
+
+def join_faults_without_hooks(left_out: Mapping[str, str], system: System) -> list[str]:
+    """Return why these faults are left out, with one sentence for all that lack an optional hook."""
+    has = system.capabilities()
+    without_hooks = [name for name in left_out if name in FAULTS and FAULTS[name].hooks - has]
+    if len(without_hooks) < 2:
+        return list(left_out.values())
+    others = [sentence for name, sentence in left_out.items() if name not in without_hooks]
+    return [*others, f"{', '.join(without_hooks)}: they need optional hooks (docs/reference/hooks.md)"]
 
 
 def quoted(hooks: Sequence[str]) -> str:

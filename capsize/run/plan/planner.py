@@ -68,8 +68,8 @@ class RunPlan:
     """The faults and scenarios of the config, or the default faults once they are chosen, without their scenarios."""
     recipe: Recipe | None = None
     """What the schedule is built from; None if the user gave a file, or the faults are not known yet."""
-    left_out: tuple[str, ...] = ()
-    """The default faults that are impossible here, each with the reason."""
+    left_out: Mapping[str, str] = field(default_factory=dict[str, str])
+    """The default faults that are impossible here, each with a sentence that names it and gives the reason."""
     upgraded: System | None = None
     """The adapter with the options of `--then`."""
     default_faults: DefaultFaults | None = None
@@ -196,7 +196,7 @@ def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
 
 def _choose_default_faults(
     plan: RunPlan, backend: Backend, unplayable: Mapping[str, str]
-) -> tuple[tuple[str, ...], tuple[str, ...]]:
+) -> tuple[tuple[str, ...], dict[str, str]]:
     """Return the default faults for this backend, and why others are left out. Raises Refused if there is none."""
     faults = plan.default_faults
     assert faults is not None
@@ -208,22 +208,22 @@ def _choose_default_faults(
         chosen, left_out = _choose_possible([*faults.fallback, *outages], plan, backend)
     if time_faults.timer_lengths_s(plan.workload) and SkipTime.word not in chosen:
         skips, no_skips = _choose_possible([(SkipTime.word,)], plan, backend)
-        chosen, left_out = (*chosen, *skips), tuple(dict.fromkeys((*left_out, *no_skips)))
+        chosen, left_out = (*chosen, *skips), left_out | no_skips
     if plan.upgraded is not None:
         if reason := explain_impossible(Upgrade.word, plan, backend):
             raise Refused(f"--then: {reason}")
         chosen = (*chosen, Upgrade.word)
     if not chosen:
-        raise Refused(f"--faults: no default fault is possible: {'; '.join(left_out)}")
+        raise Refused(f"--faults: no default fault is possible: {'; '.join(left_out.values())}")
     return chosen, left_out
 
 
 def _choose_possible(
     groups: Sequence[tuple[str, ...]], plan: RunPlan, backend: Backend
-) -> tuple[tuple[str, ...], tuple[str, ...]]:
+) -> tuple[tuple[str, ...], dict[str, str]]:
     """Return the first possible fault of each group, and why the first one of a group is impossible."""
     chosen: list[str] = []
-    left_out: list[str] = []
+    left_out: dict[str, str] = {}
     for names in groups:
         for name in names:
             reason = explain_left_out(name, plan, backend)
@@ -231,8 +231,8 @@ def _choose_possible(
                 chosen.append(name)
                 break
             if name == names[0]:
-                left_out.append(reason)
-    return tuple(dict.fromkeys(chosen)), tuple(left_out)
+                left_out[name] = reason
+    return tuple(dict.fromkeys(chosen)), left_out
 
 
 @dataclass(frozen=True, slots=True)
@@ -406,7 +406,7 @@ def _leave_out(plan: RunPlan, reasons: Mapping[str, str]) -> RunPlan:
         fault_names=tuple(name for name in plan.fault_names if name not in reasons),
         recipe=None if plan.recipe is None else plan.recipe.without(reasons),
         schedule=plan.schedule.only([step for step in plan.schedule.steps if step.kind not in reasons]),
-        left_out=(*plan.left_out, *(f"{name}: {why}" for name, why in reasons.items())),
+        left_out={**plan.left_out, **{name: f"{name}: {why}" for name, why in reasons.items()}},
     )
 
 
@@ -436,7 +436,7 @@ def _drop_leader_faults(plan: RunPlan) -> RunPlan:
     why = why_without(plan.system, ["status"])
     gone = [kind for kind in kinds if kind not in {step.kind for step in steps}]
     schedule = aim_schedule(replace(plan.schedule, steps=steps), [kinds[name] for name in free], plan.system)
-    return replace(plan, schedule=schedule, left_out=(*plan.left_out, *(f"{kind}: {why}" for kind in gone)))
+    return replace(plan, schedule=schedule, left_out={**plan.left_out, **{kind: f"{kind}: {why}" for kind in gone}})
 
 
 def _validate(plan: RunPlan) -> RunPlan:

@@ -82,7 +82,7 @@ def test_default_faults_that_take_the_quorum_are_skipped_if_it_shall_stay() -> N
     assert "kill-all" in planned("--faults default-2").fault_names
     plan = planned("--faults default-2 --quorum keep")
     assert "kill-all" not in plan.fault_names
-    assert any(reason.startswith("power-loss:renames") and "--quorum" in reason for reason in plan.left_out)
+    assert "--quorum" in plan.left_out["power-loss:renames"]
 
 
 def test_the_runs_of_a_default_campaign_differ_in_workload_and_load() -> None:
@@ -126,7 +126,7 @@ def test_a_time_limit_has_room_for_the_second_outage_only_if_both_are_long(limit
 def test_a_run_without_a_long_outage_names_the_option_that_prevents_it(words: str) -> None:
     plan = planned(words)
     assert not any(step.fault.is_outage for step in plan.schedule.steps)
-    assert any(reason.startswith("partition:long") and words.split()[0] in reason for reason in plan.left_out)
+    assert words.split()[0] in plan.left_out["partition:long"]
 
 
 def test_the_founder_returns_empty_while_nodes_take_snapshots_and_the_leader_restarts() -> None:

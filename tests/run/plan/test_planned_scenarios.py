@@ -55,7 +55,7 @@ def test_a_default_run_plays_every_scenario_and_then_the_faults_that_they_do_not
         "partition", "kill-leader", "pause-disk", "slow-disk:followers", "transfer-leader:failing", "crash-point",
         "transfer-leader:late", "partition:long", "snapshot", "transfer-leader",
     }  # fmt: skip
-    assert (plan.unplayable, plan.left_out) == ({}, ())
+    assert (plan.unplayable, plan.left_out) == ({}, {})
     assert parse(plan.schedule.to_text(), where="schedule.json") == plan.schedule
 
 
@@ -119,7 +119,7 @@ def test_a_scenario_that_is_not_played_has_a_reason_but_no_line(words: str, name
     plan = planned(words)
     assert plan.unplayable[name].startswith(reason)
     assert played(plan) == [each for each in SCENARIOS if each not in plan.unplayable]
-    assert not [line for line in plan.left_out if line.startswith(name)]
+    assert name not in plan.left_out
 
 
 def test_the_backend_rules_out_scenarios() -> None:

@@ -1,0 +1,20 @@
+"""How a run lists the faults for which the adapter lacks a hook."""
+
+from unittest.mock import Mock
+
+from capsize.run.plan.missing_hooks import join_faults_without_hooks
+
+ONLY_STATUS = Mock(capabilities=lambda: frozenset({"status"}))
+
+
+def test_faults_that_lack_a_hook_share_one_sentence():
+    left_out = {"snapshot": "first", "pause-disk": "second", "remove-member": "third"}
+    assert join_faults_without_hooks(left_out, ONLY_STATUS) == [
+        "second",
+        "snapshot, remove-member: they need optional hooks (docs/reference/hooks.md)",
+    ]
+
+
+def test_a_single_one_keeps_the_sentence_that_names_its_hook():
+    left_out = {"snapshot": "first", "pause-disk": "second"}
+    assert join_faults_without_hooks(left_out, ONLY_STATUS) == ["first", "second"]
