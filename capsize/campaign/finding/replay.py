@@ -26,6 +26,7 @@ from capsize.credentials import note_credentials, refuse_masked
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.run.interrupts import EndedEarly, Interruption
+from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
 
 RUNS = "replay"
@@ -70,6 +71,7 @@ def replay_finding(
     store.make_store(root)
     with store.store_errors(root / RUNS, "make the folder"):
         (root / RUNS).mkdir(exist_ok=True)
+    shown_runs = store.shown(root / RUNS)  # before the working directory changes
     close_drivers()  # a running driver may have older code, or be that of another folder
     with_old_settings = _with_changes(finding, system, {}, backend)
     finding = with_changes(finding, system, options or {}, backend)
@@ -83,7 +85,7 @@ def replay_finding(
         has_changed = changed or not with_old_settings.scenario.has_settings(options or {})
         aims = finding.scenario.possible_aims() if isinstance(finding.scenario, RealScenario) else ()
         replay = Replay(finding, has_changed=has_changed, aims=aims)
-        session = _Session(replay, root, pool, interruption, log, trusts_fingerprint=not changed)
+        session = _Session(replay, root, shown_runs, pool, interruption, log, trusts_fingerprint=not changed)
         with contextlib.suppress(EndedEarly):
             if isinstance(finding.scenario, RealScenario):
                 session.run_real()
@@ -101,6 +103,7 @@ class _Session:
 
     replay: Replay
     root: Path
+    shown_runs: Path
     workers: Workers
     interruption: Interruption
     log: Callable[[str], object]
@@ -116,7 +119,7 @@ class _Session:
             for outcome in outcomes:
                 self._recall(outcome.fingerprint)
                 self._add(outcome)
-                self.log(f"{f'run {replay.runs}':<9} {outcome}")
+                self.log(describe_run(replay, outcome, self.shown_runs))
                 if replay.is_settled:
                     return
 
@@ -165,6 +168,16 @@ class _Session:
             self.memory.save()
         if self.replay.is_settled:
             self.workers.end("the answer")
+
+
+def describe_run(replay: Replay, outcome: Outcome, runs: Path) -> str:
+    """Return the line of progress for a real run: its outcome, how many clean runs are needed, and its folder."""
+    parts = [str(outcome)]
+    if replay.anomaly is None and replay.needed is not None and replay.may_be_fixed:
+        parts.append(f"{replay.clean} of {count(replay.needed, 'clean run')}")
+    if outcome.run:
+        parts.append(str(runs / outcome.run))
+    return f"{f'run {replay.runs}':<9} {' · '.join(parts)}"
 
 
 def repeat(

@@ -272,8 +272,8 @@ class LivenessMode:
         self.waits_for = f"{experiment.suspects[0]}{where}, at most {left_s:.0f} s more"
         if not experiment.is_shown and now_ns - experiment.call_ns >= ns(SHOW_AFTER_S):
             experiment.is_shown = True
-            faults = f" with {joined(experiment.period.faults)}" if experiment.period.faults else ""
-            self._log(f"liveness  the faults stand still{faults}; waiting for {self.waits_for}")
+            faults = f" under {joined(experiment.period.faults)}" if experiment.period.faults else ""
+            self._log(f"liveness  the cluster may be stuck{faults}; waiting for {self.waits_for}")
         is_quiet = now_ns - probes.writes.last_served_ns > ns(self._limits.suspect_s / 3)
         if (
             is_quiet and probes.can_write and experiment.suspects[0].name != MAJORITY_STALLED

@@ -12,6 +12,7 @@ from capsize.campaign.finding.confirmation import MAX_DOUBTFUL, Replay, weigh
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome, Strike, observe
 from capsize.campaign.finding.rate import LUCK, Tally
+from capsize.campaign.finding.replay import describe_run
 from capsize.campaign.finding.replay_memory import ReplayMemory
 from capsize.campaign.finding.replay_output import replay_as_text
 from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
@@ -207,3 +208,10 @@ def test_the_order_of_options_does_not_make_another_program(call):
     for options in ({"a": "1", "b": "2"}, {"b": "2", "a": "1"}):
         replay = call([CLEAN], replace(FINDING, scenario=FINDING.scenario.changed(None, options)))
     assert replay.clean == 2
+
+
+def test_the_progress_of_a_replay_counts_clean_runs_and_names_their_folders():
+    outcome = replace(CLEAN, run="second")
+    replay = replayed([CLEAN, outcome], has_changed=True)
+    line = describe_run(replay, outcome, Path("store/replay"))
+    assert line == f"run 2     clean · 2 of {replay.needed} clean runs · store/replay/second"

@@ -199,5 +199,5 @@ def test_the_time_limit_skips_no_scenario_of_a_schedule_that_leads_to_a_required
 def test_a_missed_scenario_looks_for_a_bypass_of_the_proxy(tmp_path, monkeypatch):
     checks = []
     monkeypatch.setattr(player.ClusterSession, "warn_if_bypassed", lambda session, check: checks.append(check))
-    play(tmp_path, World(3), 'session.require(False, "nobody took over")')
+    play(tmp_path, World(3), 'session.require(False, "no new leader was elected")')
     assert checks[-1] is player.connections_warning
