@@ -46,9 +46,9 @@ def generate_queues(
 ) -> list[Step]:
     """Return the queued steps for the interval `span_s`: more than even the fastest system can complete.
 
-    `interval_s` lies between the earliest starts of two faults. Only the first step of each kind is required.
-    `every_s` replaces the `beside_s` of the kinds that it names. With `ranked`, the first half of `kinds` gets its
-    first turn before the second half: a slow cluster may not get to the end of a round.
+    `interval_s` is the time between the earliest starts of two faults. Only the first step of each kind is required.
+    `every_s` overrides `beside_s` for the kinds that it names. With `ranked`, the first round runs the first half of
+    `kinds` before the second half, because a slow cluster may not finish a round.
     """
     faults = [kind for kind in kinds if not kind.beside_s]
     steps = _generate_queue(seed, QUEUE, faults, span_s, interval_s, durations_s, ranked=ranked)

@@ -30,7 +30,7 @@ class Goal:
         return cls(max(committed), is_applied=False) if committed else cls(max(applied, default=None))
 
     def position(self, status: NodeStatus) -> int | None:
-        """Return the index of a node that is compared with the goal."""
+        """Return the node's applied index or its commit index, whichever kind the goal is."""
         return status.applied_index if self.is_applied else status.commit_index
 
     def is_reached(self, status: NodeStatus | None) -> bool:
@@ -47,15 +47,15 @@ class Goal:
 
 @dataclass
 class Progress:
-    """For each group, the goal of the last poll; none after all nodes had reached it."""
+    """The goal of the last poll, for each Raft group. A group's entry is removed once all nodes have reached it."""
 
     goals: dict[str | None, Goal] = field(default_factory=dict[str | None, Goal])
 
 
 def catching_up(active: ActiveFaults) -> Skip | None:
-    """Return why a fault that needs all nodes has to wait; None if each has reached the goal of the last poll.
+    """Return why a fault that needs all nodes has to wait; None if each node has reached the goal of the last poll.
 
-    Another change of leader can delay such a node for a long time.
+    The fault waits because another change of leader can delay a lagging node for a long time.
     """
     goals, group, statuses = active.notes(Progress).goals, active.admin.group, active.admin.statuses()
     earlier = goals.get(group)

@@ -109,7 +109,7 @@ class Nemesis:
 
     @property
     def _steps(self) -> list[tuple[int, Step]]:
-        """The steps that are no scenarios, with their numbers."""
+        """The steps other than scenarios, with their numbers."""
         return [each for each in enumerate(self.schedule.steps, start=1) if not isinstance(each[1].fault, Scenario)]
 
     @property

@@ -100,9 +100,10 @@ class Injection(Targeting):
         resume: Callable[[], object] | None = None,
         last: bool = True,
     ) -> str:
-        """Inject, probe and heal; return why the system declined, or "". `last`: this is the last attempt.
+        """Inject, probe and heal the fault; return why the system declined it, or "".
 
-        `resume` lets a node go on that waits at a point for the injection. Without it, a `caught` node has died there.
+        `last` is true for the last attempt. `resume` releases a node that waits at a failpoint until the fault is
+        injected. If `caught` is given without `resume`, the node has died at the failpoint.
         """
         fault, shared, active = self.fault, self.shared, self.shared.active
         until_ns = self._until_ns()

@@ -55,10 +55,11 @@ def add_outages(
 
 
 def _add_queued(steps: Sequence[Step], outage: Step, nodes: int) -> list[Step]:
-    """Begin the outage before the first fault that fits, and after two faults at the latest.
+    """Insert the outage before the first queued fault that can run during it, but after two faults at the latest.
 
-    So the faults that fit have their first turn meanwhile, the outage adds little to the run, and the node serves long
-    afterwards. A second outage waits for the second half of the first round, so that no fault waits through both.
+    This way, those faults run for the first time during the outage, the outage makes the run only a little longer, and
+    the node serves for a long time afterwards. A second outage is placed in the second half of the first round, so that
+    no fault has to wait for both outages.
     """
     queued = [step for step in steps if step.queue == brisk.QUEUE]
     if any(step.fault.is_outage for step in queued):

@@ -1,4 +1,7 @@
-"""Makes a chosen node the leader by transfers. Beside other faults that is the only way: an election needs cuts."""
+"""Makes a chosen node the leader by leadership transfers.
+
+While other faults are active, a transfer is the only way, because forcing an election needs a partition.
+"""
 
 from __future__ import annotations
 
@@ -19,10 +22,10 @@ def promote(
     tries: float = 1,
     reason: str = "a leader",
 ) -> bool:
-    """Wait until the node leads; return whether it did in time.
+    """Wait until the node `name` is the leader; return whether that happened in time.
 
-    While another node leads and this one `is_ready`, call `transfer` with the leader's name, at most `tries` times.
-    `transfer` injects the fault `transfer-leader`. What it raises ends the wait.
+    While another node leads and `is_ready` returns true, call `transfer` with the leader's name, at most `tries` times.
+    `transfer` injects the fault `transfer-leader`. If it raises an exception, the wait ends with that exception.
     """
     requests = 0
 

@@ -47,7 +47,7 @@ class Scenario(Fault):
         return self.nodes
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Let another process find the kind by its name, and so load a user's function itself."""
+        """Pickle the scenario by name, so that another process looks it up and imports a user's function itself."""
         return _by_name, (self.word, self.target)
 
     def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
@@ -146,7 +146,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
 
 @cache
 def users_scenario(name: str, function: Callable[..., object]) -> type[Scenario]:
-    """Return the kind for a user's function, which `name` gives as module:function."""
+    """Return the `Scenario` class for a user's function. `name` has the form module:function."""
     return _kind(name, function.__doc__ or "", function=staticmethod(function))
 
 

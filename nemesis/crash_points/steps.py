@@ -60,7 +60,7 @@ def named_point(step: Step) -> str | None:
 
 
 def at_point(step: Step, point: str, state: str) -> Step:
-    """Return the step for this recorded point alone, on a node in this state."""
+    """Return a copy of `step` that waits only for the recorded `point`, on a node that is in `state`."""
     node = {LEADER: "leader", RECOVERING: "recovered", DEPOSED: "recovered"}.get(state, "one")
     return replace(step, when=RecordedPoint(place=point, node=node), fault=replace(step.fault, target=node))
 

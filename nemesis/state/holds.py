@@ -24,7 +24,7 @@ class StateRules:
     disk: bool = False
     """It is a state of the disk. Only one fault at a time may hold a disk."""
     gone: bool = False
-    """The process is expected to be gone; with `ends`, it may also run on."""
+    """The process is expected to be gone. If `ends` is also set, the process may instead keep running."""
     ends: bool = False
     """The process runs, but may exit because of the state."""
     alone: bool = False

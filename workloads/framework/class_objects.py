@@ -20,11 +20,11 @@ MIN_FILL, MAX_FILL = 5, 30
 GROWTH = 3
 """While an object is filled, commands that add to it are this many times as likely as in the random load."""
 CASE_SHARE = 0.4
-"""The share of objects that are then led to one of the class's cases."""
+"""The share of objects that, after they are filled, get the setup of a script for one of the class's cases."""
 REPEATS, MAX_DRAIN = 2, 8
 CYCLES = 3
 OUT_OF_TURN = 1e-6
-"""The weight of the commands that stand in if an object cannot take the wanted one."""
+"""The weight of fallback commands, which are chosen only if an object cannot take the wanted command."""
 RACES = (Event.COLLISION, Event.DEADLINE)
 
 
@@ -35,11 +35,11 @@ class _Object:
     commands: list[Invocation] = field(default_factory=list[Invocation])
     """The commands that succeeded."""
     script: Script | None = None
-    """A script whose setup has been sent. Its action comes first when the object is drained."""
+    """The script whose setup has been sent. Draining the object starts with this script's action."""
 
 
 class ClassObjects:
-    """An `ObjectSource`."""
+    """The `ObjectSource` for a workload that is defined by a user's class."""
 
     def __init__(self, workload: SpecWorkload, aim: str = "") -> None:
         self._workload, self._aim = workload, Aim.parse(aim)
@@ -82,7 +82,10 @@ class ClassObjects:
         return self._commands(key, {name: 1 if name == turn else OUT_OF_TURN for name in names}, 1)
 
     def addition(self, key: int) -> Iterator[Invocation]:
-        """Leave optional arguments out: they are often conditions, or ids that make a repetition harmless."""
+        """Yield a command that adds to the object, without its optional arguments.
+
+        Optional arguments are often conditions, or ids that make a repeated command harmless.
+        """
         growing = self._workload.growing_commands
         weights = {name: 1 if name in growing else OUT_OF_TURN for name in self._weights}
         return self._commands(key, weights, 1, only_required=True)

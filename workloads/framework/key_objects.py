@@ -25,11 +25,14 @@ COMMANDS: Mapping[str, tuple[tuple[str, ...], ...]] = {
     "counter": (("incr",),),
     "queue": (("enqueue", "enqueue", "dequeue"),),
 }
-"""By workload, the commands of its kinds of keys. Consecutive keys take the kinds in turn."""
+"""For each workload, one tuple of commands for each kind of key. Consecutive keys cycle through the kinds."""
 FILL = 5
 DRAIN = 8
 WEIGHTS = {"cas": 4, "write": 2, "put": 2}
-"""A cas shows in its answer what the key held, and whether it was applied twice. Other commands have the weight 1."""
+"""How often each command is chosen; commands that are not listed have the weight 1.
+
+cas is preferred because its answer shows what the key held, and whether the cas was applied twice.
+"""
 
 
 @dataclass
@@ -37,11 +40,11 @@ class _Key:
     commands: list[str]
     rng: Random
     value: Value = None
-    """What a register held at its last answer."""
+    """The register's value after the last successful command."""
 
 
 class KeyObjects:
-    """An `ObjectSource`."""
+    """The `ObjectSource` for the built-in workloads, whose objects are keys."""
 
     has_own_keys = True
 
@@ -91,7 +94,7 @@ class KeyObjects:
         if "cas" not in each.commands or each.value is None:
             yield from self._one(key, self._choose(key, without="delete"))
             return
-        # The first one fails. Applied again, or in another order, it would succeed.
+        # The first cas fails. If the server applied it again, or after the second one, it would succeed.
         following = next(self._numbers)
         yield Invocation("cas", key, (following, next(self._numbers)))
         yield Invocation("cas", key, (each.value, following))

@@ -13,7 +13,10 @@ from capsize.workloads.framework.workload import Workload
 
 
 class ObjectSource(Protocol):
-    """Safe from any thread. Requests are generated one by one, so each can use the answers to those before it."""
+    """Creates objects for scenarios, and generates their requests.
+
+    It is thread-safe. Requests are generated one at a time, so each can depend on the answers to earlier ones.
+    """
 
     @property
     def has_own_keys(self) -> bool:
@@ -61,7 +64,7 @@ class ObjectSource(Protocol):
         ...
 
     def note(self, op: Invocation, outcome: Outcome, result: Any) -> None:
-        """Take the outcome of a request."""
+        """Remember the outcome of a request, so that later requests can depend on it."""
         ...
 
 

@@ -116,7 +116,7 @@ class SpecRequests(Workload):
                 self._replace(target)
 
     def _may_repeat(self, op: Invocation) -> bool:
-        """Return whether the generators give the arguments of a request once more."""
+        """Return whether the argument generators produce the same arguments again when `op` is repeated."""
         return op.f not in self._unrepeatable or thaw(self.recordable_repetition(op).value) == thaw(op.value)
 
     def _note_values(self, target: ServerObject, op: Invocation, result: Any) -> None:
@@ -201,7 +201,7 @@ class SpecRequests(Workload):
         return self.recordable_repetition(op)
 
     def recordable_repetition(self, op: Invocation) -> Invocation:
-        """Return `op` with those arguments generated anew that may be unique. Common values stay the same."""
+        """Return a copy of `op` with new values for the arguments that may have to be unique; the others stay."""
         if op.f not in self.definition.methods:
             return op
         if op.f not in self._unrepeatable:  # an operation of the history has pairs, but clients get a mapping

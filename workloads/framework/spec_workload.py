@@ -78,7 +78,10 @@ class SpecWorkload(SpecScripts):
         return target.commands == target.unknown
 
     def watch_also(self, keys: Sequence[Value], *, are_busy: bool = False) -> None:
-        """Let the watchers follow these objects, in place of the oldest ones; mostly these, if no others change."""
+        """Let the watchers follow the objects `keys`, in place of the oldest watched objects.
+
+        `are_busy` means that no other objects change at the moment, so most watches should go to these.
+        """
         with self._lock:
             self._newest_watches = list(keys) if are_busy else []
             self._scripted_watches.extend([key for key in keys if key not in self._scripted_watches])

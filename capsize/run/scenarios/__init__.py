@@ -1,1 +1,1 @@
-"""Scenarios: plain functions of a `Session` that arrange one situation, and then look at the node that it has hit."""
+"""Scenarios: functions that take a `Session`, bring the cluster into one state, and then query the affected node."""

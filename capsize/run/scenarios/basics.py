@@ -1,4 +1,4 @@
-"""The part of a session that its steps are built on: who leads, waiting, requests and cuts."""
+"""The basic operations of a session: finding the leader, waiting, sending requests and cutting links."""
 
 from __future__ import annotations
 
@@ -36,7 +36,10 @@ STATUS_S = 0.3
 WITHOUT_INDEXES_S = 0.25
 """How long a node gets to catch up if its status has no index."""
 IDLE_S = 0.5
-"""A node that is still behind after this time gets a new entry: some reach a new leader's index only with one."""
+"""If a node is still behind after this time, capsize makes the leader append an entry.
+
+In some systems, a follower reaches the index of a new leader only when another entry arrives.
+"""
 ENTRY_S = 0.4
 """How long to wait for such an entry. With an even number of voters a cut can keep it from committing."""
 MAX_LANES = 16
@@ -58,7 +61,7 @@ class Basics:
     def __init__(self, run: ClusterSession) -> None:
         self.run = run
         self.group: str | None = None
-        """The Raft group that leaders, voters and statuses mean; None for the main one."""
+        """The Raft group that `leader`, `voters` and `statuses` refer to; None for the main group."""
         self.first_operations: set[str] = set()
         """The file operations of the start and the first election. None of them belongs to a snapshot."""
         self._within: int | None = None
@@ -68,7 +71,10 @@ class Basics:
         self._errors_beside: list[Exception] = []
 
     def connect(self) -> None:
-        """Make the session usable, once the cluster runs. Its clients wait for as long as an election may take."""
+        """Create the session's nemesis and clients; call it once the cluster runs.
+
+        The timeout of these clients is the run's timeout plus the time that an election may take.
+        """
         run, timeout_s = self.run, self.run.config.timeout_s + self.run.plan.system.election_s
         self.nemesis, self.waiter = ManualNemesis(run), run.waiter
         lanes = run.clients.new_lanes(MAX_LANES, timeout_s)
@@ -107,12 +113,15 @@ class Basics:
         return [node for node in self.nodes if node.name in names and node.name not in learners]
 
     def ask_for_learners(self, leader: Node) -> None:
-        """Update `voters` from the leader's list: some systems report the role of a follower for a learner."""
+        """Ask the leader which nodes are learners, so that `voters` leaves them out.
+
+        The status is not enough: in some systems, a learner reports the role "follower".
+        """
         admin = self.run.active.admin
         self._listed_learners = admin.listed_by(leader.name, only_learners=True) if self.group is None else ()
 
     def others(self, *nodes: Node) -> list[Node]:
-        """Return the voters without these."""
+        """Return all voters except `nodes`."""
         return [node for node in self.voters() if node not in nodes]
 
     def statuses(self) -> dict[str, NodeStatus | None]:
@@ -124,7 +133,10 @@ class Basics:
         return self._poll([node]).get(node.name) or NodeStatus(node.name)
 
     def leader(self, *, within_s: float | None = None, without: Nodes = ()) -> Node:
-        """Return the leader; wait for one for `within_s`, by default for several elections. `without` may not be it."""
+        """Wait until a node reports that it is the leader, and return that node.
+
+        Nodes in `without` are not asked. Raises NoLeader after `within_s`, by default the time for several elections.
+        """
         __tracebackhide__ = True
         if not self.has("status"):
             raise Refused(f"{self.run.config.system} has no leader() here, because its adapter has no status()")
@@ -192,7 +204,7 @@ class Basics:
             self.sleep(WITHOUT_INDEXES_S)
 
     def beside(self, call: Callable[[], T]) -> Future[T]:
-        """Run `call` in another thread, such as requests that will wait for a node."""
+        """Run `call` in another thread, for example to send requests that will block on a node."""
 
         def guarded() -> T:
             try:
@@ -208,9 +220,10 @@ class Basics:
 
     # -- requests ----------------------------------------------------------------------------------------------------
     def send(self, op: Invocation, via: Node | str | None = None) -> Answer:
-        """Send a request through a node, by default one that serves, and return its outcome.
+        """Send a request to the node `via`, by default to any node that serves, and return its outcome.
 
-        A request that certainly failed is repeated as a new operation, but `via` a node only while that is the leader.
+        A request that certainly failed is retried as a new operation. With `via`, it is retried only while that node is
+        the leader.
         """
         self.require(not self.waiter.is_cancelled, "the run ended first")
         sender, node = self.sender, self._leader if via is None else self.node(via)
@@ -230,7 +243,7 @@ class Basics:
         return answer
 
     def append_entry(self, leader: Node) -> None:
-        """Let the leader append one entry, by a probe's write, and wait a moment for its answer."""
+        """Make the leader append one entry by sending a probe write, and wait briefly for the answer."""
         group, groups = self.group or self.run.cluster.main_group, self.run.groups
         probes = next((each for each in groups.current() if each.group == group), groups.whole)
         through = (probes.limits.with_clients([leader.name]) or probes.limits.with_clients(probes.nodes))[0]
@@ -240,9 +253,10 @@ class Basics:
     # -- faults and steps --------------------------------------------------------------------------------------------
     @contextlib.contextmanager
     def cut(self, nodes: Nodes, others: Nodes = (), *, shape: str = "isolate") -> Generator[InjectedFault, None, None]:
-        """Cut `nodes` off from `others`, by default from all, during the block. It begins before the cut is probed.
+        """Cut `nodes` off from `others`, by default from all other nodes, during the block.
 
-        What is under way is lost. With the shape "deaf" the nodes can still send, and with "mute" still receive.
+        The block starts before the cut has been probed. With the default shape, messages in flight are lost. With the
+        shape "deaf" the nodes can still send, and with "mute" they can still receive.
         """
         __tracebackhide__ = True
         partition = Partition(self.names_of(nodes), shape, sever=shape == "isolate", others=self.names_of(others))

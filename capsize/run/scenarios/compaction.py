@@ -1,4 +1,4 @@
-"""The step `snapshot`: makes a node take one, by its hook or by filling the log."""
+"""The step `snapshot`: makes a node take a snapshot, through the adapter's hook or by filling the log."""
 
 from __future__ import annotations
 
@@ -21,12 +21,18 @@ MAX_ENTRIES, FILL_S = 1500, 6.0
 PROVOKE_S = 2.0
 BATCH = 16
 ENTRIES_PER_RARE_OPERATION = 8
-"""A file operation that comes more often than once for this many commands belongs to the log, not to a snapshot."""
+"""A file operation counts as part of a snapshot only if it occurs at most once per this many commands.
+
+More frequent operations belong to the log.
+"""
 SWITCHES = ("rename", "delete", "truncate")
 
 
 class SnapshotWatch:
-    """Tells whether a node has written a snapshot since now: by its status, or else by capsize's own disk."""
+    """Detects whether a node has written a snapshot since this watch was created.
+
+    It uses `base_index` in the node's status, or else the file operations that capsize's own disk has counted.
+    """
 
     def __init__(self, session: Basics, node: Node) -> None:
         self._session, self._node = session, node
@@ -36,19 +42,22 @@ class SnapshotWatch:
 
     @property
     def can_tell(self) -> bool:
-        """Whether a snapshot would show."""
+        """Whether this watch can detect a snapshot at all."""
         return self._base is not None or self._has_disk
 
     def _count(self) -> Counter[str]:
         return Counter(self._node.disk.counts() if self._has_disk else {})
 
     def rare_operations(self, entries: int) -> list[str]:
-        """Return the file operations that were too rare to belong to `entries` commands, in their first order."""
+        """Return the file operations that were too rare to be log writes for `entries` commands.
+
+        They are listed in the order in which they first occurred.
+        """
         most = max(2, entries // ENTRIES_PER_RARE_OPERATION)
         return [operation for operation, count in (self._count() - self._counts).items() if count <= most]
 
     def rules_out_snapshot(self) -> bool:
-        """Return whether the disk has seen no file come or go."""
+        """Return whether capsize's own disk is in use, and has seen no file created, renamed, deleted or truncated."""
         operations = self._count() - self._counts
         return self._has_disk and not any(each.startswith(("create", *SWITCHES)) for each in operations)
 
@@ -64,7 +73,7 @@ class SnapshotWatch:
         return any(each.startswith(SWITCHES) and each not in self._session.first_operations for each in operations)
 
     def evidence(self, entries: int) -> dict[str, Any] | None:
-        """Return what shows a snapshot; None if nothing does."""
+        """Return the evidence that the node has taken a snapshot; None if there is no evidence."""
         if self._base is not None:
             base = self._session.status(self._node).base_index
             return {"base_before": self._base, "base_after": base} if (base or 0) > self._base else None
@@ -93,7 +102,7 @@ class Compaction:
         return self._session.can("snapshot")
 
     def snapshot(self, node: Node) -> list[str]:
-        """Make `node` take a snapshot; return the file operations that it took, if the disk knows them."""
+        """Make `node` take a snapshot; return the snapshot's file operations, if capsize's own disk recorded them."""
         __tracebackhide__ = True
         session = self._session
         with session.step("take-snapshot", node) as step:
@@ -134,7 +143,10 @@ class Compaction:
         return None
 
     def provoke(self, node: Node, until: Callable[[], object]) -> None:
-        """Do what leads to a snapshot of `node`, until a condition holds. The node may die meanwhile."""
+        """Request a snapshot of `node` and fill its log, until `until` is true or a limit is reached.
+
+        The node may die meanwhile.
+        """
         session = self._session
         if self.has_hook:
             request = session.beside(lambda: self._request(node))

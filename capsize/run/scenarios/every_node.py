@@ -1,4 +1,4 @@
-"""The last act of a default run: each voter leads once, and is asked about everything that was written."""
+"""The last phase of a default run: each voter leads once, and is queried about everything that was written."""
 
 from __future__ import annotations
 
@@ -11,11 +11,14 @@ from capsize.run.scenarios.objects import AT_ONCE
 from capsize.run.scenarios.session import Session
 
 MAX_QUERIES = 250
-"""The most queries that one node gets. If the run has written more objects than these can cover, it takes a sample."""
+"""The most queries that one node gets. If the run has written too many objects for that, a sample is queried."""
 
 
 def look_at_every_node(session: Session) -> None:
-    """Ask the present leader first. A class whose queries are all local shows each node's state without elections."""
+    """Make each voter the leader and query it, starting with the current leader.
+
+    If all queries of the class are local, each node answers from its own state, so no elections are needed.
+    """
     workload = session.run.plan.workload
     if not (written := _written(session)):
         raise Refused("no key was left that the last probes had not changed")
@@ -30,7 +33,7 @@ def look_at_every_node(session: Session) -> None:
                 _require_own_answers(session, node)
             else:
                 session.lead(node)
-            unchanged = set(map(repr, _written(session)))  # without a spare object, an election changes one of them
+            unchanged = set(map(repr, _written(session)))  # an election's write may change a key if no object is spare
             left = [key for key in keys if repr(key) in unchanged]
             session.require(left, "the write that its election needed left no key to ask about")
             keys = left
@@ -45,7 +48,7 @@ def look_at_every_node(session: Session) -> None:
 
 
 def _require_own_answers(session: Session, node: Node) -> None:
-    """Raise Refused if another node may get the queries. It would answer a local one from its own state."""
+    """Raise Refused if queries for `node` may go to another node, which would answer them from its own state."""
     if node not in session.run.cluster.client_nodes:
         raise Refused("it takes no clients")
     if session.run.plan.system.client_routes and len(session.nodes) > 1:

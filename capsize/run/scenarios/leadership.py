@@ -24,14 +24,17 @@ TRANSFER_S = 1.5
 
 
 class Sides(NamedTuple):
-    """The voters beside the chosen node. With it, `behind` is a bare majority. `away` begins with the old leader."""
+    """The voters other than the chosen node, split into two groups for an election.
+
+    `behind` and the chosen node together are a bare majority. `away` has the rest, with the old leader first.
+    """
 
     behind: list[Node]
     away: list[Node]
 
 
 class Leadership:
-    """Remembers whether transfers work in this cluster."""
+    """Changes the leader, and remembers whether leadership transfers work in this cluster."""
 
     def __init__(self, session: Basics) -> None:
         self._session = session
@@ -57,7 +60,10 @@ class Leadership:
             raise NotLanded(f"{node.name} did not become the leader in {TRIES} tries; the system preferred {led}")
 
     def replace(self, old: Node, heir: Node) -> Node:
-        """Let another node lead without sending a command, and return it. Only a transfer can choose `heir`."""
+        """Replace the leader `old` without sending a command, and return the new leader.
+
+        It first tries a transfer to `heir`. If `old` still leads, it pauses `old`, and any other voter may win.
+        """
         session = self._session
         self._transfer(heir)
         if (leader := session.leader()) is not old:
@@ -117,7 +123,8 @@ class Leadership:
     def electing(self, node: Node, last_entries: Callable[[], object] | None = None) -> Generator[Node, None, None]:
         """Hold an election that only `node` can win, and yield the winner while the old leader is still cut off.
 
-        `last_entries` sends the commands that only the old leader's side and `node` receive; by default a probe's.
+        `last_entries` sends the commands that only `node` and the old leader's side receive. By default, that is one
+        probe write.
         """
         __tracebackhide__ = True
         session, (behind, away) = self._session, self.sides(node)
@@ -130,7 +137,10 @@ class Leadership:
                 yield session.leader(without=away)
 
     def _await_deposition(self, node: Node) -> None:
-        """Wait until all voters follow `node`, or one other. A node that was away may return with a later term."""
+        """Wait until all voters agree on one leader, which may be `node` or another one.
+
+        A node that was cut off may return with a later term, and so depose `node`.
+        """
         session = self._session
 
         def have_followed() -> bool:

@@ -1,4 +1,4 @@
-"""A group of new objects or keys. Each gets its requests one after the other, so that their check stays cheap."""
+"""A group of new objects or keys. Each object gets one request at a time, which keeps its history cheap to check."""
 
 from __future__ import annotations
 
@@ -50,7 +50,10 @@ class Objects:
         return self._each(lambda key: (op for _ in range(times) for op in self._source.addition(key)), via)
 
     def remove(self, via: Via = None) -> int:
-        """Remove every second object, or parts of it. The last one is then used and emptied: it had the newest ids."""
+        """Remove every second object, or parts of it; then add to the last object and empty it.
+
+        The last object is chosen because it had the newest ids.
+        """
         removed = self[::2]._each(self._source.removal, via)
         return removed + self[-1:]._each(self._source.use_and_empty, via)
 
@@ -59,7 +62,10 @@ class Objects:
         return self._each(self._source.queries, via)
 
     def drain(self, via: Via = None) -> int:
-        """Repeat earlier commands, and then empty each object, the last one first. Hidden state shows only so."""
+        """Repeat earlier commands, and then empty each object, the last one first.
+
+        This is the only way to see state that no query returns.
+        """
         drained = self[-1:]._each(self._source.draining, via)
         return drained + (self[:-1]._each(self._source.draining, via) if len(self) > 1 else 0)
 
@@ -92,7 +98,10 @@ class Objects:
         return answer
 
     def _each(self, requests: Callable[[int], Iterable[Invocation]], via: Via, *, is_new: bool = False) -> int:
-        """Send each object its requests, until one of them has an unknown outcome or the node does not serve."""
+        """Send each object its requests, and return how many succeeded.
+
+        After an unknown outcome, that object gets no more requests. A thread stops when the node does not serve.
+        """
         keys, sender = iter(self.keys), self._session.sender  # the threads share the iterator
 
         def work() -> int:

@@ -31,7 +31,10 @@ END_S = 10.0
 
 
 class ScenarioPlayer:
-    """Call `start_scenarios`, watch `is_playing`, and call `stop`. `look_at_every_node` belongs to the run's end."""
+    """Plays the scenarios of a run: call `start_scenarios`, poll `is_playing`, and then call `stop`.
+
+    Call `look_at_every_node` at the end of the run.
+    """
 
     def __init__(self, run: ClusterSession) -> None:
         self._current: str | None = None
@@ -48,7 +51,7 @@ class ScenarioPlayer:
         self._thread: SupervisedThread | None = None
         self._last_subject: str | None = None
         self._is_abandoned = False
-        """Whether a user's scenario has ignored its limit. Its thread cannot be ended, so the run leaves it behind."""
+        """Whether a user's scenario ran past its time limit. Its thread cannot be killed, so the run abandons it."""
 
     @property
     def session(self) -> Session:
@@ -71,10 +74,11 @@ class ScenarioPlayer:
         return None if self._current is None else (self._current, self._left)
 
     def start_scenarios(self, seconds: float, has_anomaly: Callable[[], bool]) -> None:
-        """Pause the random load, and play the scenarios. No optional one begins after `seconds`.
+        """Pause the random load, and start to play the scenarios.
 
-        In a given schedule, those before a required one do: it may need what they leave behind.
-        `has_anomaly` is asked after each scenario, and ends them.
+        No optional scenario begins after `seconds`. The exception is one that precedes a required scenario in a given
+        schedule, because the required one may depend on the state that it leaves. `has_anomaly` is called after each
+        scenario; if it returns True, no further scenario is played.
         """
         load = self._session.paused_load = self._run.clients.loads[0]
         load.pause(self._session.passing)
@@ -87,7 +91,7 @@ class ScenarioPlayer:
         number, self._waiter = self._run.nemesis.next_number(), self._run.waiter.child()
         recording = Recording(self._run.recorder, EVERY_NODE, {"id": number, "step": SCENARIO})
         self._play(recording, number, look_at_every_node, MAX_PLAY_S, tries=1)
-        if recording.seen.get("unasked") != {}:  # no later check would notice what its elections have broken
+        if recording.seen.get("unasked") != {}:  # no later check would notice if the elections broke the cluster
             with self._session.playing(None, number, self._waiter):
                 serves = still_serves(self._session)
             if not serves and not self._waiter.is_cancelled:
@@ -130,7 +134,7 @@ class ScenarioPlayer:
     def _play(
         self, recording: Recording, number: int, function: Callable[[Session], object], within_s: float, *, tries: int
     ) -> None:
-        """Record one scenario. An exception other than NotLanded or Refused makes the run unknown."""
+        """Play and record one scenario. An exception other than NotLanded or Refused makes the verdict unknown."""
         name, waiter, playing = recording.name, self._waiter.child(), self._waiter.child()
         self._current = name
         SupervisedThread("scenario-limit", self._limit, recording, within_s, waiter, playing).start()
@@ -154,11 +158,14 @@ class ScenarioPlayer:
         self._run.log(warning(problem))
 
     def _limit(self, recording: Recording, seconds: float, waiter: Waiter, playing: Waiter) -> None:
-        """Cancel `waiter` after `seconds`, without the time in liveness mode. `playing` ends with the scenario."""
+        """Enforce a scenario's time limit: cancel `waiter` after `seconds`, not counting time in liveness mode.
+
+        The caller cancels `playing` when the scenario ends.
+        """
         clock, name = self._run.nemesis.clock, recording.name
         clock.sleep(seconds, waiter)
         waiter.cancel()
-        if name in (*FUNCTIONS, EVERY_NODE):  # all their waits are bounded
+        if name in (*FUNCTIONS, EVERY_NODE):  # built-in scenarios have only bounded waits
             return
         clock.sleep(END_S, playing)
         if not playing.is_cancelled:
@@ -170,7 +177,7 @@ class ScenarioPlayer:
     def _try(
         self, function: Callable[[Session], object], recording: Recording, number: int, waiter: Waiter, tries: int
     ) -> None:
-        """Call the function, and again after NotLanded. Each try begins with a cluster that is whole."""
+        """Call the scenario's function, and retry after NotLanded. Each try first waits for all voters to catch up."""
         session = self._session
         for attempt in range(1, tries + 1):
             session.tries = attempt
@@ -189,7 +196,10 @@ class ScenarioPlayer:
                     raise
 
     def _await_whole_cluster(self) -> None:
-        """If a node stays behind, the load ends: the checks at the end must see it before an election repairs it."""
+        """Wait until all voters have caught up; if one does not, set `problem`, which ends the load.
+
+        The final checks must see the lagging node before another election repairs it.
+        """
         session = self._session
         if not session.has("status"):
             return

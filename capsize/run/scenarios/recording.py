@@ -12,16 +12,16 @@ from capsize.run.manual_nemesis import NotLanded
 
 
 class HiddenBySnapshot(NotLanded):
-    """A snapshot has replaced the log that the scenario is about. With fewer snapshots it could be reached."""
+    """A snapshot has replaced the log entries that the scenario tests. Fewer snapshots would avoid that."""
 
 
 class Recording:
-    """One scenario or step. `line` has the fields that all its lines share."""
+    """Records one scenario or step. `line` has the fields that all its lines in the history share."""
 
     def __init__(self, recorder: Recorder, name: str, line: Mapping[str, Any]) -> None:
         self.targets: list[str] = list(line.get("targets", ()))
         self.seen: dict[str, Any] = {}
-        """What shows that it has reached its state; the detail of its probe."""
+        """The evidence that the scenario or step has reached its state. It becomes the detail of the probe line."""
         self._recorder, self.name = recorder, name
         self._line = {"kind": name, "fault": {"fault": name}, "does": [], **line}
 
@@ -36,7 +36,7 @@ class Recording:
 
     @contextlib.contextmanager
     def recorded(self) -> Generator[Recording, None, None]:
-        """Record the block. It has landed unless it raises; after NotLanded or Refused it is skipped."""
+        """Record the block as landed if it ends normally, and as skipped if it raises NotLanded or Refused."""
         __tracebackhide__ = True
         self.write("intend", detail={})
         try:

@@ -50,7 +50,10 @@ class Session(Basics):
         self.tries = 1
         """Which try of the scenario this is."""
         self.pointless: dict[str, str] = {}
-        """By scenario, why it seems not to apply to this system. If there is no time for it, `next` leaves it out."""
+        """Maps a scenario's name to the reason why it seems not to apply to this system.
+
+        If the run has no time for such a scenario, the command that it suggests under `next` leaves the scenario out.
+        """
         self.paused_load: Load | None = None
         """The run's random load, while scenarios are played."""
         self._scenario: Recording | None = None
@@ -61,9 +64,10 @@ class Session(Basics):
     def playing(
         self, scenario: Recording | None, number: int, waiter: Waiter, record: Record | None = None
     ) -> Generator[None, None, None]:
-        """Let all faults and steps of the block belong to a scenario. Its faults are healed at the end.
+        """Attribute all faults and steps of the block to a scenario, and heal these faults at the end.
 
-        An exception of a call `beside` it is raised then, because the scenario may never ask for that result.
+        If a call that was started with `beside` has raised an exception, that exception is raised at the end, because
+        the scenario may never read the call's result.
         """
         self._errors_beside.clear()
         self._scenario, self._within, self.waiter = scenario, number, waiter
@@ -79,7 +83,10 @@ class Session(Basics):
 
     # -- nodes -------------------------------------------------------------------------------------------------------
     def follower(self) -> Node:
-        """Return a voter that follows and has caught up: `subject`, if there is one. A lone node is returned itself."""
+        """Return a follower that votes and has caught up; this is `subject`, if that is set.
+
+        If the cluster has only one voter, return the leader.
+        """
         __tracebackhide__ = True
         if not (followers := self.others(self.leader())):
             return self.leader()
@@ -91,7 +98,7 @@ class Session(Basics):
         return node
 
     def subject_leader(self) -> Node:
-        """Return the leader, after all voters have caught up. If there is a `subject`, that is made the leader."""
+        """Return the leader, after all voters have caught up. If `subject` is set, make it the leader first."""
         __tracebackhide__ = True
         if self.subject is not None:
             self.lead(self.subject)
@@ -115,8 +122,8 @@ class Session(Basics):
     ) -> Generator[Callable[[], object], None, None]:
         """Delay the node's next file operation that matches `at`, such as "before rename *.tmp", for `seconds`.
 
-        Only the calling thread of the server waits. The block gets a function that says whether the operation has come.
-        Raises NotLanded if it never does.
+        Only the server thread that makes the call waits. Yields a function that returns whether the node has reached
+        the operation. Raises NotLanded if the node has not reached it by the end of the block.
         """
         __tracebackhide__ = True
         target, patterns = self.node(node), [at] if isinstance(at, str) else list(at)
@@ -166,7 +173,7 @@ class Session(Basics):
         return Objects(self, self._source, keys)
 
     def fill_log(self, entries: int) -> int:
-        """Send about this many commands to objects that serve nothing else; return how many succeeded."""
+        """Send about `entries` commands to objects that are used for nothing else; return how many succeeded."""
         sent = 0
         while sent < entries:
             if self._fillers is None or self._filler_commands >= FILLERS * FILLER_COMMANDS:
@@ -195,7 +202,7 @@ class Session(Basics):
 
     @property
     def passing(self) -> tuple[str, ...]:
-        """The requests of the random load that go on during scenarios: watches stay open, and write nothing."""
+        """The kinds of requests that the random load still sends during scenarios: watches, which write nothing."""
         workload = self.run.plan.workload
         return (WATCH,) if isinstance(workload, SpecWorkload) and workload.has_watches else ()
 

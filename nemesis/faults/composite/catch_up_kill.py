@@ -14,7 +14,7 @@ from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.trigger import ANSWER_S
 
 RENAMES, OTHERS = (1, 2, 2), (0, 1, 2, 3, 4, 6, 8, 12, 16)
-"""After how many renamed files a node dies, and then how many further changes."""
+"""The choices for when a node dies: after `RENAMES` renamed files, and then `OTHERS` further changes to its disk."""
 THAWED_WITHIN_S = 4.0
 """How long to wait for the end of another fault that pauses a disk: until then SIGKILL has no effect."""
 APPLIED_WITHIN_S = 0.7

@@ -12,7 +12,10 @@ from capsize.nemesis.faults.process import Kill
 ELECTIONS = 3
 """The wait for a successor lasts for at most this many elections, because most candidates must lose."""
 LATE_S = 0.7
-"""How long messages are late after the election, not before: then every node would vote for itself."""
+"""How long the new leader's messages are delayed after the election.
+
+The delay starts only after the election, because with delayed messages every node would vote for itself.
+"""
 
 
 def left_behind(nodes: tuple[str, ...], hit: tuple[str, ...], rng: random.Random) -> tuple[str, ...]:
@@ -84,7 +87,8 @@ def lost_hand_over(steps: FaultSteps, behind_s: float = 2.0, late_ms: float = 20
 def _swap_targets_for_minority(steps: FaultSteps, behind_s: float, *, loses_last_messages: bool = False) -> None:
     """Let the minority fall behind, and reconnect it when the targets die.
 
-    It cannot catch up: it is connected to the surviving nodes first, and to the targets only once they are dead.
+    The minority must not catch up from the targets. So it is reconnected to the surviving nodes first, and to the
+    targets only once they are dead.
     """
     if steps.leave_behind(behind_s):
         dying, cuts = frozenset(steps.targets), dict(steps.plan.cuts)

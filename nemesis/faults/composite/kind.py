@@ -17,7 +17,7 @@ from capsize.nemesis.target import Target
 
 P = ParamSpec("P")
 Details = Mapping[str, Any] | None
-"""What a function returns for the line of its heal."""
+"""What the function of a composite fault returns: details for the history line that records the heal."""
 Aim = Callable[[tuple[str, ...], Situation, random.Random], Plan | Skip]
 """Returns the plan for these targets, with the links that the fault will cut."""
 
@@ -29,11 +29,14 @@ class Composite(Fault):
     function: ClassVar[Callable[..., Details]]
     aim: ClassVar[Aim | None] = None
     nodes: ClassVar[int] = 1
-    """The size of the smallest cluster in which it makes sense."""
+    """The size of the smallest cluster in which the fault makes sense."""
     when_caught_up: ClassVar[bool] = False
-    """Whether it begins only when no node is behind."""
+    """Whether the fault begins only when no node is behind."""
     only_waits: ClassVar[bool] = False
-    """Whether it changes nothing between its probe and its heal, so that `brisk` can end it when a majority serves."""
+    """Whether the fault changes nothing between its probe and its heal.
+
+    The mix `brisk` can end such a fault as soon as a majority serves.
+    """
     brisk: ClassVar[Mapping[str, Any]] = {}
     """The fields that differ in the mix `brisk`."""
 
@@ -66,10 +69,12 @@ class Composite(Fault):
 def composite(
     name: str, plain: type[Fault], **values: Any
 ) -> Callable[[Callable[Concatenate[FaultSteps, P], Details]], Callable[Concatenate[Target, P], Fault]]:
-    """Make a function the fault `name`. Its further parameters become fields, and its docstring the description.
+    """Return a decorator that turns a function into the fault `name`.
 
-    The `plain` fault chooses the targets, and probes and heals them. `values` set the defaults of its fields, such as
-    `target`, and class attributes of `Fault` and `Composite`. The result is the class: call it to get a fault.
+    The function's parameters after the first become the fault's fields, and its docstring becomes the description. The
+    `plain` fault chooses the targets, and probes and heals them. `values` set the defaults of the fields of `plain`,
+    such as `target`, and class attributes of `Fault` and `Composite`. The decorator returns the fault's class: call it
+    to get a fault.
     """
 
     def make_kind(function: Callable[..., Details]) -> Any:

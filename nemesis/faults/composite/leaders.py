@@ -1,4 +1,4 @@
-"""Composite faults that aim at one moment of a leader: it is replaced unawares, or hands over in vain."""
+"""Composite faults that hit a leader: it is replaced without noticing, or its leadership transfer fails or is late."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ REFUSAL_S = 0.3
 """How long a failing transfer may take to be answered. Some leaders answer only when a transfer has succeeded."""
 TRANSFER_S = 1.0
 OVERLAP = 2.5
-"""For how many delays a late transfer goes on after the request: the election needs a round trip to start."""
+"""How long a late transfer goes on after the request, as a multiple of the message delay.
+
+The election needs a round trip to start.
+"""
 
 
 class PauseAndCut(PauseProcess):

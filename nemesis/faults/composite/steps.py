@@ -1,7 +1,8 @@
-"""What the function of a composite fault can do.
+"""The operations that the function of a composite fault can use.
 
-Unlike the steps of a scenario, these are neither recorded nor probed, so nothing delays the next one. The function
-calls `confirm` once, when the fault is in place. After it has returned, the nemesis heals what is left.
+Unlike the steps of a scenario, these steps are neither recorded nor probed, so one follows the other without delay. The
+function calls `confirm` once, when the fault is in place. After the function has returned, the nemesis heals whatever
+is still in effect.
 """
 
 from __future__ import annotations
@@ -26,9 +27,11 @@ Confirm = Callable[[Errors, Callable[[], Probe]], Wait]
 
 
 class FaultSteps:
-    """The steps of one fault. Each returns its errors; those before `confirm` keep the fault from landing.
+    """The steps of one composite fault.
 
-    `has_died`: the target has died at a failpoint. The steps before `confirm` then have no nodes and no links.
+    Each step returns its errors. An error before `confirm` means that the fault has not landed. `has_died` means that
+    the target has already died at a failpoint. The plan is then empty until `confirm`, so the steps before it have no
+    targets and no planned links.
     """
 
     def __init__(
@@ -55,7 +58,7 @@ class FaultSteps:
         return self.plan.targets
 
     def others(self, *names: str) -> list[str]:
-        """Return the nodes without the targets, and without these."""
+        """Return all nodes except the targets and `names`."""
         return [name for name in self.active.names if name not in (*self.targets, *names)]
 
     def killable(self, without: Collection[str] = ()) -> list[str]:
@@ -81,7 +84,7 @@ class FaultSteps:
         return self._noting(self._fault.inject(self.number, self.plan, self.active))
 
     def confirm(self, further: Callable[[], Probe] = lambda: Probe(True, {})) -> None:
-        """Record the fault as injected, and probe it as the plain fault does. A `further` probe follows that one."""
+        """Record the fault as injected, run the probe of the plain fault, and then run the probe `further`."""
         self.plan = self._whole_plan
         self._wait = self._confirm(dict(self._errors), lambda: self._fault.probe(self.plan, self.active) & further())
 
@@ -137,7 +140,7 @@ class FaultSteps:
         return probe.holds
 
     def reset(self, links: Cuts) -> Errors:
-        """End the connections over these links, and open the cut ones, in one step."""
+        """Close the connections over `links`, and restore the links that were cut, in one step."""
         return self._noting(self.active.links.reset(self.number, links))
 
     def delay(self, senders: Collection[str], ms: float) -> Errors:

@@ -1,4 +1,4 @@
-"""The function of each scenario that `nemesis/scenario.py` names. They only choose requests and fair faults."""
+"""Maps each scenario in `nemesis/scenario.py` to its function. The functions use only requests and fair faults."""
 
 from __future__ import annotations
 

@@ -15,7 +15,11 @@ from capsize.run.scenarios.compaction import SWITCHES, SnapshotWatch
 from capsize.run.scenarios.session import Session
 
 MAX_CRASHES, MAX_CRASHES_IN_SCHEDULE = 4, 12
-"""A replay must not pass because a change has pushed the point of its bug out of the first few."""
+"""How many crash points a scenario tries: in a generated run, and in a run that follows a given schedule.
+
+The second limit is higher because a change to the server may move the bug's crash point further down the list. A replay
+must not pass for that reason.
+"""
 MIN_ENTRIES = 5
 ARMING_S = 0.05
 RECEIVED_S = 2.0
@@ -31,7 +35,7 @@ def points_between(operations: Sequence[str]) -> list[str]:
     >>> points_between(["write a", "truncate a"])
     ['after truncate a', 'before truncate a']
     """
-    changes = [each for each in operations if not each.startswith("sync")]  # a kill cannot tell what was synced
+    changes = [each for each in operations if not each.startswith("sync")]  # a kill loses no unsynced data
     ranks = {f"after {each}": 0 if each.startswith("truncate") else 3 for each in changes[-1:]}
     for earlier, later in pairwise(changes):
         if earlier.startswith(SWITCHES):
@@ -50,7 +54,11 @@ def _arm(session: Session, node: Node, point: Failpoint) -> InjectedFault:
 
 
 def crash_in_own_snapshot(session: Session) -> None:
-    """Some commands and a snapshot show the rare file operations. When these come again, the node dies between them."""
+    """Kill a node between the file operations of its own snapshot.
+
+    The scenario first sends commands and takes a snapshot, to learn which file operations are rare and so belong to the
+    snapshot. Then it provokes further snapshots, and kills the node at one crash point in each.
+    """
     node = session.follower()
     session.objects(1).fill()
     session.snapshot(node)  # a node's first snapshot creates files, which later ones overwrite
@@ -74,7 +82,7 @@ def crash_in_own_snapshot(session: Session) -> None:
 
 
 def crash_in_received_snapshot(session: Session) -> None:
-    """A node dies just before it switches to a received snapshot. It gets it again, and dies just after the switch."""
+    """Kill a node just before it switches to a received snapshot, and on the next transfer just after the switch."""
     objects = session.objects(8).fill()
     node = session.follower()
     crashed: list[str] = []

@@ -18,12 +18,15 @@ REPLICATION_S = 0.15
 ANSWER_S = 0.5
 """How long a scenario waits for answers that may never come. Their clients go on waiting."""
 NEWS_MS = 200.0
-"""How late a node hears of a commit. A second try halves it, because votes are as late and may miss their election."""
+"""The delay of messages to the future leader, so that it learns late of a commit.
+
+The second try halves the delay, because votes are delayed too and may arrive after the election has timed out.
+"""
 NO_FORWARDING = "followers do not forward commands, so there is nothing to lose"
 
 
 def new_leader(session: Session) -> None:
-    """A node has acknowledged entries, but has not heard of their commit when it is elected and asked."""
+    """Elect and query a node that has acknowledged entries, but does not know yet that they are committed."""
     objects = session.objects().fill()
     node = session.follower()
     session.caught_up()
@@ -40,7 +43,7 @@ def new_leader(session: Session) -> None:
 
 
 def second_term(session: Session) -> None:
-    """A node answers as the leader, follows while the objects change, and leads again with the same memory."""
+    """Let a node lead, follow while the objects change, and then lead again without a restart in between."""
     node = session.subject_leader()
     objects = session.objects(8).fill(node)
     objects.query(node)
@@ -53,7 +56,10 @@ def second_term(session: Session) -> None:
 
 
 def deaf_leader(session: Session) -> None:
-    """A leader sends its last entries, but hears no reply. They commit without it while its clients wait."""
+    """Let a leader send its last entries but receive no replies, so that the next leader commits them.
+
+    The clients of the old leader are still waiting for their answers at that time.
+    """
     objects = session.objects().fill()
     old = session.subject_leader()
     with session.cut(old, shape="deaf"):
@@ -63,15 +69,16 @@ def deaf_leader(session: Session) -> None:
             new = session.leader(without=old)
             session.reached(old, f"heard no replies while its clients waited, and was replaced by {new.name}")
             objects.query(new)
-            objects[6:].change(new, times=5)  # it may need a snapshot, and never see its entries commit
+            objects[6:].change(new, times=5)  # `old` may need a snapshot, and then never sees its entries commit
     session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)
     objects.examine()
 
 
 def paused_leader(session: Session) -> None:
-    """A leader is paused and replaced, and requests wait for it. Then the same with a paused disk.
+    """Pause a leader until it is replaced, and queue requests at it; then do the same with a paused disk.
 
-    A process that wakes up may notice the time at once. A thread that waits for its disk cannot step down at all.
+    A process that resumes may notice at once how much time has passed. A thread that is blocked on its disk cannot step
+    down at all.
     """
     objects = session.objects().fill()
     _replace_while_paused(session, "pause-process", objects)
@@ -98,7 +105,10 @@ def _replace_while_paused(session: Session, fault: str, objects: Objects) -> Non
 
 
 def lost_replies(session: Session) -> None:
-    """A follower forwards commands, and never hears that they committed; then it hears that only after a long time."""
+    """Let a follower forward commands, and drop the replies that say that they committed.
+
+    A second round of commands gets its replies only after a long time.
+    """
     objects = session.objects().fill()
     node, leader = session.follower(), session.leader()
     if not objects[:4].change(node):
@@ -106,7 +116,7 @@ def lost_replies(session: Session) -> None:
     with session.nemesis.healing(session.nemesis.begin(lose_replies((node.name,), times=1))) as lost:
         objects[:6].submit(node)
         session.sleep(REPLICATION_S / 3)
-        objects[:3].change(leader)  # a command that is sent again would undo these
+        objects[:3].change(leader)  # if the follower resends a command, that undoes these changes
         session.nemesis.confirm(lost)
     objects.query()
     objects[:4].query(node)

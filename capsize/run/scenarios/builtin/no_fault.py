@@ -13,11 +13,11 @@ from capsize.run.scripts.races import collide, meet_deadlines
 
 LOAD_S = 1.0
 COLLISIONS, COLLISIONS_S = 400, 2.5
-"""A narrow race needs hundreds of tries. They end after this number, or after this time."""
+"""A narrow race needs hundreds of tries. The collisions stop after this many tries or this many seconds."""
 
 
 def no_fault(session: Session) -> None:
-    """Long, varied sequences through every node; requests at the same instant; requests just when a timer is due."""
+    """Send varied requests through every node, then simultaneous requests, then requests just when a timer is due."""
     with session.load():
         objects = session.objects().fill()
         session.sleep(LOAD_S)
@@ -35,7 +35,10 @@ def no_fault(session: Session) -> None:
 
 
 def _race_with_scripts(session: Session) -> None:
-    """A class knows which pairs of its commands depend on their order, and which commands meet a timer."""
+    """Run the scripts for races, if the workload is a class that has scripts.
+
+    The scripts cover pairs of commands whose outcome depends on their order, and commands that race with a timer.
+    """
     scripts = session.run.clients.player
     if scripts is None or not scripts.workload.has_scripts:
         return

@@ -17,7 +17,10 @@ from capsize.run.scenarios.session import Session
 WRITES_S = 0.3
 """How long clients write before the power fails, or while writes fail."""
 SNAPSHOT_BEGINS = ("before create **", "before truncate **")
-"""A snapshot's first file operation. By then the server has chosen its index, and may not have copied its state."""
+"""Patterns for the first file operation of a snapshot.
+
+At that moment the server has chosen the snapshot's index, but may not have copied its state yet.
+"""
 
 
 def restart(session: Session) -> None:
@@ -27,7 +30,7 @@ def restart(session: Session) -> None:
     _replay_changes(session, node, objects)
     session.lead(node)
     objects.query(node)
-    with contextlib.suppress(HiddenBySnapshot):  # once is enough to count
+    with contextlib.suppress(HiddenBySnapshot):  # the first replay is enough for the scenario to count as reached
         _replay_changes(session, node, objects)
     session.examine(node, objects)
 
@@ -74,15 +77,15 @@ def restart_from_snapshot(session: Session) -> None:
 
 
 def power_loss(session: Session) -> None:
-    """All nodes lose their power soon after they have renamed files; then in the middle of a write; and soon again.
+    """Cut the power of all nodes three times: soon after they renamed files, during a write, and soon after that.
 
-    The last loss shows whether a node can read what it has written behind a torn record.
+    The third power loss shows whether a node can read the records that it appended after a torn record.
     """
     objects = session.objects().fill()
     session.compaction.request(session.voters())
     with session.load():
         session.sleep(WRITES_S)
-        objects.change()  # so that the last writes are of objects that are queried next
+        objects.change()  # the last writes should go to the objects that are queried next
         lost = _cut_power(session, "power-loss:renames")
     _recover(session, lost, objects)
     with _unsynced_writes(session, objects[:4]):
@@ -102,7 +105,7 @@ def _unsynced_writes(session: Session, objects: Objects) -> Generator[None, None
             yield
         return
     leader = session.leader()
-    with holding_syncs(session, session.others(leader), 5):  # first, because a leader that waits may send nothing
+    with holding_syncs(session, session.others(leader), 5):  # followers first: a blocked leader may not send
         objects.submit(leader)
         session.sleep(WRITES_S / 3)
         with holding_syncs(session, [leader], 5):
@@ -124,7 +127,10 @@ def _recover(session: Session, lost: InjectedFault, objects: Objects) -> None:
 
 
 def failing_disk(session: Session) -> None:
-    """Writes fail on the leader and a bare majority, which then restarts. The other nodes cannot help it."""
+    """Make disk writes fail on a bare majority that includes the leader, and then restart these nodes.
+
+    The other nodes are cut off if possible, so the majority cannot recover its data from them.
+    """
     objects = session.objects().fill()
     leader = session.subject_leader()
     majority = [leader, *session.others(leader)[: len(session.voters()) // 2]]
@@ -133,7 +139,7 @@ def failing_disk(session: Session) -> None:
         with session.nemesis("dead-disk" if session.can("dead-disk") else "full-disk", on=session.names_of(majority)):
             answers = session.beside(lambda: objects[:8].change(leader, times=2))
             session.until(answers.done, WRITES_S)
-        if not session.can("dead-disk"):  # otherwise its heal has restarted them
+        if not session.can("dead-disk"):  # healing dead-disk has already restarted the nodes
             session.restart(majority)
         session.reached(leader, "restarted after its writes had failed")
         objects.examine(session.leader(without=rest))

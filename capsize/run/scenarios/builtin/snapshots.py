@@ -11,10 +11,16 @@ from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
 MISSED_ENTRIES = 48
-"""Servers keep some entries behind a snapshot. The second try misses eight times as many."""
+"""How many entries the node misses in the first try; in the second try it misses eight times as many.
+
+The node must miss many, because servers keep some log entries that their snapshot already covers.
+"""
 DELAY_S = 0.2
 OPEN_FOR = (0, 0.4, 0.8, 1.2, 1.6, 2, 3)
-"""How long the links stay open before each break, in units of `DELAY_S`. One break meets the snapshot on its way."""
+"""How long the links stay open before each break, in units of `DELAY_S`.
+
+The times vary so that one of the breaks happens while the snapshot is in transit.
+"""
 
 
 class Behind(NamedTuple):
@@ -44,7 +50,10 @@ def leave_behind(session: Session, node: Node, objects: Objects) -> Behind:
 
 
 def await_installation(session: Session, node: Node, behind: Behind) -> str:
-    """Wait until `node` has caught up, and return what is known of how. Raises NotLanded if it did so from the log."""
+    """Wait until `node` has caught up, and return a phrase that describes how it did so.
+
+    Raises NotLanded if the node caught up from the log instead of a snapshot.
+    """
     session.caught_up(node)
     base, last = session.status(node).base_index, behind.last_index
     reason = f"{node.name} caught up from the log; let the leader keep fewer entries behind a snapshot"
@@ -56,7 +65,7 @@ def await_installation(session: Session, node: Node, behind: Behind) -> str:
 
 
 def installed_snapshot(session: Session) -> None:
-    """A snapshot replaces a node's older state, of which objects and their parts were removed meanwhile."""
+    """Make a node install a snapshot over its older state, after objects and parts of objects were removed."""
     objects = session.objects().fill()
     node = session.follower()
     with session.cut(node):
@@ -66,7 +75,7 @@ def installed_snapshot(session: Session) -> None:
 
 
 def broken_transfer(session: Session) -> None:
-    """A node's connections break again and again while it needs a snapshot. The one that arrives is late."""
+    """Break a node's connections repeatedly while it needs a snapshot, so the snapshot is outdated when it arrives."""
     objects = session.objects(8).fill()
     node, leader = session.follower(), session.leader()
     breaks = 0

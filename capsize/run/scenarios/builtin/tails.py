@@ -35,14 +35,17 @@ def _with_lost_tail(session: Session, node: Node, objects: Objects) -> Generator
 
 
 def _event(session: Session, leader: Node) -> str:
-    """Return what is known about a node with a lost tail. Only a status with indexes shows its entries."""
+    """Return the event text for a node that lost the tail of its log.
+
+    The text says that entries were overwritten only if the system's status reports log indexes.
+    """
     if session.status(leader).last_index is None:
         return "was cut off as the leader while its clients sent commands"
     return "was cut off as the leader, and its last entries were overwritten"
 
 
 def cut_off_leader(session: Session) -> None:
-    """A leader is cut off while its clients wait. Other entries take the place of theirs, and then it leads again."""
+    """Cut a leader off while its clients wait, let a new leader overwrite their entries, and let it lead again."""
     objects = session.objects().fill()
     node = session.subject_leader()
     with _with_lost_tail(session, node, objects[:4]) as new:
@@ -82,7 +85,7 @@ def figure_8(session: Session) -> None:
         if away[1:]:
             cuts.enter_context(session.cut(away[1:]))
         with session.cut(first, voters):
-            objects[:1].submit(first)  # only `second` gets this entry, so only it can follow `first`
+            objects[:1].submit(first)  # only `second` gets this entry, so only it can be the next leader
             session.sleep(APPEND_S)
             with session.cut(first):
                 objects[1:].submit(first)
@@ -90,7 +93,7 @@ def figure_8(session: Session) -> None:
                 cut_off = cuts.enter_context(session.cut(second))  # its first entries are still on their way
                 contested = session.status(second).last_index
                 if session.can("kill"):
-                    session.restart(voters)  # no entry shows them the term in which they have voted
+                    session.restart(voters)  # they voted in a term that no entry in their logs has
         third = session.leader(without=[second, *away[1:]])
         session.require(third is first, f"{third.name} was elected in place of {first.name}")
         _await_entry(session, voters, contested)
@@ -103,7 +106,10 @@ def figure_8(session: Session) -> None:
 
 
 def _await_entry(session: Session, nodes: list[Node], index: int | None) -> None:
-    """Wait until a new leader has sent these nodes the entry at `index`; without indexes, for its first rounds."""
+    """Wait until `nodes` have received the entry at `index` from the new leader.
+
+    If the system reports no indexes, `index` is None. Then wait for the leader's first few rounds of messages.
+    """
 
     def has_arrived() -> bool:
         return index is not None and all((session.status(node).last_index or 0) >= index for node in nodes)
