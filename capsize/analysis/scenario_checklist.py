@@ -1,4 +1,4 @@
-"""Which scenarios a run has reached, by its history, and why not the others."""
+"""Reads from a run's history which scenarios were reached, and why the others were not."""
 
 from __future__ import annotations
 
@@ -12,13 +12,17 @@ from capsize.history.verdict import Axis, Finding, Verdict
 
 FIGURE = "scenarios"
 SECOND_CLUSTER = "second_cluster"
-"""In run.json: the run that played scenarios again with other options, with what it `reached`, or its `problem`."""
+"""The key in run.json for the second run, which played some scenarios again with other options.
+
+Its value has the scenarios that this run `reached`, or its `problem`.
+"""
 
 
 def list_scenarios(timeline: Timeline, run: Mapping[str, Any]) -> list[Verdict]:
-    """Return the checklist as figures; nothing for a run without scenarios. A second cluster can make it unknown.
+    """Return a verdict whose figures are the checklist of scenarios; an empty list for a run without scenarios.
 
-    `left` are those for which there was no time, and `every_node` says which voters were asked at the end.
+    The verdict is unknown if the second cluster had a problem. The figure `left` lists the scenarios for which there
+    was no time, and `every_node` says which voters were queried at the end.
     """
     facts = JsonObject.of(run)
     played = [fault for fault in timeline.faults.values() if fault.step == SCENARIO]

@@ -180,7 +180,7 @@ class Candidate:
 
 
 def is_scenario(step: Step) -> bool:
-    """Return whether a step plays a scenario. Its time and its duration then say nothing about when or how long."""
+    """Return whether a step plays a scenario. Such a step has no fixed start, and its duration is only a limit."""
     return isinstance(step.fault, Scenario)
 
 

@@ -224,9 +224,10 @@ def execute(
 
 
 def _with_skipped_faults(config: RunConfig, tried: Tried) -> RunConfig:
-    """Return the run without the default faults that never landed. Its command names them, so it repeats the run.
+    """Return `config` with the default faults that never landed added to `skip_faults`.
 
-    If an earlier run had no time for some scenarios, this one skips the others.
+    The run's command then names the skipped faults, so it repeats the run. If an earlier run had no time for some
+    scenarios, this run skips the scenarios that were already played.
     """
     skipped = [name for name in tried.left_out_faults if name in FAULTS]
     if config.faults == (DEFAULT,) and tried.unplayed:

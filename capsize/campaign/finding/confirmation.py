@@ -1,8 +1,8 @@
 """The rules by which runs confirm a fix. They are the same for real and simulated findings.
 
-A fix is confirmed if the program has changed, no run failed or may have failed, and so many runs gave the bug its
-chance that luck does not explain them. A run gave it that chance only if its history shows the conditions under which
-the rate was measured.
+A fix is confirmed if the program has changed, no run failed or may have failed, and so many runs could have triggered
+the bug that luck does not explain why they passed. A run counts only if its history shows the same conditions under
+which the finding's failure rate was measured.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from capsize.text.formatting import count
 MAX_DOUBTFUL = 8
 """After this many runs in a row that prove nothing, more are unlikely to help."""
 MIN_ANSWERS = 0.25
-"""A clean run needs this share of the answers that a failure usually took. A fix may cost speed."""
+"""A clean run needs this share of the answers that usually preceded a failure; a fix may slow the server down."""
 UNCHANGED_FACTOR = 3
 """An unchanged program gets this many times the runs of a fixed one to show its bug again."""
 
@@ -50,7 +50,7 @@ class Replay:
     ended_by: str | None = None
     seconds: float = 0.0
     aims: tuple[str, ...] = ()
-    """The loads under which the rate may have been measured. Each needs its own clean runs."""
+    """The values of --aim under which the failure rate may have been measured. Each needs its own clean runs."""
     clean_by_aim: Counter[str] = field(default_factory=Counter[str])
     points: PointEvidence = field(init=False)
     _planned: int = 0
@@ -59,7 +59,7 @@ class Replay:
         self.points = PointEvidence(self.finding, self.needed or 0)
 
     def next_scenario(self) -> RealScenario:
-        """Return what the next real run should be, so that it adds what is missing."""
+        """Return the setup of the next real run, chosen so that it adds the evidence that is still missing."""
         scenario = self.finding.scenario
         assert isinstance(scenario, RealScenario)
         scenario = self.points.next_scenario(scenario, has_clean_runs=self._has_clean_runs())
@@ -190,7 +190,10 @@ def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
 
 
 def _event_of_only_script(aim: str) -> str | None:
-    """Return the event if an aim names a single script. Findings of release 0.9 state theirs only in this way."""
+    """Return the event of the script that `aim` names; None unless it names exactly one script.
+
+    Findings of release 0.9 record their event only in `aim`.
+    """
     event, _, name = aim.partition(":")
     return event if name and "," not in aim else None
 
@@ -205,7 +208,11 @@ def _lack_of_last_look(outcome: Outcome, finding: Finding) -> str | None:
 
 
 def _lack_of_points(outcome: Outcome, finding: Finding) -> str | None:
-    """A change may move the bug to a new point of a scenario, or to another with the operation of one that is gone."""
+    """Return why the run does not count, if its scenarios missed a crash point at which the bug may be; else None.
+
+    A change to the program may move the bug to a new crash point, or to another point with the same kind of operation
+    as a point that no longer exists.
+    """
     known = {*outcome.scenario_points, *outcome.missed_points}
     gone = {action_of(point) for point in finding.scenario_points if point not in known}
     for point in outcome.missed_points if finding.scenario_points else ():
@@ -217,7 +224,10 @@ def _lack_of_points(outcome: Outcome, finding: Finding) -> str | None:
 
 
 def _lack_of_faults(outcome: Outcome, finding: Finding, schedule: Schedule) -> str | None:
-    """The verdict does not tell this: it only knows the faults that the run still had in its plan."""
+    """Return why the run does not count, if it lacks a fault or scenario that the failures had; else None.
+
+    The run's verdict cannot show this, because it knows only the faults that were still in the run's plan.
+    """
     kinds, landed = {strike.kind for strike in outcome.strikes}, Counter(strike.name for strike in outcome.strikes)
     if finding.shown_in not in (None, *kinds):
         return f"the scenario {finding.shown_in}, which showed the anomaly, was not reached"

@@ -30,7 +30,10 @@ VERSION = 2
 VERSION_AFTER_0_7 = 3
 """With a masked option, or a fingerprint of other files. Readers of version 2 would take the program for changed."""
 VERSION_WITH_CONDITIONS = 5
-"""Of a real finding. Earlier readers would count runs with another load, or other faults, points or scenarios."""
+"""The file version of a finding from real nodes.
+
+Readers of earlier versions would count runs that had another load, or other faults, crash points or scenarios.
+"""
 MIN_FRESH_SEEDS = 24
 """Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
 UNMEASURED_FRESH_SEEDS = 59
@@ -71,7 +74,7 @@ class Finding:
     landed: Mapping[str, int] = field(default_factory=dict[str, int])
     """The faults that usually landed before the anomaly, by their `Strike.name`, and how often."""
     script: str | None = None
-    """The event on whose scripts the anomaly usually showed. A run without such scripts does not count."""
+    """The event whose scripts usually showed the anomaly. A run without scripts for this event does not count."""
     point: str | None = None
     after_crashes: int = 0
     """The crash point that usually led to the anomaly, and the usual number of crashes there until then."""
@@ -80,15 +83,18 @@ class Finding:
     shown_in: str | None = None
     """The scenario of its schedule that usually showed the anomaly. A run that does not reach it does not count."""
     scenario_points: tuple[str, ...] = ()
-    """Where scenarios crashed a node in every failure. A run that has such a point, but misses it, does not count."""
+    """The crash points at which scenarios crashed a node in every failure.
+
+    A run does not count if its program has such a point, but no node crashed there.
+    """
     scenario_faults: tuple[str, ...] = ()
-    """What landed in its scenarios in every failure. A run that plays them without one of these does not count."""
+    """The faults that landed inside the scenarios in every failure. A run that lacks one of them does not count."""
     missed_points: tuple[str, ...] = ()
-    """The points that scenarios knew, but missed, in some failure. A run need not reach these."""
+    """The crash points that scenarios knew but did not reach in at least one failure. A run need not reach them."""
     in_last_look: bool = False
-    """Whether a failure showed only at the end, while each voter was asked. A run must then ask them, too."""
+    """Whether a failure showed only in the final queries of each voter. A run must then make these queries, too."""
     unasked: tuple[str, ...] = ()
-    """The voters that this look left out in all such failures."""
+    """The voters that the final queries left out in all such failures."""
 
     @property
     def clean_runs_needed(self) -> int | None:

@@ -75,7 +75,8 @@ def _family(name: str) -> str | Stage:
 class Strike(NamedTuple):
     """A fault that landed, or a scenario that reached its state. `step` is its index in the schedule.
 
-    The times are those of the run. In a failure, a suspect scenario is a strike however far it got.
+    The times are measured in the run. In a failed run, a scenario that may have caused the anomaly counts as a strike
+    even if it did not reach its state.
     """
 
     kind: str
@@ -83,7 +84,7 @@ class Strike(NamedTuple):
     start_s: float
     end_s: float
     target: str | None = None
-    """As the schedule has it, such as "leader"."""
+    """The target as the schedule names it, such as "leader"."""
     point: str | None = None
     """The crash point at which it landed."""
 
@@ -148,16 +149,16 @@ class Outcome:
     file_operations: tuple[str, ...] = ()
     """What the disks saw, if the run had crash points."""
     scenarios: tuple[int, ...] = ()
-    """The indexes in the schedule of the scenarios that may have caused the anomaly, the most suspect first."""
+    """The schedule indexes of the scenarios that may have caused the anomaly, the likeliest first."""
     scenario_points: tuple[str, ...] = ()
     missed_points: tuple[str, ...] = ()
-    """The points at which scenarios crashed a node, and those that they knew, but where no node crashed."""
+    """The crash points at which scenarios crashed a node, and the points that they knew but did not reach."""
     scenario_faults: tuple[str, ...] = ()
     """What landed in the scenarios among `strikes`, such as "hold in restart:snapshot"."""
     in_last_look: bool = False
     """Whether the anomaly first showed at the end, while each voter led and was asked."""
     unasked: tuple[str, ...] | None = None
-    """The voters that this look left out; None if it failed, or the run had none."""
+    """The voters that the final queries (`every-node`) left out; None if that phase failed or did not run."""
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -272,7 +273,7 @@ def _strike(fault: RecordedFault, step: int) -> Strike:
 
 
 def _last_look(timeline: Timeline, seen_ns: int | None) -> tuple[bool, tuple[str, ...] | None]:
-    """Return whether an anomaly showed in the look at every node, and the voters that the look left out."""
+    """Return whether the anomaly showed in the final queries of every node, and which voters these left out."""
     look = next((each for each in timeline.faults.values() if (each.step, each.name) == (SCENARIO, EVERY_NODE)), None)
     if look is None:
         return False, None
@@ -285,7 +286,10 @@ def _points_of_scenarios(timeline: Timeline, key: str) -> set[str]:
 
 
 def _faults_within(timeline: Timeline, scenarios: Iterable[RecordedFault]) -> tuple[str, ...]:
-    """Return what landed in these scenarios. Where a fault is impossible, a scenario may be reached without it."""
+    """Return the faults that landed inside these scenarios.
+
+    The list can differ between runs: if a fault is impossible, a scenario may reach its state without it.
+    """
     names = {str(each.lines[0].fault_id): each.name for each in scenarios}
     landed = (each for each in timeline.faults.values() if each.landed and each.name not in CHOOSING_A_LEADER)
     found = {f"{each.name} in {names[each.within]}" for each in landed if each.within and each.within in names}

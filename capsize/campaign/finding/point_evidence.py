@@ -33,9 +33,12 @@ from capsize.text.formatting import count
 MIN_FAULTS = 0.5
 """A clean run needs this share of the faults that a failure usually took."""
 MAX_IDLE_RUNS = 2
-"""After this many runs that wait for them in vain, points count as out of reach."""
+"""A crash point counts as unreachable after this many runs have waited for it without success."""
 MIN_SERIES = 5
-"""Half of the runs with the bug fail within the usual crashes. So five times as many leave luck less than 5 %."""
+"""A series has at least this many times the number of crashes that usually preceded a failure.
+
+With the bug, half of the runs fail within the usual number. So five times as many pass by luck in less than 5 %.
+"""
 STRAY_POLLS = 2
 """One temporary file is seen by at most this many polls."""
 MIN_LOOP_S, MAX_LOOP_S = 12.0, 30.0
@@ -52,13 +55,13 @@ class PointEvidence:
     runs: dict[str, float] = field(default_factory=dict[str, float])
     """For each point, how many clean runs its crashes are worth."""
     missed: Counter[str] = field(default_factory=Counter[str])
-    """For each point, the number of series that began with it, but crashed there too seldom."""
+    """For each point, how many series started with that point but had too few crashes there."""
     _seldom: set[str] = field(default_factory=set[str])
     """The points of `missed` that had at least one crash."""
     _matched: set[str] = field(default_factory=set[str])
-    """The patterns that have led to a crash. One may name a file's path, which `known` does not have."""
+    """The patterns that have led to a crash. A pattern may contain a file's path, which `known` does not record."""
     _unprompted: set[str] = field(default_factory=set[str])
-    """The operations that came without a crash at another point."""
+    """The file operations that occur on their own, and not only after a crash at another point."""
     _idle_runs: int = 0
 
     # -- what the finding says ---------------------------------------------------------------------------------------
@@ -69,7 +72,10 @@ class PointEvidence:
 
     @cached_property
     def _originals(self) -> dict[str, Step]:
-        """The points on which the rate rests, each with a step that waits there. Some are known only as patterns."""
+        """The crash points at which the failure rate was measured, each with a step that waits for it.
+
+        Some of the points are known only as patterns.
+        """
         return {point: step for step in self._steps if (point := self._original_of(step))}
 
     def _original_of(self, step: Step) -> str | None:
@@ -91,7 +97,10 @@ class PointEvidence:
 
     @property
     def _series(self) -> int:
-        """The crashes that are worth all clean runs. A run of a rare bug has about twice the usual ones."""
+        """How many crashes at one point give as much evidence as all the needed clean runs.
+
+        For a rare bug, one run has about twice as many crashes as usually precede a failure.
+        """
         return max(MIN_SERIES, 2 * self.needed) * self._usual_crashes
 
     def _is_new(self, point: str) -> bool:
@@ -100,7 +109,10 @@ class PointEvidence:
     # -- where the bug may be now ------------------------------------------------------------------------------------
     @property
     def _points(self) -> list[str]:
-        """The points of the program, without those of a random name that looked like words. They never return."""
+        """The program's crash points, except those of temporary files whose random names were taken for words.
+
+        Such a name never occurs again, so no run could reach its point.
+        """
         seen = self.known.seen
         usual = [
             re.escape(each).replace(r"\*", r"[\w*-]+") for each in seen if "*" in each and seen[each] > STRAY_POLLS
@@ -154,7 +166,10 @@ class PointEvidence:
         return self._is_new(point) and (may_be_renamed or point in self._seldom)
 
     def _has_successor(self, original: str) -> bool:
-        """Return whether the program has a point like `original`. If not, a run may just be too short to reach it."""
+        """Return whether the program has a point like `original`.
+
+        If it has none, the runs may just have been too short to reach the original point.
+        """
         return any(
             action_of(point) == action_of(original)
             or _file(point) == _file(original)
@@ -202,7 +217,10 @@ class PointEvidence:
 
     # -- the runs ----------------------------------------------------------------------------------------------------
     def next_scenario(self, own: RealScenario, *, has_clean_runs: bool) -> RealScenario:
-        """Return the scenario of the next run. A series begins once the finding's `own` has had its clean runs."""
+        """Return the scenario of the next run; `own` is the scenario of the finding.
+
+        A series begins once `own` has had its clean runs, or at once if a crash point has been removed.
+        """
         removed = self.removed
         lacking = next(filter(self._within_reach, self._originals), None)
         if not removed and not (lacking and has_clean_runs):
@@ -262,7 +280,7 @@ class PointEvidence:
             self._seldom.update([first] if crashes[first] else [])
         if outcome.doubt is not None:
             return
-        # A run of the finding's own schedule has had the crashes on which the rate rests, however many landed.
+        # The rate was measured with the finding's own schedule, so such a run counts fully with any number of crashes.
         whole_run = crashes.total() if is_own else len(_point_triggers(own))
         for point, times in enough.items():
             share = min(1.0, len(self._originals) * times / whole_run)

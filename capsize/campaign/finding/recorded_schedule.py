@@ -27,10 +27,11 @@ def read_timeline(history: Path) -> Timeline:
 
 
 def require_only_struck(schedule: Schedule, history: Path) -> Schedule:
-    """Return `schedule` with those steps optional that did not land: the stored run did not need them either.
+    """Return `schedule` with the steps that did not land marked optional: the stored run did not need them either.
 
-    The scenario during which an anomaly stopped the run is required, however far it got. So is the last one before
-    the stop if it was reached: the time limit ends about there, and a slower run would skip it.
+    If an anomaly stopped the run during a scenario, that scenario is required even if it did not reach its state. The
+    last scenario before the stop is also required if it reached its state: the time limit ends at about that time, so a
+    slower run would otherwise skip it.
     """
     timeline = read_timeline(history)
     faults, stopped_ns = scheduled_faults(timeline), timeline.began_ns("stopped")
@@ -54,7 +55,7 @@ def only_struck(schedule: Schedule, history: Path) -> Schedule:
 
 
 def _injected_faults(timeline: Timeline) -> dict[int, RecordedFault]:
-    """Return by their indexes the faults that began and were not skipped, and all scenarios that began."""
+    """Return the faults that began and were not skipped, and all scenarios that began, by their schedule index."""
     began = {index: fault for index, fault in scheduled_faults(timeline).items() if "intend" in fault.last}
     return {index: fault for index, fault in began.items() if fault.step == SCENARIO or not fault.skipped}
 

@@ -40,7 +40,10 @@ UNUSED = ("name", "faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
 LOAD_FIELDS = ("workload", "skip_operations", "concurrency", "rate", "timeout_s")
 MIN_EVERY_S = 0.1
 UNSTATED_AIMS = (NO_AIM, "")
-"""What a finding without `aim` may mean: release 0.8 had no scripts, and 0.9 did not state its default."""
+"""The possible values of --aim for a finding that does not record `aim`.
+
+Release 0.8 had no scripts, and release 0.9 did not record the default value.
+"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -76,7 +76,7 @@ def list_outages(nodes: RealNodes, backend: Backend) -> tuple[str, ...]:
 
 
 def list_scenarios(nodes: RealNodes, backend: Backend) -> tuple[str, ...]:
-    """Return the scenarios that happen to a node, are possible in all runs of a hunt, and are fair to its system."""
+    """Return the scenarios that affect a node, are possible in all runs of a hunt, and are fair to its system."""
     fewest = min(nodes.choices.get("nodes", (nodes.base.nodes,)))
     for workload in with_objects(nodes.base, nodes.choices["workload"])[:1]:
         plan = plan_run(replace(nodes.base, faults=(DEFAULT,), nodes=fewest, workload=workload))
@@ -101,7 +101,7 @@ class Focus:
             pair_runs, rest = divmod(position, PAIR_RUN_EVERY)
             if not faults or rest == 1:
                 return self._play_pairs(trial, scenarios, pair_runs if faults else position, seed, tried)
-            position -= pair_runs + (rest > 1)  # no card is lost to a run with pairs
+            position -= pair_runs + (rest > 1)  # runs with pairs do not count, so no other trial is skipped
         trial = self._choose(trial, position, seed, tried)
         if not any(map(chooses_point, trial.schedule.steps)):
             return trial

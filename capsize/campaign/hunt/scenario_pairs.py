@@ -32,7 +32,10 @@ def nth_pair(kinds: Sequence[type[Scenario]], index: int, seed: int) -> Pair:
 def pair_steps(
     kinds: Sequence[type[Scenario]], number: int, seed: int, time_limit_s: float, left_out: Collection[str]
 ) -> tuple[Step, ...]:
-    """Return the optional steps of the hunt's run `number` with pairs, without the scenarios that do not work."""
+    """Return the steps, all optional, for the hunt's run `number` among those that play pairs of scenarios.
+
+    Pairs with a scenario in `left_out` are dropped. If that would drop all of them, the first pair stays.
+    """
     count = max(1, min(PAIRS_PER_RUN, int(time_limit_s / (2 * USUAL_PLAY_S))))
     pairs = [nth_pair(kinds, number * count + index, seed) for index in range(count)]
     pairs = [pair for pair in pairs if not any(kind.word in left_out for kind in pair)] or pairs[:1]

@@ -53,7 +53,7 @@ class Tried:
     crash_points: KnownPoints = field(default_factory=KnownPoints, kw_only=True)
     cases: Gaps = field(default_factory=Gaps, kw_only=True)
     unplayed: set[str] = field(default_factory=set[str], kw_only=True)
-    """The scenarios that their latest run did not begin. Only campaigns use them, so they are not stored."""
+    """The scenarios that did not begin in the last run that had them. Only campaigns use this, so it is not stored."""
 
     def add(self, run: Path, workload: str) -> list[str]:
         """Count a stored run; return a sentence for each thing that is left out from now on. Raises StoreError."""

@@ -60,10 +60,10 @@ def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path)
 
 
 def _with_counted_rounds(best: Candidate, failures: Sequence[Outcome]) -> Candidate:
-    """Return a loop of scenarios as a fixed number of required rounds: twice as many as the latest failure took.
+    """Turn a loop of scenarios into a fixed number of required rounds: twice as many as the slowest failure needed.
 
-    Every failure came within these rounds, so the rate holds for them. With a time limit instead, a busy machine would
-    give the bug fewer chances, and an idle one would play more rounds than a fix needs.
+    Every failure came within these rounds, so the measured failure rate holds for them. With a time limit instead, a
+    busy machine would play too few rounds, and an idle one would play more than are needed to confirm a fix.
     """
     if not best.is_loop_of_scenarios or not all(outcome.strikes for outcome in failures):
         return best

@@ -71,9 +71,10 @@ def _queued(step: Step, at_s: float) -> Step:
 def single_scenarios(base: Candidate, failure: Try) -> Iterator[Candidate]:
     """Yield loops of the suspect scenarios, the likeliest first.
 
-    A scenario needs only three nodes, and finds most bugs in its first rounds, so each gets a small and short loop.
-    Then the likeliest gets the run's nodes and more rounds, each with other requests. Last it comes after the scenario
-    before it, which may have left what it needs; so does any that followed up another on the same node.
+    A scenario needs only three nodes, and finds most bugs in its first rounds. So each suspect first gets a short loop
+    on a small cluster. Next, the likeliest suspect gets the run's number of nodes and more rounds, each with different
+    requests. Last, it is looped together with the scenario that preceded it, because it may depend on the state that
+    this one left. The same is done for each suspect that targeted the node of the preceding scenario.
     """
     steps, suspects = failure.candidate.unrolled.steps, failure.outcome.scenarios[:MAX_SCENARIOS]
     base = replace(base, schedule=replace(base.schedule, crash_points=None))

@@ -33,7 +33,11 @@ MEAN_TIMES = 3.5
 """The winner's load lasts this many times as long as a failure takes on average: 97 % of the runs then fail."""
 MAX_LOAD_S = 45.0
 SCENARIO_TIMES, MAX_SCENARIO_LOAD_S = 5.0, 90.0
-"""The same for a loop of scenarios. Its few chances come seconds apart, and its mean may rest on one failure."""
+"""The factor and the limit for the load's length if the winner is a loop of scenarios.
+
+Both are higher: such a loop can trigger the bug only every few seconds, and its mean time to failure may come from a
+single failure.
+"""
 MAX_RESERVE = 0.5
 """The share of the time that measuring may take from the search."""
 
@@ -95,7 +99,7 @@ class Search:
         """Return the time that the search leaves for measuring."""
         measuring_s, leader = self._measuring_s() / workers, self._leader().candidate
         if leader.is_loop_of_scenarios and self._measured_form(leader) is None:
-            return measuring_s  # it is small already, so its rate is worth more than a simpler form
+            return measuring_s  # the loop is already small, so measuring its rate matters more than shrinking it
         is_unreproduced = not any(each.outcome.came_back for each in self.log.tries)
         if is_unreproduced and self.first.outcome.scenarios and measuring_s > total_s:
             return 0.0  # a few tries of the whole run would give no useful rate

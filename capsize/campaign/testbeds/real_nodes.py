@@ -123,7 +123,7 @@ class RealNodes(Testbed):
         return self.build_trial(seed, options, recipe)
 
     def build_trial(self, seed: int, options: Mapping[str, Any], recipe: Recipe) -> Trial:
-        """Return the trial with the schedule for a recipe. Unless the user named the faults, it has only fair ones."""
+        """Return a trial whose schedule is built from `recipe`. It has unfair faults only if the user named them."""
         plan = plan_run(replace(self._config_for(seed, options), faults=()))
         recipe = replace(recipe, only_fair=bool(self.left_out))
         return Trial(seed, options, build_schedule(recipe, plan.config, plan.system, plan.workload))
