@@ -73,7 +73,7 @@ class Supervisor:
                 listener(end)
 
     def report(self, end: UnexpectedEnd) -> None:
-        """Take note of an end, unless it is known."""
+        """Record an unexpected end and pass it to the listener, unless the same end was already reported."""
         with self._lock:
             if self in _running and end not in self._ends:
                 self._ends.append(end)
@@ -82,7 +82,10 @@ class Supervisor:
 
 
 class Reporter:
-    """Reports to the supervisor of the thread that makes it. A pool's thread has none, and stands for every run."""
+    """Reports unexpected ends to the supervisor of the thread that created this reporter.
+
+    A thread of a pool has no supervisor. A reporter that is created there reports to all running supervisors.
+    """
 
     def __init__(self) -> None:
         self.own = _current.get()

@@ -84,7 +84,7 @@ class AnsweringNodes:
         return bisect_right(self._leaders, at_ns, key=lambda leader: leader.time_ns)
 
     def _takes_itself_for_leader(self, op: Operation) -> bool:
-        """A leader that was replaced may not know it yet."""
+        """Return whether the node of `op` last reported itself as leader; a replaced leader may still do so."""
         own = (status for status in reversed(self._timeline.statuses) if status.node == op.node)
         return next((status.role == "leader" for status in own if status.time_ns <= op.call_ns), False)
 

@@ -12,9 +12,11 @@ RECENT_NS = 5 * 10**9
 
 
 def exposure_ns(history: History, anomaly: Anomaly, answering: AnsweringNodes) -> range:
-    """Return the times since the object was first used, or the same node last answered the same request rightly.
+    """Return the period in which the object of the wrong answer may have been damaged.
 
-    An earlier answer with the same result may have been right by chance. For a timer, the time begins with its command.
+    It ends with the wrong answer. It begins when the same node last answered the same request correctly, or else when
+    the object was first used. An earlier answer with the same result as the wrong one does not count, because it may
+    have been correct by chance. For a timer, the period begins with the command that started the timer.
     """
     if (wrong := wrong_answer(anomaly)) is None:
         at_ns = shown_ns(anomaly)

@@ -29,10 +29,10 @@ def shown_ns(anomaly: Anomaly) -> int | None:
 
 
 def suspect_scenarios(timeline: Timeline, anomaly: Anomaly, node: str | None) -> list[SuspectScenario]:
-    """Return the likeliest first. `node` is the one that went wrong.
+    """Return the scenarios that may have caused the anomaly, the likeliest first. `node` is the node that went wrong.
 
-    These are the scenario that was under way, the one that made the object, and those that have hit the node since.
-    If random faults came in between, only the maker remains.
+    The suspects are the scenario that was running, the one that created the object, and those that have hit the node
+    since. If random faults came between the scenarios and the anomaly, only the one that created the object remains.
     """
     if (at_ns := shown_ns(anomaly)) is None:
         return []

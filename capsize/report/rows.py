@@ -248,7 +248,10 @@ def _fault_rows(
     end_ns: int,
     exposed: Container[int] = (),
 ) -> Iterator[Row]:
-    """Yield the faults of this period; however early, a suspect's last restart, and the last skip in `exposed`."""
+    """Yield the rows for the faults of this period.
+
+    Two faults get a row even if they came earlier: the last restart of a suspect, and the last skip in `exposed`.
+    """
     involved = {node for row in proof for node in row.nodes}
     if any(row.operation for row in proof):  # these nodes may only have forwarded the requests
         involved.update(suspects)

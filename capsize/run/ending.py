@@ -206,7 +206,10 @@ class Ending:
             )
 
     def _look_at_every_node(self) -> None:
-        """In a default run, let each voter lead and answer. This comes after all that an election might repair."""
+        """In a default run, make each voter the leader and query it.
+
+        An election might repair a problem, so this comes after all checks that could find such a problem.
+        """
         session, plan = self._session, self._session.plan
         if self._scenarios is None or self._why_no_comparison():
             return

@@ -20,7 +20,10 @@ LAST_START_S = 3.0
 ENDING_S = 3.0
 """After an early stop, the final reads get this time beyond an election: they tell lost writes from stale reads."""
 OPEN_ENDED_SCENARIOS_S = 120.0
-"""Without --time-limit, no scenario of a default run begins after this time. Slow elections leave some to the next."""
+"""Without --time-limit, no scenario of a default run begins after this time.
+
+If the system's elections are slow, some scenarios are left for the next run.
+"""
 
 
 class LoadPhase:
@@ -55,7 +58,7 @@ class LoadPhase:
         return (self._session.watch.now_ns() - (self._began_ns if since_ns is None else since_ns)) / 1e9
 
     def _stops_at_anomaly(self) -> bool:
-        """Return whether the first anomaly ends the load. It does unasked if the user left the run's length open."""
+        """Return whether the first anomaly ends the load. By default it does if the run's length is left open."""
         config = self._config
         is_default = config.is_open_ended and not config.ignores_anomalies
         return config.stop_at_anomaly or (is_default and self._session.plan.workload.model is not None)
@@ -70,7 +73,7 @@ class LoadPhase:
                 session.show("load", "the first write")
 
     def _play_scenarios(self) -> bool:
-        """Return whether the load goes on afterwards."""
+        """Play the scenarios; return whether the load goes on afterwards."""
         session, config, scenarios = self._session, self._config, self._scenarios
         if not scenarios.has_scenarios:
             return True
@@ -110,7 +113,11 @@ class LoadPhase:
         began_ns, held_before_s = session.watch.now_ns(), nemesis.clock.held_s
 
         def time_left() -> float:
-            """Liveness mode runs to its end. Its time does not count while required faults are outstanding."""
+            """Return how many seconds the load still lasts.
+
+            The load never ends during liveness mode. While required faults are outstanding, or with a given schedule,
+            the time in liveness mode does not count toward the limit.
+            """
             left_s = limit_s - self._elapsed_s(began_ns)
             if nemesis.late or self._config.schedule:
                 left_s += nemesis.clock.held_s - held_before_s

@@ -145,7 +145,10 @@ class ManualNemesis:
         return self.confirm(self.begin(fault, on, at=at))
 
     def begin(self, fault: str | Fault, on: Target = None, *, at: str | Failpoint | None = None) -> InjectedFault:
-        """Like `strike`, but return as soon as the fault is injected, before its probe; with `at`, at once."""
+        """Like `strike`, but return as soon as the fault is injected, without waiting for its probe.
+
+        With `at`, return immediately: the fault is injected later, when the node reaches that point.
+        """
         __tracebackhide__ = True
         step = self._step(fault, on, at)
         self._refuse(step)
@@ -218,7 +221,10 @@ class ManualNemesis:
             self._session.active.waiter.join([each.thread for each in self._faults], HEALS_WITHIN_S, "the last heal")
 
     def _release(self, faults: Sequence[InjectedFault]) -> bool:
-        """Let faults heal when liveness mode allows it. Return False after a stall: the run heals them, later."""
+        """Let the faults heal as soon as liveness mode allows it.
+
+        Return False if a stall has been proved. The faults then stay in place, and the run heals them later.
+        """
         clock = self._session.nemesis.clock
         clock.wait_while_held(self._waiter)
         if self._session.holds_faults:

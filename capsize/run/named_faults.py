@@ -15,5 +15,8 @@ def require_named_faults(first_plan: RunPlan, record: RunRecord) -> None:
 
 
 def keeps_skips(plan: RunPlan) -> bool:
-    """Return whether the run skips time whatever its trial shows: a schedule or a finding says exactly what to do."""
+    """Return whether the run keeps its time skips even if the server fails the trial skip before the load.
+
+    It does if it follows a given schedule or a finding, because these say exactly what to inject.
+    """
     return bool(plan.config.schedule) and any(isinstance(step.fault, SkipTime) for step in plan.schedule.steps)

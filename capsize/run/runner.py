@@ -165,7 +165,10 @@ def _attempt(
 def _play_on_second_cluster(
     session: ClusterSession, root: Path, listener: ProgressListener | None, open_backend: ClusterFactory | None
 ) -> Finished | None:
-    """Play the scenarios that snapshots have hidden as a run of their own, and note in run.json what it reached."""
+    """Start a second run for the scenarios that snapshots kept from reaching their state.
+
+    The first run's run.json records which of them the second run reached.
+    """
     if (config := second_config(session)) is None:
         return None
     session.log(f"again     {', '.join(config.faults)}, on a second cluster with the adapter's own options")

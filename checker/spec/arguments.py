@@ -51,7 +51,7 @@ class Generator(ABC):
         """Return a JSON value. Call it only if `is_ready`."""
 
     def generate_like(self, supply: Supply, example: Any) -> Any:
-        """Generate a value that equals `example`, or else is similar. A value that is made only once never returns."""
+        """Generate a value that equals `example`, or else a similar one. A unique value is never generated again."""
         return example if self.repeats(example) else self.generate(supply)
 
     def repeats(self, value: Any) -> bool:
@@ -71,7 +71,7 @@ class Generator(ABC):
         return []
 
     def is_unique(self) -> bool:
-        """Return whether it may generate a value that no other request may have, as any function may."""
+        """Return whether it may generate values that must not be used twice. A user's function always may."""
         return False
 
     def written_values(self) -> Sequence[Any]:
@@ -79,7 +79,7 @@ class Generator(ABC):
         return ()
 
     def calls_function(self) -> bool:
-        """Return whether a function of the user makes some of its values."""
+        """Return whether this generator calls a user's function for some of its values."""
         return False
 
 
@@ -133,7 +133,10 @@ class _Unique(Generator):
 
 @dataclass(frozen=True)
 class _Function(Generator):
-    """Each value that it generates comes from a call of its own. The samples only decide how many calls to try."""
+    """A generator that calls a user's function for every value.
+
+    Sampled values are never reused; they only decide how many calls to try.
+    """
 
     function: Callable[[Random], Any]
 

@@ -65,7 +65,10 @@ class SpecModel(Model[frozenset[State]]):
 
     @contextmanager
     def without_unseen_elections(self) -> Generator[None]:
-        """Let timers have deadlines even if the history may miss an election. No accusation may rest on that."""
+        """During the block, assume that the history misses no election, so that timers have deadlines.
+
+        The assumption may be wrong, so no anomaly may be reported on its basis.
+        """
         before, self.assumes_no_election = self.assumes_no_election, True
         try:
             yield

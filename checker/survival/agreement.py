@@ -34,9 +34,10 @@ def agreeing_nodes(
 
 
 def leaders_to_return(seen: Observations, change: Mismatch) -> list[str] | None:
-    """Return which leaders must still come back, in order, to prove that a change is a difference between two nodes.
+    """Return the nodes that must still lead again, in order, to prove that a change is a difference between two nodes.
 
-    If each of the two gives its own value again, no timer made the change. Returns None if it cannot be proved so.
+    If each of the two leaders gives its earlier answer again, no timer caused the change. Returns None if leading again
+    cannot prove this.
     """
     stage, settings = change.stage, seen.settings
     old, new = change.left_round.leader, stage.last.leader

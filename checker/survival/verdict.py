@@ -289,7 +289,7 @@ class _Judgement:
         return {} if has_local else {f"the state of {node}": NOT_LED for node in sorted(asked.difference(*agreeing))}
 
     def _restored_nodes(self) -> list[bool]:
-        """If capsize could take no snapshot, return for each node whether it restarted from one of its own."""
+        """If capsize could take no snapshot, return for each node whether it restarted from its own snapshot."""
         restart = next((each for each in self._survived if each.step is SurvivalStep.RESTART), None)
         has_snapshot = any(each.step is SurvivalStep.SNAPSHOT for each in self._seen.stages)
         if restart is None or has_snapshot or _subject_of(SurvivalStep.SNAPSHOT) not in self._unchecked:

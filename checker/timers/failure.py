@@ -61,9 +61,10 @@ def broken_promise(stuck: TimedSearch, history: History, model: SpecModel) -> An
 
 
 def _is_contradicted_later(early: TimedSearch, history: History, model: SpecModel) -> bool:
-    """Return whether no early timer explains the answers up to the time at which it was due.
+    """Return whether the answers up to the timer's due time rule out that the timer fired early.
 
-    A node that has lost an item answers as if its timer had run. But then another node may still show the item.
+    A node that has lost an item answers as if the item's timer had fired. But then another node may still show the
+    item.
     """
     due_ns = max(turn.before.windows[~turn.step].earliest_ns for turn in early.turns() if turn.step < 0)
     search = TimedSearch(history, model, model.new_machine(), Budget(steps=STEPS), Promise.NOT_EARLY)

@@ -148,9 +148,10 @@ def _repeat(config: RunConfig, ignore: Sequence[str]) -> str:
 
 
 def _earlier_failure(finished: Finished) -> str | None:
-    """Return a command for a valid run whose seed and faults were invalid before: one valid run proves no fix.
+    """If this run is valid, but an earlier one with the same seed and faults was invalid, return a command to retest.
 
-    The command tests today's program and options under the earlier faults.
+    One valid run does not prove a fix. The command tests the current program and options under the earlier run's
+    faults.
     """
     from capsize.report.stored_run import StoredRun
 

@@ -9,7 +9,8 @@ from capsize.history.cluster.timeline import SCENARIO, STEP_OF_SCENARIO, Recorde
 def scheduled_faults(timeline: Timeline) -> dict[int, RecordedFault]:
     """Return faults and scenarios by their index in the schedule.
 
-    What a scenario injects is no step, and neither is `lead` in a test, although it takes a number between the faults.
+    Faults that a scenario injects are not steps of the schedule. Neither is a call of `lead` in a test, although it
+    takes its id from the same sequence as the faults.
     """
     numbered = {int(id): fault for id, fault in timeline.faults.items() if id.isdecimal() and int(id) > 0}
     inner = {number for number, fault in numbered.items() if _is_inner(fault)}
@@ -26,6 +27,6 @@ def _is_inner(fault: RecordedFault) -> bool:
 
 
 def begun_scenarios(timeline: Timeline) -> list[RecordedFault]:
-    """Return the scenarios that began, in order, whether or not they reached their state. `every-node` is none."""
+    """Return the scenarios that began, in order, whether or not they reached their state; without `every-node`."""
     scenarios = (fault for fault in timeline.faults.values() if fault.step == SCENARIO and fault.name != EVERY_NODE)
     return [scenario for scenario in scenarios if "intend" in scenario.last]

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from capsize.history.columns import History
 
 SCENARIO, STEP_OF_SCENARIO = "scenario", "step"
-"""The values of `step` in the lines of a scenario, and of a step such as `lead`."""
+"""The values of the field `step` in the history: for a scenario, and for one of its steps, such as `lead`."""
 OF_ONE_GROUP = frozenset(
     {
         "status",

@@ -34,7 +34,7 @@ class Sender:
     """How urgent its requests are: see `Lanes.perform`."""
 
     def send_to(self, op: Invocation, node: str, together: threading.Barrier | None = None) -> Answer:
-        """Send a request to one node, once. The caller of two requests that go `together` paces them."""
+        """Send a request to one node, once. With the barrier `together`, the caller must call `pace` itself."""
         if together is None:
             self.pace()
         answer = self.clients.perform(op, node, self.waiter, together, ahead_s=self.ahead_s)

@@ -151,9 +151,10 @@ class Worker:
         return self._epoch
 
     def send(self, op: Invocation, *, record: bool = True, is_last: bool = False) -> Sent:
-        """Like `perform`, but return all that is known. With `record=False`, `Sent.record` can do that later.
+        """Like `perform`, but return a `Sent` with all details of the outcome.
 
-        After a request that `is_last`, even a failed client stays until `close`: its goodbye is no part of the request.
+        With `record=False`, the caller can record the outcome later with `Sent.record`. With `is_last`, even a failed
+        client stays open until `close`, so that its disconnect does not count as part of the request.
         """
         earlier = self.last
         self.perform(op, record=record, is_last=is_last)

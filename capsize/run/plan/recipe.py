@@ -128,9 +128,10 @@ def _pace(step: Step, recipe: Recipe, config: RunConfig, system: System) -> Step
 
 
 def aim_schedule(schedule: Schedule, faults: Sequence[type[Fault]], system: System) -> Schedule:
-    """Return the schedule for a system that may not tell who leads: then faults that need not hit the leader hit any.
+    """Return the schedule with targets that suit the system.
 
-    Faults that make sense on the leader only keep their target. Random failpoints become ones that the system has.
+    Without `status` the leader is unknown, so faults that need not hit the leader get any node as their target. Faults
+    that make sense only on the leader keep their target. Random failpoints are replaced by ones that the system has.
     """
     schedule = at_known_failpoints(schedule, system)
     if "status" in system.capabilities():

@@ -32,7 +32,10 @@ def named_recipe(config: RunConfig, system: System, kinds: Sequence[type[Fault]]
 
 
 def scenarios_replace_faults(playable: Sequence[type[Scenario]]) -> bool:
-    """Return whether a default run has enough scenarios to do with few random faults. Without `status`, it has not."""
+    """Return whether a default run can play enough scenarios to need only a few random faults.
+
+    It cannot if the adapter has no `status`.
+    """
     return 2 * len(playable) >= len(SCENARIOS)
 
 

@@ -22,7 +22,7 @@ from capsize.workloads import Workload
 from capsize.workloads.framework.objects import has_objects
 
 SHORTEST_PLAY_S = 1.0
-"""No scenario is faster than this, so more steps than that allows would never be played."""
+"""No scenario takes less time than this, which limits how many steps are worth generating."""
 RESTS_ON = {
     "restart": ("kill",),
     "restart:power": ("power-loss", "power-loss:all", "power-loss:renames"),
@@ -73,7 +73,10 @@ def check_objects(config: RunConfig, workload: Workload, schedule: Schedule) -> 
 
 
 def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system: System, backend: Backend) -> str:
-    """Return what the cluster lacks for a scenario, in words that scenarios with the same need share; else ""."""
+    """Return what the cluster lacks for a scenario; "" if it lacks nothing.
+
+    The text leaves out the scenario's name, so scenarios that lack the same thing get the same text.
+    """
     if kind.nodes > config.nodes:
         return f"needs {kind.nodes} nodes or more; --nodes is {config.nodes}"
     if missing := [hook for hook in OPTIONAL if hook in kind.hooks - system.capabilities()]:

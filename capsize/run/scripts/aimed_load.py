@@ -107,7 +107,11 @@ class AimedLoad:
         return node in self._sender.routing.serving()
 
     def _is_wanted(self, event: Event) -> bool:
-        """By default, the random load of registers serves the other events, with hot keys and patient clients."""
+        """Return whether the run plays scripts for `event`.
+
+        By default, registers get scripts only for the events in `STALE`. Their random load covers the other events,
+        with hot keys and with clients that wait longer for an answer.
+        """
         is_default = isinstance(self._sender, Player) or event in STALE
         is_named = is_default if self._aim.targets is None else self._aim.has(event)
         return is_named and event.is_possible(self._config.nodes, upgrades=bool(self._config.then))
@@ -141,7 +145,7 @@ class AimedLoad:
             self._deals[event] = lambda: [SharedObject(self._paced(player, URGENT_S), rng)]
 
     def _add_registers(self, event: Event, source: KeyObjects, rng: Random) -> None:
-        """A register has no timers, and the name of a case stands for its method."""
+        """Add the scripts for `event` on registers. Registers have no timers; a case in --aim selects its method."""
         named = {name.partition("#")[0] for each, name in self._aim.targets or () if each is event}
         every = [f for f in source.methods if event is not Event.LOST_ANSWER or f not in self._sender.workload.reads]
         methods = [f for f in every if f in named or "" in named] or every

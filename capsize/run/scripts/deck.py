@@ -38,7 +38,10 @@ class Deck:
         return hand
 
     def _rank(self, case: Case, in_hand: Counter[Case]) -> int:
-        """After one script for each case, the cheap cases that change the state get more."""
+        """Return a rank that decides which case gets the next script.
+
+        Each case gets one script first. After that, cases that have a short setup and change the state get more.
+        """
         _, shortest = self.cases[case][0]
         return in_hand[case] * (2 + len(shortest.setup)) * (1 if case.changes and not case.is_timer else 3)
 

@@ -131,7 +131,11 @@ class FaultLoop:
                 return
 
     def _finish_if_due(self, batch: _Batch, leader: str | None) -> None:
-        """A follower may forward requests, so what a stale node has missed is queried again when it leads."""
+        """Finish the scripts of a batch if it is time for that.
+
+        A follower may forward requests to the leader. So the objects whose changes a stale node has missed are queried
+        again when that node leads.
+        """
         age_ns = self._clock.now_ns() - batch.since_ns
         if batch.fault is None:
             expired = sum(each.has_expired() for each in batch.objects)
@@ -166,7 +170,10 @@ class FaultLoop:
                 self._waiter.sleep(5 * POLL_S, IDLE)
 
     def _strike(self, objects: Sequence[Prepared], node: str) -> None:
-        """A command that failed ends it, too: a server may wrongly claim that it had no effect."""
+        """Send the objects' actions to `node`, until the time is over or a command does not succeed.
+
+        A definite failure also stops the sending, because a server may wrongly claim that the command had no effect.
+        """
         end_ns = self._clock.now_ns() + STRIKE_NS
         for each in objects:
             if self._clock.now_ns() > end_ns:

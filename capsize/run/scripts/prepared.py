@@ -155,8 +155,8 @@ class PreparedKey(Prepared):
 def deal_objects(deck: Deck, player: Player, count: int) -> list[PreparedObject]:
     """Return new objects, in the order of their setups.
 
-    Objects that end up empty come last. They then had the newest ids, which a server that derives its counters
-    from the remaining objects gives out again.
+    Objects that end up empty come last, so they held the newest ids. A server that derives its id counters from the
+    remaining objects then gives these ids out again.
     """
     hand = sorted(deck.deal(count), key=lambda each: each[1].is_emptied)
     targets = player.new_objects([name for name, _ in hand])

@@ -46,7 +46,7 @@ REPLACED_BY = {
     SurvivalStep.RESTART: "restart",
     SurvivalStep.SNAPSHOT: "restart:snapshot",
 }
-"""The scenario that asks all that a step would, if the class describes every answer."""
+"""For each step, the scenario that makes the same checks, provided that the class describes every answer."""
 
 
 class TakesSteps(Protocol):
@@ -183,7 +183,10 @@ class SurvivalExperiment:
                 yield SurvivalStep.LEADER_CHANGE
 
     def _yet_to_lead(self) -> list[str]:
-        """Return the voters that have not led; after them, one that must lead again because an answer has changed."""
+        """Return the voters that have not led yet.
+
+        If all have led, return a voter that must lead again because an answer has changed, if there is one.
+        """
         asked = {node.name for node in self._cluster.client_nodes}
         if unseen := [name for name in self._steps.voters() if name in asked and name not in self._leaders]:
             return unseen

@@ -23,7 +23,7 @@ from capsize.run.scenarios.compaction import HOOK_S, SnapshotWatch
 from capsize.run.scenarios.session import Session
 
 LEADER_S = 2.0
-"""The cluster has just answered, so a leader that is not reported by then never will be."""
+"""How long to wait for a leader. The cluster has just answered, so waiting longer would not help."""
 SNAPSHOT_S = 1.0
 """How long a snapshot gets if nothing shows when it is done."""
 FAULTS = {
@@ -112,7 +112,10 @@ class Steps:
             self._session.sender.clients.disconnect()
 
     def _request_snapshots(self, watches: Mapping[Node, SnapshotWatch]) -> list[str]:
-        """Unlike the session's step, this never sends a command: the answers are compared across it."""
+        """Ask all nodes for a snapshot through the hook; return the nodes that accepted.
+
+        Unlike `Session.snapshot`, this never sends a command, because the answers before and after it are compared.
+        """
         session = self._session
         results = self._cluster.at_once(lambda node: session.run.active.admin.snapshot(node.name))
         refusals = {name: result for name, result in results.items() if isinstance(result, Exception)}
@@ -126,7 +129,10 @@ class Steps:
         return list(accepted)
 
     def _fill_log(self, watches: Mapping[Node, SnapshotWatch]) -> list[str]:
-        """All nodes get the same entries, so most take their snapshot together with the first."""
+        """Fill the log until the nodes take snapshots; return the nodes that took one.
+
+        All nodes get the same entries, so most take their snapshot at the same time as the first node.
+        """
         session, taken = self._session, list[str]()
         before = session.run.recorder.outcomes["ok"]
         for node, watch in watches.items():
@@ -152,7 +158,11 @@ class Steps:
                 raise Declined(reason)
 
     def _restart_by(self, fault: Fault, done: str) -> None:
-        """Inject and heal a fault. A node that then ends by itself was restarted: that is a crash, and no error."""
+        """Restart nodes by injecting and healing `fault`.
+
+        If a node starts and then exits by itself, the restart has worked. That is a crash of the server, not a
+        BackendError.
+        """
         nemesis = self._session.nemesis
         injected = nemesis.begin(fault)
         try:

@@ -1,8 +1,8 @@
-"""Before the load: try whether the server can take a skip of time.
+"""Before the load: test whether the server tolerates a skip of time.
 
-A sound server may count ticks, take its expiry from the client's clock, check signed times or purge idle objects. Some
-runtimes' timers miss a skip, too. Skips would accuse all of these. But a design excuses only the answers that it
-explains: after any other wrong answer the run goes on, and reports it.
+A correct server may count ticks, take its expiry from the client's clock, check signed times or purge idle objects. The
+timers of some runtimes miss a skip, too. Skips would cause false alarms on all of these servers. But such a design
+excuses only the wrong answers that it explains: after any other wrong answer, the run goes on and reports it.
 """
 
 from __future__ import annotations
@@ -96,9 +96,10 @@ def _was_dropped(objects: TimedObjects, key: Value, skipped_ns: int) -> bool:
 
 
 def _has_clients_times(objects: TimedObjects, started: Mapping[ServerObject, TimerKind], wrong: list[Value]) -> bool:
-    """Return whether the wrong answers of new objects fit a client that sends deadlines by its own clock.
+    """Return whether the wrong answers of new objects fit a client that computes deadlines from its own clock.
 
-    These lie far in the past. So the timers were early, and every further timer of the same commands runs at once, too.
+    After a skip, such deadlines lie far in the server's past. So the timers must have fired early, and every further
+    timer of the same commands must fire at once, too.
     """
 
     def were_early(keys: Collection[Value]) -> bool:

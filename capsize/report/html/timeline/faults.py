@@ -116,7 +116,10 @@ def _row(fault: RecordedFault, history: History) -> FaultRow:
 
 
 def _state_of_step(step: RecordedFault, timeline: Timeline) -> str:
-    """A scenario records its state when it reaches it, so it may have done so before the run ended."""
+    """Return whether a scenario or step was reached, not reached, or cut short.
+
+    A scenario records its state as soon as it reaches it, so it can count as reached even if the run ended during it.
+    """
     if step.landed or (step.step == SCENARIO and "inject" in step.last):
         return REACHED
     stopped_ns = timeline.began_ns("stopped")
