@@ -417,7 +417,7 @@ class RunConfig:
         30.0,
         "Seconds of load.",
         short="-t",
-        left_out=f"30, or until the default faults are done, but at most {MAX_DEFAULT_LOAD_S:g}",
+        left_out="until the default scenarios and faults are done; 30 with --faults",
         metavar="SECONDS",
         between=(1, 86_400),
     )

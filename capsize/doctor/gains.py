@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 
 from capsize.cluster.loading.declarative import DescribedSystem
 from capsize.cluster.system import NodeStatus, System
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.liveness.write_probes import declares_election_time
 from capsize.run.plan.missing_hooks import can_add, missing_hooks, quoted
 from capsize.text.formatting import count
@@ -13,6 +14,8 @@ from capsize.text.formatting import count
 STATUS_FIELDS = {
     "term": "the check that no two nodes lead in one term",
     "commit_index": "the check that every member catches up",
+    "last_index": "proof that a scenario has overwritten the end of a log",
+    "base_index": "proof that a scenario has reached its snapshot, or that no snapshot has hidden the log",
 }
 """Field of the status -> what it gains."""
 WITH_STATUS = "capsize can then make any node lead; a default run needs no other hook"
@@ -21,7 +24,7 @@ EFFECTS: Mapping[tuple[str, ...], str] = {
     ("transfer_leadership",): "makes a node lead faster and more surely than capsize's cuts do",
     ("snapshot",): "causes a snapshot faster and more surely than filling the log does",
 }
-"""What these hooks change in a default run. All others only add faults."""
+"""What these hooks change in a default run. All others only add faults and scenarios."""
 
 
 def gains(system: System, able: Collection[str], statuses: Iterable[NodeStatus]) -> list[str]:
@@ -29,12 +32,12 @@ def gains(system: System, able: Collection[str], statuses: Iterable[NodeStatus])
     lines: list[str] = []
     for group in missing_hooks(system, able):
         faults = f"{count(len(group.faults), 'more fault')} ({', '.join(group.faults)})"
-        lines.append(f"{quoted(group.hooks)}: {'; '.join(filter(None, [EFFECTS.get(group.hooks), faults]))}")
+        effects = [EFFECTS.get(group.hooks), faults]
+        if "status" not in group.hooks:
+            effects += [f"the scenario {name}" for name, kind in SCENARIOS.items() if kind.hooks >= set(group.hooks)]
+        lines.append(f"{quoted(group.hooks)}: {'; '.join(filter(None, effects))}")
     answers = list(statuses)
-    fields = dict(STATUS_FIELDS)
-    if "snapshot" in system.capabilities():
-        fields["base_index"] = "proof that a snapshot has shortened the log"
-    for field, gain in fields.items():
+    for field, gain in STATUS_FIELDS.items():
         if answers and all(getattr(status, field) is None for status in answers):
             lines.append(f"`{field}` to the status: {gain}")
     if "cas" in system.lacks and "write" not in system.lacks:

@@ -17,7 +17,6 @@ from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import MIN_LIMIT_S
 from capsize.cluster.client import in_background
 from capsize.errors import AdapterError, BackendError
-from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.final_members import record_members
 from capsize.run.liveness.last_requests import LastRequests
@@ -217,7 +216,7 @@ class Ending:
         if plan.default_faults is None and not repeats_default:
             return
         if "status" in plan.system.capabilities() and not plan.workload.settles_s and self._scenarios.problem is None:
-            session.show("load", scenario=(EVERY_NODE, 0))
+            session.show("final reads", "each voter to lead and answer")
             session.clients.resume_probes()
             self._scenarios.look_at_every_node()
             session.clients.end_probes()

@@ -150,7 +150,7 @@ class LoadPhase:
         """Return what the load waits for after its time limit."""
         without_turn, steps = self._session.nemesis.without_turn, self._session.plan.schedule.steps
         kinds = list(dict.fromkeys(step.kind for step in steps if not step.optional and step.kind in without_turn))
-        return f"{count(len(kinds), 'more fault')}: {', '.join(kinds)}" if kinds else "faults that are late"
+        return f"{count(len(kinds), 'more fault')}: {', '.join(kinds)}" if kinds else "the last faults"
 
     def _end(self) -> None:
         session, config, load_s = self._session, self._config, self._elapsed_s()

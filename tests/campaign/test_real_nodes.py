@@ -152,7 +152,7 @@ def test_a_system_that_keeps_its_state_in_memory_is_not_started_anew_unless_that
     assert "in memory" in why
     run = plan_for_backend(plan_run(base), LocalBackend("test-hunt-and-run"))
     assert not [step.kind for step in run.schedule.steps if "restarts" in (step.fault.does or ())]
-    assert "in memory" in run.left_out[0]
+    assert "in memory" in next(iter(run.left_out.values()))
     named, _ = real_nodes(replace(base, faults=("kill",)), {"faults": "kill"}, tmp_path)
     assert {step.kind for seed in range(9) for step in named.generate(seed).schedule.steps} == {"kill"}
 

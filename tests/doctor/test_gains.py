@@ -32,7 +32,9 @@ def gains_of(folder: Path, top: str, client: str, *statuses: NodeStatus) -> str:
 def test_each_missing_hook_is_named_with_its_faults_and_status_comes_first(tmp_path: Path) -> None:
     lines = gains_of(tmp_path, "", "members = true")
     assert lines.startswith("`status`: ")
-    assert "`add_member`, `remove_member`: 3 more faults (remove-member, shrink, wipe-rejoin)" in lines
+    assert (
+        "`add_member`, `remove_member`: 3 more faults (remove-member, shrink, wipe-rejoin); the scenario join" in lines
+    )
     assert "kill-after-snapshot" in next(line for line in lines.splitlines() if line.startswith("`snapshot`: "))
 
 
@@ -49,7 +51,7 @@ def test_what_the_adapter_has_or_rules_out_is_not_suggested(tmp_path: Path) -> N
 
 
 def test_fields_that_no_status_has_are_named(tmp_path: Path) -> None:
-    lines = gains_of(tmp_path, "", "status = true\nsnapshot = true", NodeStatus("n1", "leader", term=3))
+    lines = gains_of(tmp_path, "", "status = true", NodeStatus("n1", "leader", term=3))
     assert "`base_index` to the status" in lines
     assert "`term`" not in lines
 

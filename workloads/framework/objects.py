@@ -28,7 +28,7 @@ class ObjectSource(Protocol):
         ...
 
     def filling(self, key: int) -> Iterable[Invocation]:
-        """Yield 5 to 30 varied commands."""
+        """Yield at least 5 varied commands."""
         ...
 
     def command(self, key: int) -> Invocation | None:
@@ -36,7 +36,7 @@ class ObjectSource(Protocol):
         ...
 
     def change(self, key: int) -> Iterable[Invocation]:
-        """Yield a command, or two that belong together. All kinds get their turn."""
+        """Yield a command, or two that belong together. Any kind of command can be chosen."""
         ...
 
     def addition(self, key: int) -> Iterable[Invocation]:

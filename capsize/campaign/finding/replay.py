@@ -174,7 +174,7 @@ def describe_run(replay: Replay, outcome: Outcome, runs: Path) -> str:
     """Return the line of progress for a real run: its outcome, how many clean runs are needed, and its folder."""
     parts = [str(outcome)]
     if replay.anomaly is None and replay.needed is not None and replay.may_be_fixed:
-        parts.append(f"{replay.clean} of {count(replay.needed, 'clean run')}")
+        parts.append(f"{min(replay.clean, replay.needed)} of {count(replay.needed, 'clean run')}")
     if outcome.run:
         parts.append(str(runs / outcome.run))
     return f"{f'run {replay.runs}':<9} {' · '.join(parts)}"

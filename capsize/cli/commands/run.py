@@ -98,7 +98,7 @@ def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | N
     if again := _earlier_failure(finished):
         notes += note_lines("this seed gave INVALID before with the same faults, and one valid run can be luck")
     next_steps = {
-        0: again or _continue_command(finished, ignore) or hunt_command(given or config, ignore),
+        0: again or _continue_command(finished, given or config, ignore) or hunt_command(given or config, ignore),
         1: shrink_command(finished.folder, ignored),
     }
     return render(
@@ -114,16 +114,21 @@ def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | N
     )
 
 
-def _continue_command(finished: Finished, ignore: Sequence[str]) -> str | None:
-    """Return the command that plays the scenarios for which the run had no time; None if there are none."""
+def _continue_command(finished: Finished, asked: RunConfig, ignore: Sequence[str]) -> str | None:
+    """Return the command that plays the scenarios for which the run had no time; None if there are none.
+
+    After a default run with a time limit, that is the same run without the limit: only it may start a second cluster.
+    """
     from capsize.config import RunConfig, SchedulePattern
     from capsize.report.checklist import scenarios_left
 
     if not (left := scenarios_left(finished.verdict)):
         return None
-    given = tuple(name for name in finished.config.given if name != "time_limit_s")
-    config = replace(finished.config, time_limit_s=RunConfig(seed=0).time_limit_s, given=given)
-    return _repeat(replace(config, faults=tuple(left), schedule="", then={}, pattern=SchedulePattern()), ignore)
+    config = asked
+    if asked.is_open_ended or not asked.has_default_faults:
+        config = replace(finished.config, faults=tuple(left), schedule="", then={}, pattern=SchedulePattern())
+    given = tuple(name for name in config.given if name != "time_limit_s")
+    return _repeat(replace(config, time_limit_s=RunConfig(seed=0).time_limit_s, given=given), ignore)
 
 
 def shrink_command(folder: Path, ignored: Ignored | None) -> str:

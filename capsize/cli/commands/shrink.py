@@ -179,7 +179,7 @@ def _notes(session: Shrinking, original: Finding) -> Iterator[str]:
     if session.ended_by is not None:
         yield f"ended by {session.ended_by}; run the same command again to improve the finding and its rate"
     if session.finding.clean_runs_needed is None:
-        needed = "measured how often it fails" if session.has_reproduced else "reproduced it"
+        needed = "measured its rate" if tally_of(session.tries).came_back else "reproduced it"
         yield f"this finding cannot confirm a fix yet; keep the bug in until shrink has {needed}"
     if session.tries and all(each.outcome.doubt for each in session.tries):
         yield f"no try proved anything; the last one: {session.tries[-1].outcome.doubt}"

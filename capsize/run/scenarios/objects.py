@@ -37,12 +37,12 @@ class Objects:
         return Objects(self._session, self._source, self.keys[part] or self.keys[:1])
 
     def fill(self, via: Via = None) -> Objects:
-        """Send 5 to 30 varied commands to each object, and return the objects."""
+        """Send 5 varied commands to each object, or up to 30 for a class, and return the objects."""
         self._session.require(self._each(self._source.filling, via, is_new=True), "no command succeeded")
         return self
 
     def change(self, via: Via = None, *, times: int = 1) -> int:
-        """Change each object. The kinds of commands take turns, whatever their weights."""
+        """Change each object. The commands of a class take turns, whatever their weights."""
         return self._each(lambda key: (op for _ in range(times) for op in self._source.change(key)), via)
 
     def add(self, via: Via = None, *, times: int = 1) -> int:

@@ -37,6 +37,7 @@ def test_shrink_says_what_its_tries_showed(tmp_path, tally, outcomes, headline):
     text = _as_text(Shrinking(tmp_path, finding, Destination(tmp_path / "f.json"), tmp_path, print, tries), finding)
     assert text.splitlines()[0].endswith(headline)
     assert ("keep the bug in" in text) is (not tally.came_back)
+    assert ("until shrink has reproduced it" in text) is (FAILURE not in outcomes)
 
 
 @pytest.mark.parametrize(("tally", "warns"), [(Tally(), True), (Tally(0, 10), True), (Tally(9, 10), False)])
