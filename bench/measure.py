@@ -9,7 +9,6 @@
     python bench/measure.py core --core ./driver    runs of a Raft library a minute and core, in virtual time
     python bench/measure.py runs           what tracing, and capsize's own disk, cost a cluster
     python bench/measure.py relay          the latency of clients that connect directly, and through the relay
-    python bench/measure.py harness        capsize's own CPU time for an operation; --against PYTHON: beside another one
     python bench/measure.py full-speed     the same against three etcd nodes, without faults or a limit on the rate
     python bench/measure.py workers        simulations with two workers and one; hunts with 16 and 64 stand-ins
     python bench/measure.py versions --against PYTHON    checks and simulations, beside those of another capsize
@@ -590,26 +589,6 @@ def relay(folder: Path, *, rounds: int = 2) -> int:
     return 0
 
 
-def harness(folder: Path, other_python: str | None, *, seeds: int = 3) -> int:
-    """Measure the CPU milliseconds for each operation in default runs of hashikv; in turns with another capsize."""
-    module = import_module("harness")
-    sides = {"this": CAPSIZE}
-    if other_python:
-        sides["other"] = (str(Path(other_python).absolute()), "-m", "capsize")
-    totals = dict.fromkeys(sides, 0.0)
-    head("", "seed", "operations", "faults", *module.ROLES, "the last four")
-    for seed in range(1, seeds + 1):
-        for name in sorted(sides, reverse=seed % 2 == 1):
-            cost = module.default_run_ms(sides[name], folder / name, seed)
-            total = sum(cost[role] for role in module.HARNESS)
-            totals[name] += total
-            cells = (f"{cost[role]:.2f}" for role in module.ROLES)
-            row(name, seed, cost["operations"], cost["faults"], *cells, f"{total:.2f}")
-    if other_python:
-        print(f"this over other: {totals['this'] / totals['other']:.2f}")
-    return 0
-
-
 def workers(folder: Path, *, runs: int = 120) -> int:
     """Compare two workers with one, and count busy stand-ins in a hunt; return 1 if results depend on the workers."""
     scaling = import_module("scaling")
@@ -624,7 +603,7 @@ def workers(folder: Path, *, runs: int = 120) -> int:
 
 def full_speed(folder: Path, other_python: str | None, *, rounds: int = 3) -> int:
     """Measure what capsize costs at full speed against three etcd nodes; in turns with another capsize."""
-    cost_ms = import_module("harness").cost_ms
+    cost_ms = import_module("full_speed").cost_ms
     sides = {"this": CAPSIZE}
     if other_python:
         sides["other"] = (str(Path(other_python).absolute()), "-m", "capsize")
@@ -714,7 +693,7 @@ def main() -> int:
     """Measure one part; return 1 if it showed a wrong verdict."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument(
-        "part", choices=["check", "core", "harness", "full-speed", "versions", "events", "duration", "causes", *PARTS]
+        "part", choices=["check", "core", "full-speed", "versions", "events", "duration", "causes", *PARTS]
     )
     parser.add_argument("--all", action="store_true", help="check: all 104 histories of the suite")
     parser.add_argument(
@@ -723,7 +702,7 @@ def main() -> int:
     parser.add_argument(
         "--against",
         metavar="PYTHON",
-        help="harness, full-speed, versions, events, duration: the Python of another capsize",
+        help="full-speed, versions, events, duration: the Python of another capsize",
     )
     parser.add_argument(
         "--runs", metavar="FOLDER", type=Path, nargs="+", help="causes: stored runs, instead of new ones"
@@ -736,8 +715,6 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="capsize-measure-") as folder:
         if asked.part == "check":
             return check(Path(folder), everything=asked.all)
-        if asked.part == "harness":
-            return harness(Path(folder), asked.against)
         if asked.part == "full-speed":
             return full_speed(Path(folder), asked.against)
         if asked.part == "causes":

@@ -1,4 +1,4 @@
-"""What capsize costs for each operation: in default runs, and at full speed against etcd (`measure.py harness`)."""
+"""What capsize costs for each operation at full speed against etcd (`measure.py full-speed`)."""
 
 from __future__ import annotations
 
@@ -7,16 +7,12 @@ import shutil
 import subprocess
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 
 import psutil
 
 LOAD_S, SAMPLED_S, START_S = 9, 6.0, 600.0
 ETCD = "3.7.5"
-HASHIKV = Path(__file__).resolve().parent / "planted" / "hashikv" / "system.toml"
-HARNESS = ("controller", "disks", "proxy", "agents")
-ROLES = ("servers", "client programs", *HARNESS)
 
 
 def cost_ms(capsize: Sequence[str], store: Path, *options: str) -> tuple[float, float, float]:
@@ -74,34 +70,3 @@ def _cpu_s(pid: int) -> dict[str, float]:
         except psutil.NoSuchProcess:
             continue
     return seconds
-
-
-def default_run_ms(capsize: Sequence[str], store: Path, seed: int, system: Path = HASHIKV) -> dict[str, float]:
-    """Return the CPU milliseconds for each operation of a whole default run, by `ROLES`; also its counts."""
-    options = ["--system", str(system), "--backend", "local", "--seed", str(seed), "--store", str(store), "--quiet"]
-    used: dict[psutil.Process, tuple[str | None, float]] = {}
-    with psutil.Popen([*capsize, "run", *options], cwd=store.parent, stdout=subprocess.DEVNULL) as run:
-        deadline = time.monotonic() + START_S
-        while run.poll() is None:
-            if time.monotonic() > deadline:
-                run.terminate()
-            with suppress(psutil.Error):
-                for process in (run, *run.children(recursive=True)):
-                    with suppress(psutil.Error):
-                        role = "controller" if process is run else used.get(process, (None,))[0] or _role(process)
-                        used[process] = role, sum(process.cpu_times()[:2])
-            time.sleep(0.5)
-    health = json.loads((store / "latest" / "verdict.json").read_text())["figures"]["health"]
-    operations = health["operations"]
-    costs = {role: sum(cpu_s for its, cpu_s in used.values() if its == role) * 1000 / operations for role in ROLES}
-    return {"operations": operations, "faults": sum(each["landed"] for each in health["faults"].values()), **costs}
-
-
-def _role(process: psutil.Process) -> str | None:
-    """Return what a process of a run is; None for a build."""
-    command, environment = " ".join(process.cmdline()), process.environ()
-    by_module = {"disk.mount": "disks", "network.proxy": "proxy", "agent.server": "agents"}
-    by_variable = {"CAPSIZE_SYSTEM": "servers", "CAPSIZE_TIMEOUT_S": "client programs"}
-    roles = [role for name, role in by_variable.items() if name in environment]
-    roles += [role for name, role in by_module.items() if name in command]
-    return roles[0] if roles else None
