@@ -9,7 +9,7 @@
     python bench/measure.py core --core ./driver    runs of a Raft library a minute and core, in virtual time
     python bench/measure.py runs           what tracing, and capsize's own disk, cost a cluster
     python bench/measure.py relay          the latency of clients that connect directly, and through the relay
-    python bench/measure.py full-speed     the same against three etcd nodes, without faults or a limit on the rate
+    python bench/measure.py full-speed     capsize's CPU time for an operation of etcd, without faults or a rate limit
     python bench/measure.py workers        simulations with two workers and one; hunts with 16 and 64 stand-ins
     python bench/measure.py versions --against PYTHON    checks and simulations, beside those of another capsize
     python bench/measure.py events --against PYTHON      only its last rows: CPU time for an event of etcd's raft
