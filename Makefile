@@ -51,11 +51,11 @@ test-long: $(VENV)/.dev      ## what does not fit into .ci/run: compilers, known
 	$(MAKE) $(BOTH_ROUNDS) MARKS="long and (known_bug or not ($(REAL)))" LIMIT_S=3600 REAL_JOBS=1 && [ $$variants = 0 ]
 
 # A known bug, or one of these tests alone, can take ten minutes. So can a default run of the reference Raft.
-LONGEST := tests/soak tests/examples/test_jobs.py tests/examples/test_many_groups.py tests/cluster/containers/test_real_systems.py \
-           tests/cli/commands/test_shrink_and_replay.py
+LONGEST := tests/soak tests/examples/test_jobs.py tests/examples/test_checkpoint.py tests/examples/test_many_groups.py \
+           tests/cluster/containers/test_real_systems.py tests/cli/commands/test_shrink_and_replay.py
 DEFAULT_RUNS := tests/cluster/systems/test_raft_quirks.py::test_a_default_run_is_valid \
                 tests/e2e/test_main_job.py::test_the_clean_raft_is_valid
-test-share: $(VENV)/.dev     ## two minutes of the long tests, chosen by the commit; COMMIT=… repeats those of a CI run
+test-share: $(VENV)/.dev     ## one minute of the long tests, chosen by the commit; COMMIT=… repeats those of a CI run
 	$(BIN)/python -m pytest --verbose --timeout 1200 -m "long and not known_bug" $(LONGEST:%=--ignore=%) \
 	  $(DEFAULT_RUNS:%=--deselect=%) --share=$(COMMIT) $(ARGS)
 
@@ -70,8 +70,9 @@ computing-round:
 	printf '\n== the tests without real nodes\n%s\n' "$$output"; [ $$code = 0 ] || [ $$code = 5 ]
 
 compat: $(VENV)/.dev         ## what users wrote and stored with earlier releases still works (tests/compat)
-	@# The kits start capsize hundreds of times, and let it store no bytecode.
+	@# The kits start capsize hundreds of times, and let it store no bytecode, not even that of libraries.
 	@$(COMPILE)
+	@$(BIN)/python -c 'import grpc, numba, uvicorn, starlette.applications, capsize.report.html.page'
 	.ci/compat $(BIN)/capsize $(BIN)/python
 
 lint: $(VENV)/.dev           ## ruff and its format, import contracts, strict mypy and pyright for Linux and macOS

@@ -47,6 +47,7 @@ class Stale(Testbed):
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_findings_of_the_library_stand_beside_those_of_the_nodes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -232,6 +232,7 @@ def test_a_correct_program_survives_a_hunt(workload: str, tmp_path: Path) -> Non
     ("workload", "names"),
     [("lin-kv", {"lost-write", "stale-read"}), pytest.param("g-set", {"lost-element"}, marks=pytest.mark.long)],
 )
+@pytest.mark.long
 def test_a_planted_bug_is_found_by_a_hunt_and_comes_back(workload: str, names: set[str], tmp_path: Path) -> None:
     made = hunted(f"python3 {NODE} {workload} forgetful", workload, tmp_path)
 

@@ -14,7 +14,7 @@ from .fuzz import COSTLY, JUDGES, UNANSWERED, compare
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", JUDGES)
-@pytest.mark.parametrize("times", [400, pytest.param(1_220, marks=pytest.mark.long)])
+@pytest.mark.parametrize("times", [200, pytest.param(1_220, marks=pytest.mark.long)])
 def test_a_checker_agrees_with_its_oracle(name: str, times: int) -> None:
     times = times // 10 if name in COSTLY else times
     seen = Counter(word for number in range(times) for word in compare(name, f"{name}/{number}"))

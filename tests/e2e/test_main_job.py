@@ -91,7 +91,7 @@ def test_a_node_without_fsync_survives_kill_leader_and_only_a_disk_that_sees_eac
 
 @pytest.mark.root
 @pytest.mark.slow
-@pytest.mark.parametrize(("fsync", "code"), [("on", 0), ("off", 1)])
+@pytest.mark.parametrize(("fsync", "code"), [pytest.param("on", 0, marks=pytest.mark.long), ("off", 1)])
 def test_losing_power_everywhere_is_survived_with_fsync_and_caught_without(
     fsync: str, code: int, tmp_path: Path
 ) -> None:

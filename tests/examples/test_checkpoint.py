@@ -86,6 +86,7 @@ def test_the_guide_shows_the_example_and_the_readme_shows_the_guide():
 @pytest.mark.fuse
 class TestOnARealDisk:
     @pytest.mark.timeout(900)
+    @pytest.mark.long
     def test_the_bug_is_found_and_shrunk_to_its_point_and_the_fix_is_confirmed_at_the_new_points(self):
         screen = find_bug([*CAPSIZE, *RUN.split(), "--stop-at-anomaly"])
         assert POINT in screen

@@ -81,6 +81,7 @@ def shrink(command, duration):
 @pytest.mark.program("go")
 @pytest.mark.timeout(1500)
 class TestOnRealNodes:
+    @pytest.mark.long
     def test_the_doctor_passes_and_a_wrong_order_is_found(self):
         capsize(f"{DOCTOR} --backend local", 0)
         edit("scheduler.go", "case urgent:", "case !urgent:")

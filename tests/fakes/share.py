@@ -13,7 +13,7 @@ BEGAN_S = pytest.StashKey[float]()
 
 def pytest_addoption(parser):
     parser.addoption("--share", metavar="SEED", help="run tests in an order that this text decides, until time is up")
-    parser.addoption("--share-minutes", type=float, default=2.0, help="with --share: start no test after this time")
+    parser.addoption("--share-minutes", type=float, default=1.0, help="with --share: start no test after this time")
 
 
 @pytest.hookimpl(trylast=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import io
 from dataclasses import dataclass
 from pathlib import Path
@@ -39,14 +40,16 @@ class Hosts:
 
 def sshd_image() -> str:
     client = connect()
-    try:
-        client.images.get(IMAGE)
-    except docker.errors.ImageNotFound:
-        dockerfile = DOCKERFILE.format(base=node_image(client)).encode()
+    with Path(__file__).open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # so that only one of pytest's workers builds it
         try:
-            client.images.build(fileobj=io.BytesIO(dockerfile), tag=IMAGE, rm=True)
-        except docker.errors.BuildError as error:
-            pytest.skip(f"no image with sshd could be built (Debian's packages are needed): {error.msg}")
+            client.images.get(IMAGE)
+        except docker.errors.ImageNotFound:
+            dockerfile = DOCKERFILE.format(base=node_image(client)).encode()
+            try:
+                client.images.build(fileobj=io.BytesIO(dockerfile), tag=IMAGE, rm=True)
+            except docker.errors.BuildError as error:
+                pytest.skip(f"no image with sshd could be built (Debian's packages are needed): {error.msg}")
     return IMAGE
 
 

@@ -33,6 +33,8 @@ WRITE = os.environ.get("CAPSIZE_GOLDEN") == "write"
 CLEAN = "clean"
 MAX_SEEDS = 30
 MUTANTS = [mutant.name for mutant in catalogue() if not mutant.control and not mutant.needs_real_nodes]
+FURTHER = () if WRITE else pytest.mark.long
+"""CI compares every second trial, but all are written again together."""
 
 
 def find_trial(testbed, name) -> Trial:
@@ -86,7 +88,7 @@ def described(folder: Path) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [CLEAN, *MUTANTS])
+@pytest.mark.parametrize("name", [CLEAN, *MUTANTS[::2], *(pytest.param(name, marks=FURTHER) for name in MUTANTS[1::2])])
 def test_a_stored_trial_gives_the_same_result(name, tmp_path) -> None:
     testbed = simulated_testbed("raft", fixed={"mutant": "" if name == CLEAN else name})
     stored, expected = HERE / "trials" / f"{name}.json", HERE / "expected" / f"{name}.txt"

@@ -49,7 +49,7 @@ print(json.dumps([first, count()]))
     [
         ("local", "auto"),
         pytest.param("docker", "auto", marks=[pytest.mark.docker, pytest.mark.long]),
-        pytest.param("docker", "always", marks=pytest.mark.docker),
+        pytest.param("docker", "always", marks=[pytest.mark.docker, pytest.mark.long]),
     ],
 )
 def test_a_run_closes_its_files_without_the_garbage_collector(backend, relay, tmp_path, monkeypatch):

@@ -146,7 +146,9 @@ def test_a_file_that_cannot_be_imported_is_named_with_its_line(tmp_path, monkeyp
 @pytest.mark.slow
 @pytest.mark.parametrize("broken", [False, True])
 @pytest.mark.parametrize("one_state", [True, pytest.param(False, marks=pytest.mark.long)])
-@pytest.mark.parametrize("cls", BENCH["CLASSES"])
+@pytest.mark.parametrize(
+    "cls", [BENCH["CLASSES"][0], *(pytest.param(cls, marks=pytest.mark.long) for cls in BENCH["CLASSES"][1:])]
+)
 def test_a_default_run_is_decided_with_the_default_budget(cls, one_state, broken):
     run = BENCH["SimulatedRun"](BENCH["with_one_state"](cls) if one_state else cls, 1, broken=broken)
     assert any(op.outcome == "info" for op in run.history)

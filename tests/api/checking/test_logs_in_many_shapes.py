@@ -150,7 +150,7 @@ def check(path: Path, options: list[tuple[str, str]], capsys: pytest.CaptureFixt
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(0, 60, 20))
+@pytest.mark.parametrize("first", [0, *(pytest.param(first, marks=pytest.mark.long) for first in (20, 40))])
 def test_no_step_gives_the_wrong_verdict(first: int, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "log"
     for shape in map(Shape, range(first, first + 20)):

@@ -226,7 +226,7 @@ def refused_share(seeds, bug):
 
 
 @pytest.mark.parametrize(
-    "seeds", [range(20), pytest.param(range(20, 220), marks=pytest.mark.slow)], ids=["few", "many"]
+    "seeds", [range(20), pytest.param(range(20, 220), marks=[pytest.mark.slow, pytest.mark.long])], ids=["few", "many"]
 )
 def test_no_possible_history_is_refused_and_most_impossible_ones_are(seeds):
     assert refused_share(seeds, None) == 0

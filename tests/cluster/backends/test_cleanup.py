@@ -409,6 +409,7 @@ def test_a_broken_manifest_is_passed_over(runs: Path) -> None:
 
 
 @pytest.mark.docker
+@pytest.mark.long
 def test_a_hunt_removes_the_network_of_a_run_that_lost_its_engine_before_the_first_container(runs, monkeypatch):
     label = f"test-lost-engine-{os.getpid()}"
     manifest = RunManifest.open(label)

@@ -542,6 +542,7 @@ There = peer:call(Pid, erpc, call, ['{other}@127.0.0.1', erlang, node, []]), pee
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.long
 def test_a_quorum_queue_is_read_on_every_node_and_keeps_what_is_handed_out_and_not_acknowledged() -> None:
     with running(RabbitMQ(), ready_s=180) as cluster:
         for node in cluster.nodes:  # `wait_ready` only warns of a port that is still closed

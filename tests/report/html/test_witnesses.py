@@ -175,7 +175,7 @@ def test_what_is_stated_about_any_mutant_is_true(bug: str, tmp_path: Path) -> No
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (2, 3, 4))])
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.long) for seed in (2, 3, 4))])
 def test_what_is_stated_about_the_sound_raft_is_true(seed: int, tmp_path: Path) -> None:
     """Its report has no anomaly and so no diagram; those of some operations must be true all the same."""
     outcome = watched([], seed)

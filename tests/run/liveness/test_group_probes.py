@@ -53,7 +53,7 @@ def run_shards(tmp_path, step, time_limit_s, **options):
     ("bug", "fault", "duration_s", "anomaly"),
     [
         ("stall", "kill", 4, "majority-stalled"),
-        ("stale-read", "partition", 4, "stale-read"),
+        pytest.param("stale-read", "partition", 4, "stale-read", marks=pytest.mark.long),
         ("lost-write", "pause-process", 0.1, "lost-write"),
     ],
 )

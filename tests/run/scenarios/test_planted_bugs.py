@@ -17,7 +17,8 @@ from capsize.run.scenarios.builtin import FUNCTIONS
 ROOT = Path(__file__).resolve().parents[3]
 GUIDES_TEST = ROOT / "bench" / "planted" / "brook" / "capsize-tests" / "test_second_term.py"
 REAL = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.download, pytest.mark.program("go")]
-IN_CI = {"installed-snapshot"}
+IN_CI = {"restart:power"}
+"""Its bug is in the reference Raft, which needs no compiler."""
 TRIES = 5
 
 
@@ -44,6 +45,7 @@ def test_the_guide_shows_the_test_of_a_class_in_twenty_lines():
     assert len(GUIDES_TEST.read_text().splitlines()) <= 20
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("bug", "exit_code"), [pytest.param("none", 0, marks=REAL), pytest.param("stale-cache", 1, marks=REAL)]
 )

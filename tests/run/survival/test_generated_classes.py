@@ -12,7 +12,7 @@ from generated_classes import IMPORTS, Generated
 from replicas import run
 
 SEEDS = [
-    pytest.param(seed, marks=[pytest.mark.slow] if seed < 3 else [pytest.mark.slow, pytest.mark.long])
+    pytest.param(seed, marks=[pytest.mark.slow] if seed < 2 else [pytest.mark.slow, pytest.mark.long])
     for seed in range(40)
 ]
 BODIES = pytest.mark.parametrize("has_bodies", [True, False], ids=["bodies", "no-bodies"])

@@ -183,6 +183,7 @@ def testbed(monkeypatch: pytest.MonkeyPatch) -> Iterator[simulated.SimulatedCore
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_a_finding_is_shrunk_and_stored(testbed: simulated.SimulatedCore, tmp_path: Path) -> None:
     options = OPTIONS | {
         "options": {"mistake": "silent-when-busy", "append_entries_max": 7},
