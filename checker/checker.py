@@ -111,9 +111,11 @@ def rollbacks_in(history: History) -> list[Rollback]:
     """Return the restores and forced recoveries of a history."""
     if not history.faults:  # most imported files, which then need not wait for these imports
         return []
-    from capsize.history.cluster.rollbacks import rollbacks_of
+    from capsize.history.cluster.rollbacks import WORD, rollbacks_of
     from capsize.history.cluster.timeline import Timeline
 
+    if not any(event.get("f") == WORD for event in history.faults):  # the early stop asks for each key
+        return []
     return rollbacks_of(Timeline.of(history))
 
 

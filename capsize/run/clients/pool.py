@@ -13,7 +13,6 @@ from capsize.errors import DefiniteError, StoreError
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply, thaw
 from capsize.history.recorder import Recorder
-from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.lanes import Lanes
 from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.request_streams import RequestStreams
@@ -91,9 +90,8 @@ class ClientPool:
         """Return a new load, not yet started; it continues the requests of the one before."""
         plan = self._plan
         rate = rate or plan.config.rate
-        has_scenarios = any(isinstance(step.fault, Scenario) for step in plan.schedule.steps)
         aimed = None
-        if not has_scenarios and (sender := self._script_sender) is not None:
+        if not plan.has_scenarios and (sender := self._script_sender) is not None:
             aimed = AimedLoad(sender, self.objects, plan.config, self._recorder, self._clock, rate)
         load = Load(
             plan.workload,

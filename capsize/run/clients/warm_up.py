@@ -19,6 +19,7 @@ from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
 from capsize.run.clients.load import client_settings
 from capsize.run.plan.planner import RunPlan
+from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
 from capsize.run.plan.scripts import script_clients
 
 log = logging.getLogger(__name__)
@@ -36,7 +37,10 @@ def warm_up_programs(plan: RunPlan, cluster: Cluster) -> None:
 def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStack) -> Iterator[Client]:
     nodes = [node.name for node in cluster.client_nodes]
     settings = client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s)
-    settings += [(node, plan.config.timeout_s) for node in nodes] * script_clients(plan, cluster)
+    if plan.has_scenarios:  # a program keeps the timeout that it was started with
+        settings += [(node, plan.scenario_timeout_s) for node in nodes] * OBJECTS_AT_ONCE
+    else:
+        settings += [(node, plan.config.timeout_s) for node in nodes] * script_clients(plan, cluster)
     for node, timeout_s in settings:
         client = plan.system.client(cluster.node(node), READY_PROCESS)
         if client.reuses_program is not True:  # an older client may use the name for something else

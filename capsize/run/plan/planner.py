@@ -88,6 +88,16 @@ class RunPlan:
         return () if self.recipe is None else self.recipe.kinds
 
     @property
+    def has_scenarios(self) -> bool:
+        """Whether the schedule has a scenario."""
+        return any(isinstance(step.fault, Scenario) for step in self.schedule.steps)
+
+    @property
+    def scenario_timeout_s(self) -> float:
+        """The timeout of a scenario's requests: that of the run, plus the time that an election may take."""
+        return self.config.timeout_s + self.system.election_s
+
+    @property
     def random_share_s(self) -> float:
         """How long the load goes on after the scenarios."""
         if self.recipe is not None:

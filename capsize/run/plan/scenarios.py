@@ -21,6 +21,8 @@ from capsize.run.plan.defaults import profile_of
 from capsize.workloads import Workload
 from capsize.workloads.framework.objects import has_objects
 
+OBJECTS_AT_ONCE = 4
+"""How many objects of a scenario get requests at the same time."""
 SHORTEST_PLAY_S = 1.0
 """No scenario takes less time than this, which limits how many steps are worth generating."""
 RESTS_ON = {

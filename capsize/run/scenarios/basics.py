@@ -71,13 +71,10 @@ class Basics:
         self._errors_beside: list[Exception] = []
 
     def connect(self) -> None:
-        """Create the session's nemesis and clients; call it once the cluster runs.
-
-        The timeout of these clients is the run's timeout plus the time that an election may take.
-        """
-        run, timeout_s = self.run, self.run.config.timeout_s + self.run.plan.system.election_s
+        """Create the session's nemesis and clients; call it once the cluster runs."""
+        run = self.run
         self.nemesis, self.waiter = ManualNemesis(run), run.waiter
-        lanes = run.clients.new_lanes(MAX_LANES, timeout_s)
+        lanes = run.clients.new_lanes(MAX_LANES, run.plan.scenario_timeout_s)
         self.sender = Sender(run.plan.workload, lanes, run.clients.routing, self.waiter, run.probes.limits.cluster_s)
 
     # -- nodes -------------------------------------------------------------------------------------------------------

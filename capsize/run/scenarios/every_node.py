@@ -7,7 +7,7 @@ from capsize.errors import Refused
 from capsize.history.operation import Invocation, Value, freeze
 from capsize.run.liveness.probe_client import REPEATED
 from capsize.run.manual_nemesis import NotLanded
-from capsize.run.scenarios.objects import AT_ONCE
+from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
 from capsize.run.scenarios.session import Session
 
 MAX_QUERIES = 250
@@ -101,5 +101,5 @@ def _ask(session: Session, node: Node, queries: list[Invocation]) -> bool:
     def work() -> bool:
         return all(session.sender.is_final(op, session.send(op, node)) for op in left)
 
-    results = [helper.result() for helper in [session.beside(work) for _ in range(AT_ONCE)]]
+    results = [helper.result() for helper in [session.beside(work) for _ in range(OBJECTS_AT_ONCE)]]
     return all(results)

@@ -11,13 +11,12 @@ from capsize.cluster.client import in_background
 from capsize.cluster.node import Node
 from capsize.history.operation import Invocation
 from capsize.run.clients.lanes import Answer
+from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
 from capsize.run.scenarios.basics import Basics
 from capsize.workloads.framework.objects import ObjectSource
 
 Via = Node | str | None
 """The node that gets the requests; None for the leader, or any node that serves."""
-AT_ONCE = 4
-"""How many objects get requests at the same time."""
 
 
 class Objects:
@@ -118,5 +117,5 @@ class Objects:
                         return succeeded
             return succeeded
 
-        helpers = [in_background("objects", work) for _ in range(min(AT_ONCE, len(self)) - 1)]
+        helpers = [in_background("objects", work) for _ in range(min(OBJECTS_AT_ONCE, len(self)) - 1)]
         return work() + sum(helper.result() for helper in helpers)

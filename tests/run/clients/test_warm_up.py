@@ -24,7 +24,7 @@ for line in sys.stdin:
 """
 
 
-def warm_up(make_client):
+def warm_up(make_client, has_scenarios=False):
     """Warm up four clients on two nodes. The first one is patient."""
     system = SimpleNamespace(election_s=30.0, client=lambda node, process: make_client(node))
     workload = SimpleNamespace(threads=4, is_patient=lambda thread: thread == 0)
@@ -33,7 +33,9 @@ def warm_up(make_client):
         node=lambda name: name,
         probe_requests=SimpleNamespace(query=lambda: Invocation("read", "spare")),
     )
-    warm_up_programs(SimpleNamespace(system=system, workload=workload, config=SimpleNamespace(timeout_s=60.0)), cluster)
+    plan = SimpleNamespace(system=system, workload=workload, config=SimpleNamespace(timeout_s=60.0))
+    plan.has_scenarios, plan.scenario_timeout_s = has_scenarios, 75.0
+    warm_up_programs(plan, cluster)
 
 
 @pytest.mark.parametrize("outcome", ["ok", "fail", "info"])
@@ -50,6 +52,18 @@ def test_each_client_of_the_load_finds_a_program_that_has_served_one_query(outco
         client.open()
         request.addfinalizer(client._program.close)
         assert client.request("seen") == ["open", "read", "open"]
+
+
+@pytest.mark.parametrize(("has_scenarios", "programs"), [(True, 8), (False, 0)])
+def test_the_clients_of_scenarios_get_programs_with_their_own_timeout(has_scenarios, programs):
+    clients = []
+
+    def make_client(node):
+        clients.append(Mock(reuses_program=True, start_s=0.0))
+        return clients[-1]
+
+    warm_up(make_client, has_scenarios)
+    assert [client.timeout_s for client in clients].count(75.0) == programs
 
 
 def test_other_clients_are_only_closed():
