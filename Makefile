@@ -35,8 +35,8 @@ help:            ## show this list
 
 install: $(VENV)/.runtime    ## capsize alone, into .venv
 
-campaign: $(VENV)/.runtime   ## three runs of five real Raft nodes, under kills, partitions and paused disks
-	$(BIN)/capsize campaign --runs 3 --time-limit 20 $(ARGS)
+campaign: $(VENV)/.runtime   ## five real Raft nodes under every scenario, then kills, partitions and paused disks
+	$(BIN)/capsize campaign --runs 1 $(ARGS)
 
 test: $(VENV)/.dev           ## the tests before each commit; ARGS=tests/checker runs a part
 	$(PYTEST) -m "not slow and not long" $(ARGS)

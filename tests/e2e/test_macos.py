@@ -1,4 +1,4 @@
-"""The first run of `make campaign` on a controller that imitates macOS (see `fakes/macos.py`)."""
+"""A short `make campaign` on a controller that imitates macOS (see `fakes/macos.py`)."""
 
 from __future__ import annotations
 
