@@ -45,7 +45,7 @@ from capsize.run.liveness.liveness_mode import LivenessMode
 from capsize.run.liveness.write_probes import Probes, choose_limits
 from capsize.run.machine_watch import MachineWatch, raise_file_limit
 from capsize.run.node_data import keep_data
-from capsize.run.plan.missing_hooks import is_users_own, join_faults_without_hooks
+from capsize.run.plan.missing_hooks import is_users_own, join_left_out
 from capsize.run.plan.planner import (
     ClusterFactory,
     RunPlan,
@@ -224,7 +224,7 @@ class ClusterSession:
 
     def _advance_plan(self, plan: RunPlan) -> None:
         new = {name: sentence for name, sentence in plan.left_out.items() if name not in self.plan.left_out}
-        for sentence in join_faults_without_hooks(new, plan.system):
+        for sentence in join_left_out(new, plan.system):
             self.log(left_out_line(sentence))
         self.plan = plan
 

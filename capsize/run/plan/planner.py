@@ -43,6 +43,7 @@ from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.load_time import random_share_s
 from capsize.run.plan import requirements, scenarios, time_faults
 from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults
+from capsize.run.plan.missing_hooks import join_left_out
 from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
 from capsize.run.plan.run_recipes import default_recipe, named_recipe, scenarios_replace_faults
 from capsize.run.plan.upgrade import blaming_then, check_upgrades, make_upgraded
@@ -341,11 +342,7 @@ def list_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...
     if plan.upgraded is None:
         names = [name for name in names if name not in UPGRADES]
     reasons = {name: explain_left_out(name, plan, backend) for name in names}
-    by_reason: dict[str, list[str]] = {}
-    for name, reason in reasons.items():
-        if reason:
-            by_reason.setdefault(reason.removeprefix(name).lstrip(": "), []).append(name)
-    left_out = tuple(f"{', '.join(them)}: {reason}" for reason, them in by_reason.items())
+    left_out = tuple(join_left_out({name: reason for name, reason in reasons.items() if reason}, plan.system))
     if all(reasons.values()):
         raise Refused(f"--faults: no fault is possible: {'; '.join(left_out)}")
     return tuple(name for name in names if not reasons[name]), left_out

@@ -139,7 +139,8 @@ def check_backend(
     for step in schedule.steps:
         for need in sorted(step.needs - able):
             why = backend.why_not(need).removeprefix(f"{backend.name}: ")
-            raise Refused(f"--faults: {step.kind} needs {need}, which {backend.name} cannot do here: {why}")
+            lacks = "disks" if need in ("power", "fuse") and "disks" not in able else need  # one cause, one text
+            raise Refused(f"--faults: {step.kind} needs {lacks}, which {backend.name} cannot do here: {why}")
         tolerated = {"power"} if step.fault.word == "fail-fsync" and not is_default else set[str]()
         for need in sorted((step.needs - tolerated) & refused.keys()):
             raise Refused(

@@ -2,14 +2,14 @@
 
 from unittest.mock import Mock
 
-from capsize.run.plan.missing_hooks import join_faults_without_hooks
+from capsize.run.plan.missing_hooks import join_left_out
 
 ONLY_STATUS = Mock(capabilities=lambda: frozenset({"status"}))
 
 
 def test_faults_that_lack_a_hook_share_one_sentence():
     left_out = {"snapshot": "first", "pause-disk": "second", "remove-member": "third"}
-    assert join_faults_without_hooks(left_out, ONLY_STATUS) == [
+    assert join_left_out(left_out, ONLY_STATUS) == [
         "second",
         "snapshot, remove-member: they need optional hooks (docs/reference/hooks.md)",
     ]
@@ -17,4 +17,9 @@ def test_faults_that_lack_a_hook_share_one_sentence():
 
 def test_a_single_one_keeps_the_sentence_that_names_its_hook():
     left_out = {"snapshot": "first", "pause-disk": "second"}
-    assert join_faults_without_hooks(left_out, ONLY_STATUS) == ["first", "second"]
+    assert join_left_out(left_out, ONLY_STATUS) == ["first", "second"]
+
+
+def test_faults_with_the_same_reason_share_one_sentence():
+    left_out = {"pause-disk": "pause-disk needs disks", "kill": "kill: unfair", "full-disk": "full-disk needs disks"}
+    assert join_left_out(left_out, ONLY_STATUS) == ["pause-disk, full-disk: needs disks", "kill: unfair"]

@@ -12,6 +12,7 @@ from capsize.api.run_config import run_config
 from capsize.cli import options
 from capsize.cli.commands.run import run
 from capsize.cluster.backends.backend import CAPABILITIES
+from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.loading.find import load
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.config import FaultProfile
@@ -125,7 +126,13 @@ def test_a_scenario_that_is_not_played_has_a_reason_but_no_line(words: str, name
 def test_the_backend_rules_out_scenarios() -> None:
     plan = planned(able=("processes", "network"))
     assert set(plan.unplayable) == {name for name, kind in SCENARIOS.items() if kind.needs - {"processes", "network"}}
-    assert plan.unplayable["restart:power"].startswith("needs power")
+    assert plan.unplayable["restart:power"].startswith("needs disks")
+
+
+def test_scenarios_that_need_a_disk_have_one_reason_if_there_is_none() -> None:
+    plan = plan_for_backend(plan_run(run_config(seed=1)), LocalBackend("test-no-disks", disk="plain"))
+    reasons = {plan.unplayable[name] for name in ("restart:power", "crash-points", "failing-disk")}
+    assert reasons == {"needs disks, which local cannot do here: disks were switched off"}
 
 
 def test_what_is_unfair_to_a_system_is_not_done_by_a_scenario_either(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -189,7 +196,7 @@ def test_scenarios_alone_are_repeated_only_until_a_given_time_limit() -> None:
     [
         ("--faults new-leader --nodes 2", "new-leader needs 3 nodes"),
         ("--faults join --system zookeeper", "join needs members"),
-        ("--faults restart:power", "restart:power needs power"),
+        ("--faults restart:power", "restart:power needs disks"),
         ("--faults restart --workload bank", "bank has no objects"),
     ],
 )
