@@ -28,6 +28,7 @@ from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.session import READY_S
 from capsize.run.teardown import remove_cluster
+from capsize.text.formatting import visible
 from capsize.text.progress_lines import left_out_line
 from capsize.workloads import Workload
 from capsize.workloads.framework import loading
@@ -42,6 +43,8 @@ WORKLOAD_S = 5.0
 """After this time a workload counts as working; its runs will show more."""
 KEYS_APART = 100
 """Workloads store different kinds of values, so each gets its own keys."""
+MAX_ERROR = 120
+"""Characters of an error that are shown. A server may quote the whole request."""
 NEEDS_CREATE = (
     "built on `cas`, which did not create a key here; let a `cas` that expects null write a missing key, with any "
     "JSON value, or list the others in the adapter's `workloads`"
@@ -123,7 +126,7 @@ def _find_failure(
 ) -> str | None:
     """Return a sentence on an operation that failed through all `nodes`; None if there is none, or time ran out."""
     open_kinds = {op.f for op in requests}
-    errors: dict[str, str | None] = {}
+    errors: dict[str, str] = {}
     deadline_s = time.monotonic() + WORKLOAD_S * len(nodes)
     for node in nodes:
         failures = Counter[str]()
@@ -141,6 +144,6 @@ def _find_failure(
                     break
                 failures[op.f] += 1
                 if failures[op.f] == MIN_FAILURES:
-                    errors[op.f] = sent.error
+                    errors[op.f] = visible(str(sent.error), MAX_ERROR)
                 worker.close()  # a server may drop the connection at an operation that it does not know
     return next((f"no {f} operation succeeded ({errors[f]})" for f in sorted(open_kinds) if f in errors), None)

@@ -22,6 +22,11 @@ def has_played(verdict: Verdict) -> bool:
     return any(_figures(verdict).get(key) for key in ("reached", "not_reached", "left"))
 
 
+def scenarios_played(verdict: Verdict) -> list[str]:
+    """Return the scenarios that the run began, whether or not they reached their state."""
+    return [*_figures(verdict).texts("reached"), *_figures(verdict).child("not_reached")]
+
+
 def scenarios_left(verdict: Verdict) -> list[str]:
     """Return the scenarios for which the run had no time."""
     return _figures(verdict).texts("left")

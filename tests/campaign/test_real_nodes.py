@@ -43,7 +43,7 @@ def test_a_history_shows_what_struck_when_and_how_it_answered(tmp_path: Path) ->
         answer(2.2, "fail", "127.0.0.1:4712 refused it after 7 ms"), leader(2.3, None),
         fault(2.4, "intend", "halves", 2, targets=["n1", "n2", "n3"], detail={"cuts": {"n1": ["n2"]}}),
         answer(3, "ok"), fault(4, "heal-probe", landed=True), fault(4, "heal-probe", "halves", 2), leader(5, "n2"),
-        fault(5.5, "intend", number=3),
+        fault(5.5, "intend", number=3), fault(6, "intend", "lead", 4, step="step"),
     ]  # fmt: skip
     path = tmp_path / "history.jsonl"
     path.write_text("".join(json.dumps(event) + "\n" for event in events) + '{"time_ns": 9')

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 from fake_cluster import FakeClient, World, cluster_of
 
@@ -26,6 +28,15 @@ def test_only_a_workload_with_an_unknown_operation_is_left_out() -> None:
     ((name, reason),) = unusable("register", "set", "append", "lock", "queue").items()
     assert name == "append"
     assert "no command is called append" in reason
+
+
+def test_a_long_error_is_cut(monkeypatch: pytest.MonkeyPatch) -> None:
+    def apply(client: FakeClient, op: Invocation) -> Value:
+        return APPLY(client, replace(op, f="x" * 5000) if op.f == "append" else op)
+
+    monkeypatch.setattr(FakeClient, "_apply", apply)
+    assert "x" * 50 in unusable("append")["append"]
+    assert len(unusable("append")["append"]) < 300
 
 
 def test_workloads_on_a_cas_that_creates_no_key_are_left_out(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -58,7 +58,7 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
             others.append(shown)
     lines.append(("with", ", ".join([*others, count(config.nodes, "node"), f"the workload {config.workload}"])))
     if finding.shown_in is not None:
-        what = f": {SCENARIOS[finding.shown_in].says()}" if finding.shown_in in SCENARIOS else ""
+        what = f" · {SCENARIOS[finding.shown_in].says()}" if finding.shown_in in SCENARIOS else ""
         lines.insert(0, ("scenario", f"{finding.shown_in}{what}"))
     if config.skip_operations:
         lines.append(("load", f"leaves out these operations: {config.skip_operations.replace(',', ', ')}"))

@@ -10,7 +10,7 @@ from typing import Any
 
 from capsize.analysis.coverage_point import CoveragePoint
 from capsize.history import store
-from capsize.history.cluster.timeline import Leader, RecordedFault, Timeline
+from capsize.history.cluster.timeline import STEP_OF_SCENARIO, Leader, RecordedFault, Timeline
 
 NEW_LEADER_S = 1.0
 MAX_ERRORS = 20
@@ -45,6 +45,8 @@ def _points(history: Path) -> Iterator[CoveragePoint]:
                 yield CoveragePoint.of_client_error(text)
         elif (line := timeline.add(event)) and line.fault_id is not None:
             fault = timeline.faults[line.fault_id]
+            if fault.step == STEP_OF_SCENARIO:  # such as `lead`, which only prepares a state
+                continue
             alone = all(other is fault or other.over_ns is not None for other in timeline.faults.values())
             if line.value["phase"] == "intend":
                 target, leadership = _target(fault, timeline.leader), _leadership(timeline.leader, line.time_ns)

@@ -29,17 +29,17 @@ class Matrix:
 
     states: tuple[str, ...]
     rows: Mapping[str, Mapping[str, int]]
-    """Fault -> state -> runs."""
+    """Fault -> state -> runs, for the faults that were injected."""
     untested: tuple[tuple[str, str | None], ...]
     """Each fault with a leadership that only other faults met, or with None if it was never injected."""
 
     @property
     def never(self) -> list[str]:
-        """Return the untested combinations as sentences."""
-        return [
-            f"{fault} was never injected while {leadership}." if leadership else f"{fault} was never injected."
-            for fault, leadership in self.untested
-        ]
+        """Return the untested combinations: one sentence for each leadership."""
+        faults: dict[str, list[str]] = {}
+        for fault, leadership in self.untested:
+            faults.setdefault(f" while {leadership}" if leadership else "", []).append(fault)
+        return [f"Never injected{when}: {', '.join(names)}." for when, names in sorted(faults.items())]
 
 
 def matrix(situations: Mapping[CoveragePoint, int], faults: Iterable[str] = ()) -> Matrix:
@@ -47,7 +47,7 @@ def matrix(situations: Mapping[CoveragePoint, int], faults: Iterable[str] = ()) 
 
     >>> kill, ring = CoveragePoint("", "kill", "two lead"), CoveragePoint("", "ring", "one leads")
     >>> matrix({kill: 2, ring: 1}, ["halves"]).never[:2]
-    ['halves was never injected.', 'kill was never injected while one leads.']
+    ['Never injected: halves.', 'Never injected while one leads: kill.']
     """
     rows: dict[str, Counter[str]] = {fault: Counter() for fault in faults}
     tested: set[tuple[str, str]] = set()
@@ -64,7 +64,8 @@ def matrix(situations: Mapping[CoveragePoint, int], faults: Iterable[str] = ()) 
         for leadership in (leaderships if row else [None])
         if (fault, leadership) not in tested
     )
-    return Matrix(tuple(sorted({state for row in rows.values() for state in row})), rows, untested)
+    states = tuple(sorted({state for row in rows.values() for state in row}))
+    return Matrix(states, {fault: row for fault, row in rows.items() if row}, untested)
 
 
 def hunts(store: Confined) -> list[dict[str, Any]]:

@@ -16,6 +16,7 @@ from capsize.errors import StoreError
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.store import CAMPAIGNS, HISTORY, REPORT, RUN, VERDICT
+from capsize.report.checklist import scenarios_played
 from capsize.report.serve.confined import Confined
 from capsize.report.stored_run import StoredRun
 from capsize.report.text import faults_landed
@@ -138,8 +139,9 @@ class Catalogue:
         run = self.run(name, run_id)
         facts, verdict = run.facts, run.verdict
         config, health = facts.child("config"), HealthFigures.of(verdict.figures)
-        # A hunt's config lists all faults that its runs are drawn from
-        faults = facts.array("kinds") if config.get("schedule") and "kinds" in facts else config.array("faults")
+        faults = config.array("faults")
+        if config.get("schedule") and "kinds" in facts:  # a hunt's config lists the faults of all its runs
+            faults = list(dict.fromkeys([*scenarios_played(verdict), *facts.texts("kinds")]))
         names = Counter(visible(anomaly.name, 60) for anomaly in verdict.anomalies)
         reasons = [
             *run.problems,

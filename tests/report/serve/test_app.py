@@ -177,8 +177,11 @@ def test_a_run_with_a_given_schedule_lists_the_faults_of_that_schedule(
     run |= {"kinds": ["flapping"], "campaign": "hunt-raft"}
     run["config"] |= {"faults": ["kill", "partition", "flapping"], "schedule": "schedules/1.json"}
     (folder / "run.json").write_text(json.dumps(run))
+    verdict = json.loads((folder / "verdict.json").read_text())
+    verdict["figures"]["scenarios"] = {"reached": ["restart"], "not_reached": {"join": "why"}, "left": ["no-fault"]}
+    (folder / "verdict.json").write_text(json.dumps(verdict))
     (row,) = Catalogue(Confined(tmp_path)).rows()
-    assert row.faults == ("flapping",)
+    assert row.faults == ("restart", "join", "flapping")
     assert row.hunt == "hunt-raft"
 
 

@@ -43,8 +43,8 @@ def test_a_hunt_shows_what_it_found_and_what_it_never_saw(tmp_path: Path) -> Non
     assert [hunt["name"] for hunt in hunts(store)] == ["hunt-etcd"]
     page = hunt_page(store, "hunt-etcd")
     assert page is not None
-    assert page["matrix"].rows["kill"] == {"one leads": 4, "nobody leads": 1}
-    assert page["matrix"].never == ["ring was never injected."]
+    assert page["matrix"].rows == {"kill": {"one leads": 4, "nobody leads": 1}}
+    assert page["matrix"].never == ["Never injected: ring."]
     text = html("hunt.html.j2", title="hunt", hunt=page)
     places = [
         text.index(words) for words in ("came back in 4 of 5 tries", "Progress: new situations", "Not tested yet")
