@@ -11,6 +11,7 @@ import contextlib
 from collections.abc import Callable, Generator
 from typing import NamedTuple
 
+from capsize.checker.liveness.limits import elections_s
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.nemesis.faults.admin_requests import TransferLeadership
@@ -39,6 +40,15 @@ class Leadership:
     def __init__(self, session: Basics) -> None:
         self._session = session
         self._failed_transfers = 0
+
+    @property
+    def delayed_election_s(self) -> float:
+        """How long to wait for an election whose votes capsize delays.
+
+        A server with short timeouts may never finish it, so the wait is shorter than the usual one for a leader.
+        """
+        limits = self._session.run.probes.limits
+        return elections_s(max(limits.election_s, limits.first_start_s))
 
     def lead(self, node: Node, *, election: bool = False) -> None:
         """Make `node` the leader; with `election`, never by a transfer. Raises NotLanded with the reason."""
@@ -120,11 +130,13 @@ class Leadership:
         return Sides(rest[:needed], [old, *rest[needed:]])
 
     @contextlib.contextmanager
-    def electing(self, node: Node, last_entries: Callable[[], object] | None = None) -> Generator[Node, None, None]:
+    def electing(
+        self, node: Node, last_entries: Callable[[], object] | None = None, *, within_s: float | None = None
+    ) -> Generator[Node, None, None]:
         """Hold an election that only `node` can win, and yield the winner while the old leader is still cut off.
 
         `last_entries` sends the commands that only `node` and the old leader's side receive. By default, that is one
-        probe write.
+        probe write. Raises NoLeader if the election takes longer than `within_s`.
         """
         __tracebackhide__ = True
         session, (behind, away) = self._session, self.sides(node)
@@ -134,7 +146,7 @@ class Leadership:
             else:
                 last_entries()
             with session.cut(node, away):
-                yield session.leader(without=away)
+                yield session.leader(within_s=within_s, without=away)
 
     def _await_deposition(self, node: Node) -> None:
         """Wait until all voters agree on one leader, which may be `node` or another one.

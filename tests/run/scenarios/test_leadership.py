@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -10,10 +11,12 @@ from retry import expect_verdict
 from capsize.config import RunConfig
 from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
+from capsize.run.scenarios.builtin.leaders import new_leader
 from capsize.testing import ClusterUnderTest, NotLanded
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
 LONG = pytest.mark.long
+PEBBLE = Path(__file__).resolve().parents[3] / "examples" / "pebble"
 SHARDS = Path(__file__).resolve().parents[2] / "fakes" / "shards" / "shards.toml"
 
 
@@ -56,6 +59,18 @@ def test_the_chosen_node_wins_a_real_election(start, system, nodes, backend):
     steps = [(fault.targets, fault.landed, fault.detail("probe")["by"]) for fault in faults if fault.name == "lead"]
     assert steps == [((node.name,), True, "election") for node in chosen]
     assert all(fault.landed and fault.healed for fault in faults if fault.name == "partition")
+
+
+@LONG
+def test_new_leader_soon_gives_up_an_election_that_its_delay_prevents(start, tmp_path):
+    pebble = shutil.copytree(PEBBLE, tmp_path / "pebble")
+    source = (pebble / "pebble.py").read_text()
+    assert "ask, 0.2)" in source
+    (pebble / "pebble.py").write_text(source.replace("ask, 0.2)", "ask, 0.05)"))  # the timeout of a vote
+    cluster = start(str(pebble / "pebble.toml"))
+    with pytest.raises(NotLanded, match=f"within {cluster.leadership.delayed_election_s:g} s"):
+        new_leader(cluster)
+    assert cluster.leadership.delayed_election_s < cluster.run.probes.limits.cluster_s
 
 
 @LONG

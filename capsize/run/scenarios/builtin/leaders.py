@@ -32,8 +32,9 @@ def new_leader(session: Session) -> None:
     session.caught_up()
     old, last = session.leader(), objects[:4]
     acknowledged: list[int] = []
-    delayed = session.delay(node, NEWS_MS / session.tries)
-    with delayed, session.leadership.electing(node, lambda: acknowledged.append(last.add(old))) as new:
+    within_s = session.leadership.delayed_election_s
+    election = session.leadership.electing(node, lambda: acknowledged.append(last.add(old)), within_s=within_s)
+    with session.delay(node, NEWS_MS / session.tries), election as new:
         session.require(new is node and any(acknowledged), f"{node.name} did not follow {old.name} as the leader")
         answers = session.beside(lambda: last.query(node))
         with holding_syncs(session, session.others(node, old), ANSWER_S):  # heartbeats go on, and nothing commits

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Generator
+from functools import partial
 
 from capsize.cluster.node import Node
 from capsize.run.scenarios.objects import Objects
@@ -81,6 +82,7 @@ def figure_8(session: Session) -> None:
     first = session.subject_leader()
     second = session.others(first)[0]
     voters, away = session.leadership.sides(second)
+    elect = partial(session.leader, within_s=session.leadership.delayed_election_s)
     with session.delay(voters, ROUND_S * 1000), contextlib.ExitStack() as cuts:
         if away[1:]:
             cuts.enter_context(session.cut(away[1:]))
@@ -89,19 +91,19 @@ def figure_8(session: Session) -> None:
             session.sleep(APPEND_S)
             with session.cut(first):
                 objects[1:].submit(first)
-                second = session.leader(without=away)
+                second = elect(without=away)
                 cut_off = cuts.enter_context(session.cut(second))  # its first entries are still on their way
                 contested = session.status(second).last_index
                 if session.can("kill"):
                     session.restart(voters)  # they voted in a term that no entry in their logs has
-        third = session.leader(without=[second, *away[1:]])
+        third = elect(without=[second, *away[1:]])
         session.require(third is first, f"{third.name} was elected in place of {first.name}")
         _await_entry(session, voters, contested)
         with session.cut(first):
             session.reached(first, f"led again, after {second.name} had been elected and cut off at once")
             session.beside(lambda: objects.query(first))
             session.nemesis.heal(cut_off)
-            objects.query(session.leader(without=away))
+            objects.query(elect(without=away))
     session.examine(first, objects)
 
 
