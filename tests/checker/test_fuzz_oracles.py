@@ -16,7 +16,7 @@ from .fuzz import COSTLY, JUDGES, UNANSWERED, compare
 @pytest.mark.parametrize("name", JUDGES)
 @pytest.mark.parametrize("times", [200, pytest.param(1_220, marks=pytest.mark.long)])
 def test_a_checker_agrees_with_its_oracle(name: str, times: int) -> None:
-    times = times // 10 if name in COSTLY else times
+    times = max(40, times // 10) if name in COSTLY else times
     seen = Counter(word for number in range(times) for word in compare(name, f"{name}/{number}"))
     assert seen["invalid"] > times // 50 - 3, seen
     assert seen["valid"] > times // 10, seen

@@ -125,10 +125,8 @@ def test_all_checks_work_without_write(workload):
     examination = examined(Booth, workload)
     assert bad(examination) == {}
     without_hooks = {"groups", "replica", "dump-log"}
-    assert passed(examination) >= CHECKS.keys() - without_hooks - {"answers", "lost-answers"} | {
-        "lost-answer",
-        "timeout",
-    }
+    for_other_clients = {"answers", "lost-answers", "replies"}
+    assert passed(examination) >= CHECKS.keys() - without_hooks - for_other_clients | {"lost-answer", "timeout"}
 
 
 @SLOW
