@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from client_outcome import with_replies
 from retry import Inconclusive, expect_exit
 
 from capsize.cli import invoke
@@ -125,6 +126,10 @@ def test_the_client_passes_the_doctor_on_etcd(tmp_path):
         shutil.copyfile(proto, tmp_path / proto.parent.name / proto.name)
     assert invoke(["init"]) == 0
     Path("capsize-tests/system.toml").write_text(ETCD.format(program=releases.etcd(version).path))
+    unknown = capsize("doctor capsize-tests/system.toml", 1)["findings"][-1]
+    assert (unknown["check"], unknown["verdict"]) == ("replies", "bad")  # each reply has a header
+    client = Path("capsize-tests/client.py")
+    client.write_text(with_replies(client.read_text(), unknown["says"].splitlines()[1:]))
     results = capsize("doctor capsize-tests/system.toml", 0)["findings"]
     passed = {result["check"] for result in results if result["verdict"] == "good"}
     assert passed >= {"answers", "lost-answer", "timeout", "refused", "cache", "restart"}

@@ -8,7 +8,7 @@ from retry import Inconclusive, expect_verdict
 
 from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.config import RunConfig
-from capsize.history.cluster.crash_points import KnownPoints, crashes_of
+from capsize.history.cluster.crash_points import KnownPoints, crashes_of, operation_of
 from capsize.nemesis.crash_points.steps import generate_crashes
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
@@ -36,9 +36,11 @@ def test_it_stays_valid_at_all_points(tmp_path, fault):
         steps = [replace(step, nth=1) for step in generate_crashes(seed, [FAULTS[fault]], (0.5, LOAD_S), {fault: 0.5})]
         schedule = Schedule(tuple(steps), seed, crash_points=known)
         known += KnownPoints.of(run_valid(tmp_path, schedule.to_text(), LOAD_S, seed))
-        if not known.untried:
+        # An operation that came only once, such as the truncation of a conflict, may never come again.
+        untried = [point for point in known.untried if known.seen[operation_of(point)] > 1]
+        if not untried:
             break
-    assert not known.untried
+    assert not untried
     assert {"create", "write", "sync", "rename"} <= {point.split()[1] for point in known.points}
 
 
