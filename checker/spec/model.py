@@ -107,16 +107,22 @@ class SpecModel(Model[frozenset[State]]):
         return OrdinaryMachine(self.definition, self.shared, table)
 
     def note_id_types(self, operations: Iterable[Operation]) -> None:
-        """Learn whether the server's ids are numbers or texts, so that stand-ins are the same."""
+        """Learn whether the server's ids are numbers or texts, so that stand-ins are the same.
+
+        Arguments count only if no answer shows an id: the user may have made them up, as in `[seen("job"), "missing"]`.
+        """
+        from_arguments: dict[str, bool] = {}
         for op in operations:
             if self._text_ids.keys() >= self._rehearsal.kinds:
                 return
-            ids = list(self._rehearsal.ids_in(op.f, thaw(op.result)))
-            for name, kinds in self._id_kinds[op.f].items():
-                ids += [(kinds[0], self.request(op).arguments.get(name))] if len(kinds) == 1 else []
-            for kind, value in ids:
+            for kind, value in self._rehearsal.ids_in(op.f, thaw(op.result)):
                 if can_be_id(value):
                     self._text_ids.setdefault(kind, isinstance(value, str))
+            for name, kinds in self._id_kinds[op.f].items():
+                if len(kinds) == 1 and can_be_id(value := self.request(op).arguments.get(name)):
+                    from_arguments.setdefault(kinds[0], isinstance(value, str))
+        for kind, is_text in from_arguments.items():
+            self._text_ids.setdefault(kind, is_text)
 
     def init(self) -> frozenset[State]:
         return frozenset({self.machine.start()})

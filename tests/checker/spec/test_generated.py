@@ -10,6 +10,7 @@ from capsize.history import History
 
 SEEDS = [
     pytest.param(range(2), id="few"),
+    pytest.param([310], id="a made-up text comes before the first numeric id"),
     pytest.param(range(2, 12), id="more", marks=pytest.mark.slow),
     pytest.param(range(12, 400), id="many", marks=[pytest.mark.slow, pytest.mark.long]),
 ]
