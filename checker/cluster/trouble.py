@@ -180,8 +180,8 @@ def _stale_clients(timeline: Timeline) -> Iterator[Trouble]:
     for line in timeline.lines(NEW_PROCESS):
         if served := JsonObject.of(line.value).texts("served"):
             reason = (
-                f"{served[0]} served a client in a new process at once; the run's clients seem to share stale state, "
-                "such as a token, a leader's address or a pool of connections; drop it after an error"
+                f"{served[0]} served a client in a new process; either the node had just recovered, or the run's "
+                "clients share stale state, such as a token or a leader's address, which they must drop after an error"
             )
             yield Trouble(Kind.CLIENTS, 0, END_NS, reason)
 
