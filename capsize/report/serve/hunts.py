@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from capsize.analysis.coverage_point import CoveragePoint, point_of_count, points_of_result
@@ -21,6 +21,13 @@ from capsize.text.formatting import command_line, visible
 
 HUNT, FINDINGS = "hunt.json", "findings"
 WIDTH, HEIGHT = 720, 180
+LEADERSHIPS = {
+    "nobody leads": "no node leads",
+    "one leads": "one node leads",
+    "two lead": "two nodes lead",
+    "a new one leads": "the leader is new",
+}
+"""The page's words for the stored ones, which are keys of a hunt's counts and so cannot change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,11 +54,12 @@ def matrix(situations: Mapping[CoveragePoint, int], faults: Iterable[str] = ()) 
 
     >>> kill, ring = CoveragePoint("", "kill", "two lead"), CoveragePoint("", "ring", "one leads")
     >>> matrix({kill: 2, ring: 1}, ["halves"]).never[:2]
-    ['Never injected: halves.', 'Never injected while one leads: kill.']
+    ['Never injected: halves.', 'Never injected while one node leads: kill.']
     """
     rows: dict[str, Counter[str]] = {fault: Counter() for fault in faults}
     tested: set[tuple[str, str]] = set()
-    for point, runs in situations.items():
+    for stored, runs in situations.items():
+        point = replace(stored, leadership=LEADERSHIPS.get(stored.leadership or "", stored.leadership))
         if point.fault and point.leadership and point.state:
             fault = visible(point.fault, 200)
             rows.setdefault(fault, Counter())[visible(point.state, 200)] += runs

@@ -43,7 +43,7 @@ def test_a_hunt_shows_what_it_found_and_what_it_never_saw(tmp_path: Path) -> Non
     assert [hunt["name"] for hunt in hunts(store)] == ["hunt-etcd"]
     page = hunt_page(store, "hunt-etcd")
     assert page is not None
-    assert page["matrix"].rows == {"kill": {"one leads": 4, "nobody leads": 1}}
+    assert page["matrix"].rows == {"kill": {"one node leads": 4, "no node leads": 1}}
     assert page["matrix"].never == ["Never injected: ring."]
     text = html("hunt.html.j2", title="hunt", hunt=page)
     places = [
@@ -123,4 +123,4 @@ def test_untested_states_differ_only_by_their_leadership() -> None:
     kill = CoveragePoint.of_fault("kill", "all", "one leads", "logs differ")
     ring = CoveragePoint.of_fault("ring", "all", "nobody leads")
     seen = matrix({kill: 1, ring: 1, CoveragePoint("follower"): 9})
-    assert seen.untested == (("kill", "nobody leads"), ("ring", "one leads"))
+    assert seen.untested == (("kill", "no node leads"), ("ring", "one node leads"))
