@@ -5,7 +5,7 @@ Under load, most deadlines are extended by a fault, an election or a skip. Here 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from capsize.checker.timers.clock import ROUNDING_NS
 from capsize.run.timers.objects import MAX_LENGTHS, TimedObjects, TimerKind
@@ -54,11 +54,22 @@ class DeadlineExperiment:
         by_kind = {kind: self._start([kind]) for kind in objects.short_kinds}
         progress = objects.await_timers(self.targets)
         seen = {(timer.method, timer.seconds) for each in progress.values() for timer in each.seen}
+        fired: dict[TimerKind, list[ServerObject]] = {}
         for (method, delay), targets in by_kind.items():
-            if (method, delay.seconds) not in seen and not objects.has_anomaly:  # an event or a command may show it
+            if (method, delay.seconds) in seen:
+                fired[method, delay] = targets
+            elif not objects.has_anomaly:  # an event or a command may show it
                 objects.watch(targets[:1])
                 objects.start([(method, delay)], targets)
+        if objects.workload.has_watches and not self._has_one_state and not objects.has_anomaly:
+            self._emit_again(fired)
         return [target for targets in by_kind.values() for target in targets]
+
+    def _emit_again(self, used: Mapping[TimerKind, Sequence[ServerObject]]) -> None:
+        """Run timers a second time on their objects: only a second event shows whether a watch continues."""
+        objects = self._objects
+        started = [target for kind, targets in used.items() for target in objects.start([kind], targets)]
+        objects.await_timers(started)
 
     def _test_long(self, kinds: Sequence[TimerKind], used: Sequence[ServerObject]) -> None:
         """Skip to just before the deadline, and then past it. Objects with a past meet the server's clean-ups."""

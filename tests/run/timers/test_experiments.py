@@ -287,6 +287,25 @@ class DeliversNothing(Sound):
         return []
 
 
+class AnnouncedLease(Lease):
+    @command(ttl=[1])
+    def grant(self, ttl):
+        self.state = "held"
+        self.after(ttl, self.expire, late=1)
+
+    def expire(self):
+        self.state = "expired"
+        self.emit("expired")
+
+
+class AnnouncesExpiries(Sound):
+    spec = AnnouncedLease
+
+
+class HasNoEvents(Sound):
+    spec = SweptLease
+
+
 @pytest.fixture
 def cluster(design, tmp_path):
     cluster = design(tmp_path)
@@ -351,7 +370,7 @@ def experiment(cluster, earlier=()):
 
 @pytest.mark.parametrize(
     ("design", "is_long_tested", "most_s"),
-    [(Sound, True, 3), (LosesItsLeaderInSkips, True, 3), (StartsTimersAgain, False, 6)],
+    [(Sound, True, 4), (LosesItsLeaderInSkips, True, 4), (StartsTimersAgain, False, 6)],
 )
 def test_a_sound_server_passes_the_experiment_quickly(cluster, is_long_tested, most_s):
     verdict = experiment(cluster)
@@ -372,6 +391,16 @@ def test_a_sound_server_passes_the_experiment_quickly(cluster, is_long_tested, m
 )
 def test_the_experiment_waits_until_a_wrong_timer_is_proved(cluster, name):
     assert {anomaly.name for anomaly in experiment(cluster).anomalies} == {name}
+
+
+@pytest.mark.parametrize(("design", "most_expiries"), [(AnnouncesExpiries, 2), (HasNoEvents, 1)])
+def test_a_timer_runs_twice_on_an_object_if_watchers_could_get_a_second_event(cluster, most_expiries):
+    assert experiment(cluster).valid is True
+    expiries = []
+    for key in cluster.due_s:
+        answers = [op.result for op in cluster.objects.history_of(key) if op.outcome == "ok"]
+        expiries.append([answer for answer, _ in itertools.groupby(answers)].count("expired"))
+    assert max(expiries) == most_expiries
 
 
 @pytest.mark.parametrize("design", [RefusesAbsentObjects])
