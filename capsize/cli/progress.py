@@ -33,6 +33,8 @@ STAGES = {
     "trying a skip of time": "preparing",
     "load": "testing",
     "recovery": "recovering",
+    "waiting for timers": "waiting for timers",
+    "waiting for events": "waiting for watch events",
     "checking": "checking the history",
     "removing the cluster": "removing the cluster",
 }

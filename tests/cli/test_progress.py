@@ -96,6 +96,11 @@ def test_the_phases_after_the_recovery_are_one_stage_with_one_line(capsys: pytes
     ]
 
 
+@pytest.mark.parametrize("awaited", ["timers", "events"])
+def test_a_wait_for_timers_or_events_is_named(awaited: str) -> None:
+    assert awaited in line(RunProgress(31, 30, f"waiting for {awaited}", {}, None, None, ()))
+
+
 def test_the_bar_of_a_later_phase_shows_no_time() -> None:
     console = Console(file=io.StringIO(), width=100)
     console.print(Progress()._table(RunProgress(31, 30, "checking", {}, None, None, ())))

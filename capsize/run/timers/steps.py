@@ -96,7 +96,8 @@ class TimeSteps:
         if is_by_hand:  # a test that skips time vouches for that
             session.recorder.nemesis(LINE, {FOLLOWS_SKIPS: True})
         session.recorder.phase(PHASE, restarted=self._restarted)
-        session.show_only("waiting for timers")
+        if self._workload.delays:
+            session.show_only("waiting for timers")
         self._objects.is_served = True
         self._experiment.run(self._workload.live_objects())
 
