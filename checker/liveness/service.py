@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from capsize.checker.cluster.trouble import NEW_PROCESS, Kind, trouble_between
+from capsize.checker.cluster.trouble import NEW_PROCESS, trouble_between
 from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.checker.liveness.majorities import Majorities
@@ -19,14 +19,7 @@ from capsize.checker.liveness.requests import (
     Requests,
     tried_until_ns,
 )
-from capsize.checker.liveness.stall import (
-    DID_NOT_RECOVER,
-    KEY_STALLED,
-    LEFT_BEHIND,
-    MAJORITY_STALLED,
-    READS_STALLED,
-    Stall,
-)
+from capsize.checker.liveness.stall import DID_NOT_RECOVER, KEY_STALLED, LEFT_BEHIND, READS_STALLED, Stall
 from capsize.checker.liveness.vitals import Vitals
 from capsize.history.cluster.roster import VOTERS
 from capsize.history.cluster.timeline import Timeline
@@ -37,8 +30,6 @@ from capsize.history.unknown_replies import may_be_answer
 MODE = "liveness-mode"
 SERVED, STALLED, UNDECIDED = "served", "stalled", "undecided"
 """The line at the end of liveness mode, and its outcomes."""
-CONFIRMS_SINCE = "confirms_since_ns"
-"""In a `new-process` line, the start of the majority's stall that the new clients have confirmed."""
 MAY_BE_HONEST = (
     "capsize cannot tell whether the system may refuse that; if it may, let the client answer ok with a result"
 )
@@ -133,23 +124,7 @@ class Service:
         excuse = roster.excused(stall.start_ns).get(stall.nodes[0])
         if excuse is not None and len(stall.nodes) == 1:
             return excuse.reason
-        if self._is_confirmed_by_new_process(stall):
-            return vitals.doubt(self.limits.usual_s, kinds=set(Kind) - {Kind.CLIENTS})
         return vitals.doubt(self.limits.usual_s)
-
-    def _is_confirmed_by_new_process(self, stall: Stall) -> bool:
-        """Return whether clients in new processes met this stall of a majority, too, which rules out stale state."""
-        if stall.name != MAJORITY_STALLED:
-            return False
-        for line in self.timeline.lines(NEW_PROCESS):
-            value = JsonObject.of(line.value)
-            since_ns = value.whole(CONFIRMS_SINCE)
-            if since_ns is None or value.get("group") != self.timeline.group:
-                continue
-            asked_all = set(self.limits.with_clients(stall.nodes)) <= set(value.child("errors"))
-            if asked_all and since_ns <= stall.end_ns and stall.start_ns <= line.time_ns:
-                return True
-        return False
 
 
 def _doubt_of_probes(nodes: Collection[str], probes: Sequence[Probe], deadline_ns: int) -> str | None:

@@ -6,7 +6,7 @@ import statistics
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from capsize.checker.cluster.trouble import STARVED_CPUS, Kind, trouble_between
+from capsize.checker.cluster.trouble import STARVED_CPUS, trouble_between
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
 
@@ -64,12 +64,12 @@ class Vitals:
         """How many times as long as usual the nodes may need on this machine."""
         return 1.0 if self.cpus is None else max(1.0, ENOUGH_CPUS / max(self.cpus, STARVED_CPUS))
 
-    def doubt(self, usual_s: float, *, kinds: Collection[Kind] = tuple(Kind)) -> str | None:
+    def doubt(self, usual_s: float) -> str | None:
         """Return why the machine or capsize may have caused a stall in this time; None if they did not.
 
-        On a machine that is not busy, the stall would have to last `usual_s`. Only these `kinds` of trouble count.
+        On a machine that is not busy, the stall would have to last `usual_s`.
         """
-        if trouble := trouble_between(self._timeline, self._start_ns, self._end_ns, kinds=kinds):
+        if trouble := trouble_between(self._timeline, self._start_ns, self._end_ns):
             return trouble.reason
         if self.cpus is None:
             return "the load of the machine was not measured meanwhile"

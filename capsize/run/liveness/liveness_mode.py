@@ -256,8 +256,7 @@ class LivenessMode:
         for suspect, deadline in zip(experiment.suspects, deadlines, strict=True):
             attempts = [self._attempts(experiment, suspect, node) for node in probes.limits.with_clients(suspect.nodes)]
             if all(each.has_failed(deadline.proof_ns) for each in attempts):
-                since_ns = suspect.since_ns if suspect.name == MAJORITY_STALLED else None
-                probes.try_new_process(suspect.duty, [each.node for each in attempts], stalled_since_ns=since_ns)
+                probes.try_new_process(suspect.duty, [each.node for each in attempts])
                 self.has_stalled = True
                 self._log(f"stalled   capsize waited {(now_ns - suspect.since_ns) / 1e9:.0f} s for {suspect}{where}")
                 self._end(STALLED)

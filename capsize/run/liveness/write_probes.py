@@ -22,7 +22,6 @@ from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import CLAIMS, DEFAULT_START_S, ELECTIONS, Limits, ns
 from capsize.checker.liveness.requests import KEY_PROBE, MAY_BE_REFUSED, MIN_PROBES, READ_PROBE, UNSENT, WRITE_PROBE
-from capsize.checker.liveness.service import CONFIRMS_SINCE
 from capsize.checker.models import MODELS, Model
 from capsize.cluster.client import GRACE_S, in_background
 from capsize.cluster.cluster import READY_PROCESS, Cluster
@@ -32,7 +31,6 @@ from capsize.errors import CapsizeError, StoreError
 from capsize.history.clock import Clock
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
-from capsize.history.unknown_replies import may_be_answer
 from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.sent import Sent
@@ -279,41 +277,26 @@ class Probes:
         with self.client(node, timeout_s, make) as client:
             return client.send(request)
 
-    def try_new_process(
-        self, duty: Duty, nodes: Collection[str], read: Invocation | None = None, *, stalled_since_ns: int | None = None
-    ) -> None:
+    def try_new_process(self, duty: Duty, nodes: Collection[str], read: Invocation | None = None) -> None:
         """Ask each node once more for what it has not served, through a client that shares no state with earlier ones.
 
         Call it before a stall counts as proved. If a node serves now, the run's clients may have caused the stall.
-        `read` replaces the request of the duty. `stalled_since_ns` is the start of a stall of the whole majority.
+        `read` replaces the request of the duty.
         """
         if (processes := self._processes) is None:
             return
         timeout_s = max(self.timeout_s, self.limits.suspect_s)
-        stalled: set[str] = set()
 
         def ask(node: str) -> Sent | None:
             request = self.choose(duty, node, 0) if read is None else ProbeRequest(read, Record.NOTHING)
-            if request is None or (sent := self._send(request, node, timeout_s, processes.client)) is None:
-                return None
-            if self._shows_stall(request, sent):
-                stalled.add(node)
-            return sent
+            return None if request is None else self._send(request, node, timeout_s, processes.client)
 
         tasks = {node: in_background(f"new-process-{node}", partial(ask, node)) for node in nodes}
         ended = [sent for task in tasks.values() if (sent := task.result()) is not None]
         value: dict[str, Any] = {"served": [sent.node for sent in ended if sent.outcome == "ok"]}
         value["errors"] = {sent.node: sent.error for sent in ended if sent.outcome != "ok"}
         value["broke"] = all(map(_has_broken, ended))
-        if stalled_since_ns is not None and stalled == set(nodes):
-            value[CONFIRMS_SINCE] = stalled_since_ns
         self.record(NEW_PROCESS, value)
-
-    def _shows_stall(self, request: ProbeRequest, sent: Sent) -> bool:
-        """Return whether a connected client sent the request, and its failure leaves no doubt."""
-        if sent.outcome == "ok" or sent.asked_ns is None or _has_broken(sent) or may_be_answer(sent.error):
-            return False
-        return self._doubt(request, sent.node, sent) is None
 
     def _doubt(self, request: ProbeRequest, node: str, sent: Sent) -> str | None:
         """Return why a failed probe proves nothing; None if it counts."""

@@ -84,30 +84,6 @@ def test_a_proof_names_what_it_assumes(others, more, assumes):
     assert decided(TRIED, more, stall=replace(STALL, others=others)).stall.assumes == assumes
 
 
-def new_process(at_s=19.6, nodes=("n2", "n3"), since_s=5, **more):
-    confirms = {} if since_s is None else {"confirms_since_ns": since_s * S}
-    return line("new-process", at_s, served=[], errors=dict.fromkeys(nodes, "busy"), broke=False, **confirms, **more)
-
-
-CONFIRMATIONS = {
-    "the same stall": (new_process(), STALL, "proved"),
-    "no try": ([], STALL, "open"),
-    "a try with a doubt": (new_process(since_s=None), STALL, "open"),
-    "one node was not asked": (new_process(nodes=["n2"]), STALL, "open"),
-    "another group": (new_process(group="data"), STALL, "open"),
-    "an earlier stall": (new_process(at_s=4, since_s=1), STALL, "open"),
-    "a later stall": (new_process(at_s=40, since_s=25), STALL, "open"),
-    "a stall of one node": (new_process(), replace(STALL, name="node-stalled", nodes=("n3",)), "open"),
-    "other trouble": (new_process() + line("stood-still", 18, for_s=5), STALL, "open"),
-}
-
-
-@pytest.mark.parametrize("case", CONFIRMATIONS)
-def test_a_new_process_that_is_served_later_excuses_all_but_the_stall_that_one_confirmed(case):
-    lines, stall, outcome = CONFIRMATIONS[case]
-    assert decided(TRIED, lines, line("new-process", 64, served=["n2"]), stall=stall).outcome == outcome
-
-
 def test_a_stall_without_probes_assumes_nothing_about_clients():
     assert decided(line("new-process", 19, broke=True)).stall.assumes == ()
 

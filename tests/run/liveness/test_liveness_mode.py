@@ -131,17 +131,6 @@ def test_reads_that_stay_refused_beside_writes_are_a_stall(execute):
     assert stalls(finished) == [("reads-stalled", ["n1", "n2"])]
 
 
-@pytest.mark.parametrize("refuses_reads", [False, True], ids=["writes", "reads"])
-def test_new_processes_can_confirm_only_a_stall_of_the_majoritys_writes(execute, monkeypatch, refuses_reads):
-    tries = []
-    monkeypatch.setattr(write_probes.Probes, "try_new_process", lambda *_, **options: tries.append(options))
-    finished, _ = execute(
-        lambda world, _, op: not world.alive["n3"] and (op.f == "read") is refuses_reads and DefiniteError("no")
-    )
-    expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
-    assert (tries[0]["stalled_since_ns"] is None) is refuses_reads
-
-
 def test_a_key_that_stays_unwritable_is_a_stall(execute):
     finished, _ = execute(lambda world, _, op: was_killed(world) and op.key == 1 and op.f != "read" and DefiniteError())
     expect_verdict(finished.verdict.valid, False, finished.verdict.axes)

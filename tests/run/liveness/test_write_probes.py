@@ -4,21 +4,17 @@ from __future__ import annotations
 
 import logging
 from types import SimpleNamespace
-from unittest.mock import Mock
 
 import pytest
 from fake_cluster import FakeClient, FakeNode, FakeSystem, World, cluster_of
 
 from capsize.checker.liveness.duty import Duty
 from capsize.cluster.agent.polling import wait_until
-from capsize.cluster.client import Client
-from capsize.errors import DefiniteError, NotLeader
+from capsize.errors import DefiniteError
 from capsize.history.clock import MonotonicClock
-from capsize.history.operation import Invocation, Reply
 from capsize.history.recorder import Recorder
 from capsize.run.clients.worker import clients_of
 from capsize.run.liveness.attempts import Attempts
-from capsize.run.liveness.probe_choice import ProbeRequest, Record
 from capsize.run.liveness.write_probes import Probes, choose_limits
 
 
@@ -91,36 +87,6 @@ def test_a_failed_probe_says_whether_the_client_broke(probes, recorder, monkeypa
     assert probes.probe(Duty(), "n1") is not None
     recorded = recorder.nemesis_lines[-1]["value"]
     assert (recorded["outcome"], recorded.get("broke", False)) == ("info", broke)
-
-
-NEW_CLIENTS = {
-    "refused": ("invoke", DefiniteError("no quorum"), False, True),
-    "unanswered": ("invoke", TimeoutError(), False, True),
-    "served": ("invoke", None, False, False),
-    "broken": ("invoke", KeyError("index"), False, False),
-    "not connected": ("open", DefiniteError("connection refused"), False, False),
-    "not understood": ("invoke", RuntimeError("409 taken (not in REPLIES of client.py)"), False, False),
-    "perhaps an honest no": ("invoke", DefiniteError("full"), True, False),
-}
-
-
-@pytest.mark.parametrize("case", NEW_CLIENTS)
-def test_new_processes_confirm_a_stall_only_if_each_failure_is_beyond_doubt(probes, recorder, monkeypatch, case):
-    step, error, may_be_refused, confirms = NEW_CLIENTS[case]
-
-    def connect(node, process):
-        client = Mock(spec=Client, start_s=0, **{"invoke.return_value": Reply()})
-        if node == "n1":
-            client.invoke.side_effect = NotLeader("n2 leads")
-        else:
-            getattr(client, step).side_effect = error
-        return client
-
-    request = ProbeRequest(Invocation("write", 0, 1), Record.NOTHING, may_be_refused=may_be_refused)
-    monkeypatch.setattr(probes, "choose", lambda *_: request)
-    monkeypatch.setattr(probes, "_processes", SimpleNamespace(client=connect))
-    probes.try_new_process(Duty(), ["n1", "n2"], stalled_since_ns=5)
-    assert recorder.nemesis_lines[-1]["value"].get("confirms_since_ns") == (5 if confirms else None)
 
 
 @pytest.mark.parametrize(
