@@ -11,6 +11,7 @@ import pytest
 from capsize.cluster.system import NodeStatus
 from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.builtin.crashes import MAX_CRASHES, crash_in_own_snapshot, crash_in_received_snapshot
+from capsize.run.scenarios.builtin.leaders import lost_replies
 from capsize.run.scenarios.builtin.no_fault import no_fault
 from capsize.run.scenarios.builtin.restarts import restart, restart_from_snapshot
 from capsize.run.scenarios.builtin.snapshots import OPEN_FOR, broken_transfer, installed_snapshot
@@ -140,3 +141,11 @@ def test_a_base_index_that_stays_shows_no_installed_snapshot():
     session.status.return_value = NodeStatus("n2", "follower", base_index=40)
     with pytest.raises(NotLanded, match="caught up from the log"):
         installed_snapshot(session)
+
+
+def test_a_follower_that_lost_replies_is_examined_only_when_it_has_caught_up():
+    session = session_with_disk({}, {})
+    follower, objects = session.follower(), session.objects().fill()
+    objects.examine.side_effect = lambda _: session.caught_up.assert_called_with(follower)
+    lost_replies(session)
+    objects.examine.assert_called_once_with(follower)

@@ -128,4 +128,5 @@ def lost_replies(session: Session) -> None:
         committed = progress_of(session.status(leader))
     session.require(before is None or committed != before, f"no command that {node.name} forwarded committed")
     session.reached(node, "lost the replies to the commands that it had forwarded")
+    session.caught_up(node)  # until it hears from the leader again, it may refuse every request
     objects.examine(node)
