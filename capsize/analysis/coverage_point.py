@@ -6,6 +6,9 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from typing import Any
 
+NO_LEADER, ONE_LEADER, TWO_LEADERS, NEW_LEADER = "nobody leads", "one leads", "two lead", "a new one leads"
+"""The values of `leadership`. Stored hunts use them as keys, so they cannot change."""
+
 
 @dataclass(frozen=True, slots=True)
 class CoveragePoint:

@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, Any, Self
 
 from capsize.api.listener import Listener
 from capsize.cli.streams import adapters_print_to_stderr
+from capsize.run.progress_listener import WAITING_FOR_EVENTS, WAITING_FOR_TIMERS, RunProgress
 from capsize.text.formatting import terminal_line
 from capsize.text.progress_lines import SharedLine, WarningLine
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-    from capsize.run.progress_listener import RunProgress
 
 PLAIN_EVERY_S = 5.0
 RATE_OVER_S = 2.0
@@ -33,8 +33,8 @@ STAGES = {
     "trying a skip of time": "preparing",
     "load": "testing",
     "recovery": "recovering",
-    "waiting for timers": "waiting for timers",
-    "waiting for events": "waiting for watch events",
+    WAITING_FOR_TIMERS: "waiting for timers",
+    WAITING_FOR_EVENTS: "waiting for watch events",
     "checking": "checking the history",
     "removing the cluster": "removing the cluster",
 }

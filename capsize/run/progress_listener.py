@@ -6,6 +6,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
+WAITING_FOR_TIMERS, WAITING_FOR_EVENTS = "waiting for timers", "waiting for events"
+"""The phases in which a run waits for the timers and the watch events of a class."""
+
 
 @dataclass(frozen=True, slots=True)
 class RunProgress:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from capsize.analysis.coverage_point import CoveragePoint
+from capsize.analysis.coverage_point import NEW_LEADER, NO_LEADER, ONE_LEADER, CoveragePoint
 from capsize.history import store
 from capsize.history.cluster.timeline import STEP_OF_SCENARIO, Leader, RecordedFault, Timeline
 
@@ -59,8 +59,8 @@ def _points(history: Path) -> Iterator[CoveragePoint]:
 
 def _leadership(leader: Leader, at_ns: int) -> str:
     if leader.node is None:
-        return "nobody leads"
-    return "a new one leads" if at_ns - leader.time_ns < NEW_LEADER_S * 1e9 else "one leads"
+        return NO_LEADER
+    return NEW_LEADER if at_ns - leader.time_ns < NEW_LEADER_S * 1e9 else ONE_LEADER
 
 
 def _target(fault: RecordedFault, leader: Leader) -> str:

@@ -8,7 +8,15 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from capsize.analysis.coverage_point import CoveragePoint, point_of_count, points_of_result
+from capsize.analysis.coverage_point import (
+    NEW_LEADER,
+    NO_LEADER,
+    ONE_LEADER,
+    TWO_LEADERS,
+    CoveragePoint,
+    point_of_count,
+    points_of_result,
+)
 from capsize.cluster.backends.run_manifest import ProcessIdentity
 from capsize.diagnosis.catalog import anomaly_name, meaning_of_finding
 from capsize.errors import StoreError
@@ -22,12 +30,12 @@ from capsize.text.formatting import command_line, visible
 HUNT, FINDINGS = "hunt.json", "findings"
 WIDTH, HEIGHT = 720, 180
 LEADERSHIPS = {
-    "nobody leads": "no node leads",
-    "one leads": "one node leads",
-    "two lead": "two nodes lead",
-    "a new one leads": "the leader is new",
+    NO_LEADER: "no node leads",
+    ONE_LEADER: "one node leads",
+    TWO_LEADERS: "two nodes lead",
+    NEW_LEADER: "the leader is new",
 }
-"""The page's words for the stored ones, which are keys of a hunt's counts and so cannot change."""
+"""The page's words for the stored values."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from capsize.history.cluster.roster import Roster
 from capsize.history.operation import Value
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.run.clients.worker import close_clients
+from capsize.run.progress_listener import WAITING_FOR_EVENTS, WAITING_FOR_TIMERS
 from capsize.run.session import ClusterSession
 from capsize.run.survival.steps import Steps
 from capsize.run.timers.deadlines import DeadlineExperiment
@@ -64,7 +65,7 @@ class TimeSteps:
         """Let the watchers of the load get their last events, on the streams that were open during the faults."""
         workers, nodes = self._session.clients.loads[-1].workers, self._nodes()
         if self._workload.watchers.has_answers:
-            self._session.show("waiting for events")
+            self._session.show(WAITING_FOR_EVENTS)
             watching = {number: worker for number, worker in enumerate(workers) if worker.node in nodes}
             CatchUp(self._objects, self._workload.watchers, watching).run()
 
@@ -97,7 +98,7 @@ class TimeSteps:
             session.recorder.nemesis(LINE, {FOLLOWS_SKIPS: True})
         session.recorder.phase(PHASE, restarted=self._restarted)
         if self._workload.delays:
-            session.show_only("waiting for timers")
+            session.show_only(WAITING_FOR_TIMERS)
         self._objects.is_served = True
         self._experiment.run(self._workload.live_objects())
 
@@ -106,7 +107,7 @@ class TimeSteps:
         workload, objects = self._workload, self._objects
         if not workload.has_watches or objects.has_anomaly:
             return
-        self._session.show_only("waiting for events")
+        self._session.show_only(WAITING_FOR_EVENTS)
         timed = list(dict.fromkeys(target.key for target in self._experiment.targets))
         keys: list[Value] = [0, *workload.watchers.latest_keys()[-LOAD_OBJECTS:]]
         keys += timed[:: len(timed) // WATCHED_OBJECTS + 1]

@@ -369,14 +369,14 @@ def experiment(cluster, earlier=()):
 
 
 @pytest.mark.parametrize(
-    ("design", "is_long_tested", "most_s"),
+    ("design", "is_long_tested", "max_s"),
     [(Sound, True, 4), (LosesItsLeaderInSkips, True, 4), (StartsTimersAgain, False, 6)],
 )
-def test_a_sound_server_passes_the_experiment_quickly(cluster, is_long_tested, most_s):
+def test_a_sound_server_passes_the_experiment_quickly(cluster, is_long_tested, max_s):
     verdict = experiment(cluster)
     assert verdict.valid is True
     assert [kind["tested"] for kind in verdict.figures["timers"]["kinds"]] == [True, is_long_tested]
-    assert cluster.time.now_s() < most_s
+    assert cluster.time.now_s() < max_s
 
 
 @pytest.mark.parametrize(
@@ -393,14 +393,14 @@ def test_the_experiment_waits_until_a_wrong_timer_is_proved(cluster, name):
     assert {anomaly.name for anomaly in experiment(cluster).anomalies} == {name}
 
 
-@pytest.mark.parametrize(("design", "most_expiries"), [(AnnouncesExpiries, 2), (HasNoEvents, 1)])
-def test_a_timer_runs_twice_on_an_object_if_watchers_could_get_a_second_event(cluster, most_expiries):
+@pytest.mark.parametrize(("design", "max_expiries"), [(AnnouncesExpiries, 2), (HasNoEvents, 1)])
+def test_a_timer_runs_twice_on_an_object_if_watchers_could_get_a_second_event(cluster, max_expiries):
     assert experiment(cluster).valid is True
     expiries = []
     for key in cluster.due_s:
         answers = [op.result for op in cluster.objects.history_of(key) if op.outcome == "ok"]
         expiries.append([answer for answer, _ in itertools.groupby(answers)].count("expired"))
-    assert max(expiries) == most_expiries
+    assert max(expiries) == max_expiries
 
 
 @pytest.mark.parametrize("design", [RefusesAbsentObjects])
