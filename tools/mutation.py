@@ -37,11 +37,11 @@ from libcst.metadata import MetadataWrapper, PositionProvider
 from mutmut.mutation.mutators import mutation_operators
 
 CHECKER_TESTS = ("tests/checker/cluster", "tests/checker/liveness", "tests/checker/test_verdicts_page.py")
-GROUP_RULES = ("cluster/groups.py", "nemesis/group_choice.py", "capsize/run/group_load.py")
+GROUP_RULES = ("cluster/groups.py", "nemesis/group_choice.py", "capsize/run/clients/group_load.py")
 """Those of a running cluster; the recorded groups are in capsize/history/cluster."""
 GROUP_TESTS = (
     "tests/cluster/test_groups.py",
-    "tests/run/test_group_load.py",
+    "tests/run/clients/test_group_load.py",
     "tests/run/liveness/test_group_probes.py",
     "tests/nemesis/test_group_choice.py",
 )

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from capsize.run.progress_listener import RunProgress
+    from capsize.run.output.progress_listener import RunProgress
     from capsize.run.runner import Finished
 
 

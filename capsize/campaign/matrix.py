@@ -28,6 +28,7 @@ from capsize.history import store
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.interrupts import EndedEarly, interruptible
+from capsize.run.output.progress_listener import ProgressListener, RunProgress
 from capsize.run.plan.defaults import choose_for_campaign
 from capsize.run.plan.planner import (
     ClusterFactory,
@@ -38,7 +39,6 @@ from capsize.run.plan.planner import (
     supports_workload,
 )
 from capsize.run.plan.upgrade import require_upgrade_fault
-from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.runner import Finished, run
 from capsize.text.formatting import terminal_line
 from capsize.text.progress_lines import WarningLine, left_out_line, warning

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from capsize.api.listener import Listener
 from capsize.cli.streams import adapters_print_to_stderr
-from capsize.run.progress_listener import WAITING_FOR_EVENTS, WAITING_FOR_TIMERS, RunProgress
+from capsize.run.output.progress_listener import WAITING_FOR_EVENTS, WAITING_FOR_TIMERS, RunProgress
 from capsize.text.formatting import terminal_line
 from capsize.text.progress_lines import SharedLine, WarningLine
 

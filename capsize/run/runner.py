@@ -14,17 +14,17 @@ from capsize.config import RunConfig
 from capsize.errors import CapsizeError, Refused
 from capsize.history import store
 from capsize.history.verdict import Verdict
-from capsize.run.ending import Ending
+from capsize.run.cluster_run import ClusterRun
 from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
-from capsize.run.load_phase import LoadPhase
-from capsize.run.named_faults import keeps_skips, require_named_faults
+from capsize.run.output.progress_listener import ProgressListener
+from capsize.run.output.record import RunRecord
+from capsize.run.output.results import write_reports
+from capsize.run.phases.ending import Ending
+from capsize.run.phases.load_phase import LoadPhase
+from capsize.run.plan.named_faults import keeps_skips, require_named_faults
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
-from capsize.run.progress_listener import ProgressListener
-from capsize.run.record import RunRecord
-from capsize.run.results import write_reports
 from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.run.second_cluster import second_config, summarize
-from capsize.run.session import ClusterSession
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
 
@@ -115,7 +115,7 @@ def _attempt(
                 gc.collect()
             plan = replace(plan_run(config), no_skips=None if trial is None else trial.reason)
             record = RunRecord(plan, root, argv=argv, campaign=campaign)
-            session = ClusterSession(plan, record, listener=listener, interruption=interruption)
+            session = ClusterRun(plan, record, listener=listener, interruption=interruption)
             session.open(open_backend or create_cluster)
         except Interrupted as interrupted:
             raise EndedEarly(
@@ -163,7 +163,7 @@ def _attempt(
 
 
 def _play_on_second_cluster(
-    session: ClusterSession, root: Path, listener: ProgressListener | None, open_backend: ClusterFactory | None
+    session: ClusterRun, root: Path, listener: ProgressListener | None, open_backend: ClusterFactory | None
 ) -> Finished | None:
     """Start a second run for the scenarios that snapshots kept from reaching their state.
 
@@ -186,7 +186,7 @@ def _play_on_second_cluster(
     return second
 
 
-def _try_skip(session: ClusterSession, earlier: _CannotSkip | None, *, must_keep: bool) -> None:
+def _try_skip(session: ClusterRun, earlier: _CannotSkip | None, *, must_keep: bool) -> None:
     """Raise _CannotSkip if the server cannot take the run's skips of time, and the run may start again without them."""
     if earlier is not None:
         with store.store_errors(earlier.folder, "keep the trial of a skip"):
@@ -207,7 +207,7 @@ def _try_skip(session: ClusterSession, earlier: _CannotSkip | None, *, must_keep
         raise _CannotSkip(objection, session.record.folder)
 
 
-def _make_unstarted_faults_optional(session: ClusterSession) -> None:
+def _make_unstarted_faults_optional(session: ClusterRun) -> None:
     """Require only those default faults for which a slow cluster left time. The verdict lists the others as skipped."""
     left_out = session.nemesis.without_turn
     had_turn = [kind for kind in session.record.metadata["kinds"] if kind not in left_out]

@@ -15,10 +15,10 @@ from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Verdict
 from capsize.nemesis.scenario import SCENARIOS
-from capsize.run.session import ClusterSession
+from capsize.run.cluster_run import ClusterRun
 
 
-def second_config(session: ClusterSession) -> RunConfig | None:
+def second_config(session: ClusterRun) -> RunConfig | None:
     """Return the run for the scenarios that were tried in vain, and that snapshots can hide; None if there are none."""
     plan, config = session.plan, session.config
     is_cut_short = session.interruption.is_set() or "stopped" in session.record.metadata

@@ -9,7 +9,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from capsize.run.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
+    from capsize.run.scenarios.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
     from capsize.run.scenarios.session import Session
     from capsize.testing.findings import replay_test
     from capsize.testing.fixture import ClusterUnderTest, LiveHistory

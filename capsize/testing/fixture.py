@@ -16,12 +16,12 @@ from capsize.history.columns import History
 from capsize.history.operation import Operation
 from capsize.history.verdict import Verdict, merge
 from capsize.nemesis.schedule import Schedule
-from capsize.run.ending import Ending
+from capsize.run.cluster_run import ClusterRun
+from capsize.run.output.record import RunRecord
+from capsize.run.output.results import write_reports
+from capsize.run.phases.ending import Ending
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
-from capsize.run.record import RunRecord
-from capsize.run.results import write_reports
 from capsize.run.scenarios.session import Session
-from capsize.run.session import ClusterSession
 from capsize.testing.recorded_client import RecordedClient
 from capsize.workloads import Workload
 
@@ -59,7 +59,7 @@ class ClusterUnderTest(Session):
 
     def __init__(self, config: RunConfig, root: Path, *, repeat: str) -> None:
         without_faults = replace(plan_run(config), schedule=Schedule((), config.seed))
-        self.session = ClusterSession(without_faults, RunRecord(without_faults, root, repeat=repeat))
+        self.session = ClusterRun(without_faults, RunRecord(without_faults, root, repeat=repeat))
         super().__init__(self.session)
         self.report: Path | None = None
         """The page of the run, once `finish` has written it."""

@@ -1,7 +1,8 @@
 """Detects nodes of the local backend that talk to each other past its proxy, so that a cut does not separate them.
 
 The evidence is a TCP connection between processes of two nodes that carries data during the cut. A server that opens a
-connection for each message, or uses UDP, is not seen here; `run/proxy_check.py` notices the silence of the proxy.
+connection for each message, or uses UDP, is not seen here; `run/monitors/proxy_check.py` notices the silence of the
+proxy.
 """
 
 from __future__ import annotations

@@ -28,8 +28,8 @@ from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import CapsizeError
 from capsize.history.store import write_json
 from capsize.history.verdict import Anomaly, Axis, Finding, Validity, Verdict, most_severe_code
+from capsize.run.output.progress_listener import RunProgress
 from capsize.run.plan.planner import plan_run
-from capsize.run.progress_listener import RunProgress
 from capsize.run.runner import Finished, OnFinished
 from capsize.text.progress_lines import backend_line, left_out_line, warning
 

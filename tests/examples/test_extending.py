@@ -16,7 +16,7 @@ from retry import expect_exit, expect_verdict
 from capsize.cluster.agent.polling import wait_until
 from capsize.config import RunConfig
 from capsize.run import runner
-from capsize.run.load_phase import LoadPhase
+from capsize.run.phases.load_phase import LoadPhase
 from capsize.run.plan.planner import CreatedCluster
 
 PAGE = (Path(__file__).resolve().parents[2] / "docs" / "how-to" / "extend.md").read_text()

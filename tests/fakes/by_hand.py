@@ -12,8 +12,8 @@ from capsize.cluster.agent.polling import attempts, wait_until
 from capsize.nemesis.executor import Nemesis
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.schedule import Step
-from capsize.run.ending import Ending
-from capsize.run.session import ClusterSession
+from capsize.run.cluster_run import ClusterRun
+from capsize.run.phases.ending import Ending
 from capsize.waiter import Waiter
 
 WAIT_S = 60.0
@@ -58,16 +58,16 @@ def without_last_elections() -> AbstractContextManager[object]:
 
 
 @contextlib.contextmanager
-def load_lasts_until(holds: Callable[[ClusterSession], object]) -> Generator[None, None, None]:
+def load_lasts_until(holds: Callable[[ClusterRun], object]) -> Generator[None, None, None]:
     """Let the load and the faults of a run in this block go on after the time limit, until the condition holds."""
-    quiesce = ClusterSession.quiesce
+    quiesce = ClusterRun.quiesce
 
-    def quiesce_later(session: ClusterSession) -> None:
+    def quiesce_later(session: ClusterRun) -> None:
         for _ in attempts(WAIT_S):
             if session._is_quiesced or session.interruption.is_set() or holds(session):
                 break
             session.show("load")
         quiesce(session)
 
-    with patch.object(ClusterSession, "quiesce", quiesce_later):
+    with patch.object(ClusterRun, "quiesce", quiesce_later):
         yield

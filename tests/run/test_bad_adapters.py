@@ -143,8 +143,8 @@ def test_it_is_named_in_one_line_with_its_hook_and_node(
 def test_a_status_that_hangs_is_reported_when_there_is_no_leader(
     folder: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.run.session.READY_S", 2.5)
-    monkeypatch.setattr("capsize.run.session.ELECTIONS", 1)
+    monkeypatch.setattr("capsize.run.cluster_run.READY_S", 2.5)
+    monkeypatch.setattr("capsize.run.cluster_run.ELECTIONS", 1)
     code, line = ended(["--system", "wrong_adapters:HangsInStatus"], capsys)
     assert code == 255
     assert all(fact in line for fact in ("leader", "n1: TimeoutError", "status()", "within 1 s", "n2"))
@@ -167,8 +167,8 @@ def test_a_status_that_hangs_is_reported_when_there_is_no_leader(
 def test_an_invalid_client_program_is_reported(
     folder: Path, program: str, said: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("capsize.run.session.READY_S", 4.0)
-    monkeypatch.setattr("capsize.run.session.ELECTIONS", 1)
+    monkeypatch.setattr("capsize.run.cluster_run.READY_S", 4.0)
+    monkeypatch.setattr("capsize.run.cluster_run.ELECTIONS", 1)
     (folder / "pebble_client.py").write_text(program)
     toml = (folder / "pebble.toml").read_text().replace("status = true", "status = false")
     (folder / "pebble.toml").write_text(toml)

@@ -89,7 +89,7 @@ def test_only_a_run_with_usual_faults_simulates_the_library(
             pass
 
     begun: list[Path] = []
-    monkeypatch.setattr("capsize.run.session.LibrarySimulation", Counted)
+    monkeypatch.setattr("capsize.run.cluster_run.LibrarySimulation", Counted)
     config = RunConfig(system=SYSTEM, nodes=3, seed=5, backend="local", time_limit_s=1.0, faults=faults)
     with without_last_elections():
         finished = run(config, tmp_path, open_backend=place, library_module=library_runs.__name__)

@@ -14,7 +14,7 @@ from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis
-from capsize.run.ending import Ending
+from capsize.run.phases.ending import Ending
 
 from .test_runner import execute
 
@@ -28,11 +28,11 @@ WRITE, READ = Invocation("write", 1, 5), Invocation("read", 1)
     [
         "capsize.nemesis.executor.Nemesis.start",
         "capsize.run.clients.pace.Pace.next_ns",
-        "capsize.run.status_poller.StatusPoller.hear",
-        "capsize.run.machine_watch.MachineWatch.measure",
+        "capsize.run.monitors.status_poller.StatusPoller.hear",
+        "capsize.run.monitors.machine_watch.MachineWatch.measure",
         "capsize.run.liveness.liveness_mode.LivenessMode._check_for_stall",
-        "capsize.run.ending.Ending._recover",
-        "capsize.run.ending.Ending._has_proved_stall",
+        "capsize.run.phases.ending.Ending._recover",
+        "capsize.run.phases.ending.Ending._has_proved_stall",
     ],
 )
 def test_a_run_in_which_capsize_fails_is_unknown_and_has_its_logs(tmp_path, monkeypatch, broken):

@@ -27,6 +27,7 @@ from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis, Verdict
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.clients.worker import Worker
+from capsize.run.output.progress_listener import ProgressListener, RunProgress
 from capsize.run.plan.planner import (
     CreatedCluster,
     RunPlan,
@@ -35,7 +36,6 @@ from capsize.run.plan.planner import (
     plan_for_ready_cluster,
     plan_run,
 )
-from capsize.run.progress_listener import ProgressListener, RunProgress
 from capsize.run.runner import Finished, OnFinished, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
@@ -89,7 +89,7 @@ def test_the_cluster_is_removed_while_its_verdict_is_explained(tmp_path: Path, m
         assert world.destroyed, "judging waits for the removal, and the removal for the judgement"
         return verdict
 
-    monkeypatch.setattr("capsize.run.results.check_stored_run", judge_afterwards)
+    monkeypatch.setattr("capsize.run.output.results.check_stored_run", judge_afterwards)
     verdict = execute(tmp_path, world, faults=(), time_limit_s=1.0).verdict
     expect_verdict(verdict.valid, True, verdict.axes)
 
@@ -110,8 +110,8 @@ def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatc
                 events.append(progress.phase)
                 known.set()
 
-    monkeypatch.setattr("capsize.run.session.remove_cluster", remove_cluster)
-    monkeypatch.setattr("capsize.run.session.SHOW_REMOVAL_AFTER_S", 0.0)
+    monkeypatch.setattr("capsize.run.cluster_run.remove_cluster", remove_cluster)
+    monkeypatch.setattr("capsize.run.cluster_run.SHOW_REMOVAL_AFTER_S", 0.0)
     finished = execute(
         tmp_path, World(), faults=(), time_limit_s=1.0, listener=Watching(),
         on_finished=lambda finished: events.append(f"verdict {finished.verdict.valid}"),
@@ -121,7 +121,7 @@ def test_the_verdict_does_not_wait_for_a_slow_removal(tmp_path: Path, monkeypatc
 
 
 def test_a_cluster_may_take_as_long_to_start_as_to_recover(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capsize.run.session.READY_S", 0.0)
+    monkeypatch.setattr("capsize.run.cluster_run.READY_S", 0.0)
     verdict = execute(tmp_path, World(), faults=(), recovery_timeout_s=20.0).verdict
     expect_verdict(verdict.valid, True, verdict.axes)
 
@@ -341,7 +341,7 @@ def test_the_load_lasts_until_a_fault_has_found_its_target(tmp_path: Path) -> No
 
 
 def test_why_a_run_could_not_start_is_kept_in_its_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("capsize.run.session.READY_S", 0.0)
+    monkeypatch.setattr("capsize.run.cluster_run.READY_S", 0.0)
 
     def fails(self: object, timeout_s: float, waiter: object) -> float:
         raise AdapterError("n1 has ended: no disk")

@@ -7,11 +7,11 @@ from unittest.mock import Mock
 import pytest
 
 from capsize.errors import NotReady
-from capsize.run.session import ClusterSession
+from capsize.run.cluster_run import ClusterRun
 
 
 def session_of(start_timeout_s, *waits):
-    session = ClusterSession(Mock(), Mock())
+    session = ClusterRun(Mock(), Mock())
     session.plan.system.start_timeout_s, session.plan.config.recovery_timeout_s = start_timeout_s, 30.0
     session.cluster = Mock(wait_ready=Mock(side_effect=waits))
     return session

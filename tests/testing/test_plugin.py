@@ -17,7 +17,7 @@ import pytest
 from retry import Inconclusive, expect_verdict
 
 import capsize.testing.fixture  # numpy can be imported once in a process: before the runs inside this one  # noqa: F401
-from capsize.run.manual_nemesis import UNTIL_HEALED_S
+from capsize.run.scenarios.manual_nemesis import UNTIL_HEALED_S
 
 pytest_plugins = ["pytester"]
 

@@ -26,7 +26,7 @@ from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
 from capsize.nemesis.rollout import Stages, generate_stages, lasting_changes, other_kinds
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.interrupts import EndedEarly
-from capsize.run.load_time import random_share_s
+from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan.planner import (
     explain_impossible,
     list_default_faults,

@@ -21,7 +21,7 @@ from capsize.history.operation import Invocation, Outcome, Reply, freeze
 from capsize.history.recorder import Recorder
 from capsize.history.unknown_replies import unknown_reply
 from capsize.run.clients.sent import Sent, never_arrived
-from capsize.run.machine_watch import note_error
+from capsize.run.monitors.machine_watch import note_error
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 

@@ -7,9 +7,9 @@ from collections.abc import Callable
 
 from capsize.history.operation import Invocation, Outcome
 from capsize.history.recorder import Recorder
-from capsize.run.group_load import GroupLoad
-from capsize.run.key_groups import KeyGroups
+from capsize.run.clients.group_load import GroupLoad
 from capsize.run.liveness.write_probes import Probes
+from capsize.run.monitors.key_groups import KeyGroups
 from capsize.workloads.framework.kept_keys import KeptKeys
 
 

@@ -25,7 +25,7 @@ from capsize.nemesis.catching_up import Goal
 from capsize.run.liveness.attempts import Attempts
 from capsize.run.liveness.deadlines import MARGIN_NS, Deadline
 from capsize.run.liveness.write_probes import Failure, Probes
-from capsize.run.teardown import is_running
+from capsize.run.phases.teardown import is_running
 from capsize.waiter import Waiter
 
 POLL_S = 0.03

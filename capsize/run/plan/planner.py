@@ -40,7 +40,7 @@ from capsize.nemesis.scenario import SCENARIOS, Scenario
 from capsize.nemesis.schedule import Schedule, parse, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import BecomesLeader
-from capsize.run.load_time import random_share_s
+from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan import requirements, scenarios, time_faults
 from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults
 from capsize.run.plan.missing_hooks import join_left_out

@@ -9,7 +9,7 @@ from capsize.cluster.system import System
 from capsize.config import OUTAGE_SHARE, RunConfig, is_given
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.scenario import SCENARIOS, Scenario
-from capsize.run.load_time import random_share_s
+from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan import time_faults
 from capsize.run.plan.crash_points import default_intervals_s
 from capsize.run.plan.defaults import MIN_OUTAGE_S, profile_of

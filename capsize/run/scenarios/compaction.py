@@ -9,8 +9,8 @@ from typing import Any
 
 from capsize.cluster.node import Node
 from capsize.errors import Refused, in_words
-from capsize.run.manual_nemesis import NotLanded
-from capsize.run.scenarios.basics import Basics
+from capsize.run.scenarios.control import ClusterControl
+from capsize.run.scenarios.manual_nemesis import NotLanded
 
 HOOK_S = 2.0
 """How long a snapshot may take to show after its request."""
@@ -34,7 +34,7 @@ class SnapshotWatch:
     It uses `base_index` in the node's status, or else the file operations that capsize's own disk has counted.
     """
 
-    def __init__(self, session: Basics, node: Node) -> None:
+    def __init__(self, session: ClusterControl, node: Node) -> None:
         self._session, self._node = session, node
         self._base = session.status(node).base_index
         self._has_disk = "fuse" in session.run.cluster.backend.capabilities()
@@ -84,7 +84,7 @@ class SnapshotWatch:
 class Compaction:
     """Makes nodes take snapshots, and remembers if the system takes none. `fill` sends a number of commands."""
 
-    def __init__(self, session: Basics, fill: Callable[[int], int]) -> None:
+    def __init__(self, session: ClusterControl, fill: Callable[[int], int]) -> None:
         self._session, self._fill = session, fill
         self._never: str | None = None
 

@@ -6,8 +6,8 @@ from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, Value, freeze
 from capsize.run.liveness.probe_client import REPEATED
-from capsize.run.manual_nemesis import NotLanded
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
+from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.session import Session
 
 MAX_QUERIES = 250

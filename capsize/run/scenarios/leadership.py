@@ -17,8 +17,8 @@ from capsize.errors import Refused
 from capsize.nemesis.faults.admin_requests import TransferLeadership
 from capsize.nemesis.faults.process import PauseProcess
 from capsize.nemesis.promotion import promote
-from capsize.run.manual_nemesis import NotLanded
-from capsize.run.scenarios.basics import POLL_S, Basics, NoLeader
+from capsize.run.scenarios.control import POLL_S, ClusterControl, NoLeader
+from capsize.run.scenarios.manual_nemesis import NotLanded
 
 TRIES = 3
 TRANSFER_S = 1.5
@@ -37,7 +37,7 @@ class Sides(NamedTuple):
 class Leadership:
     """Changes the leader, and remembers whether leadership transfers work in this cluster."""
 
-    def __init__(self, session: Basics) -> None:
+    def __init__(self, session: ClusterControl) -> None:
         self._session = session
         self._failed_transfers = 0
 

@@ -12,7 +12,7 @@ from capsize.cluster.node import Node
 from capsize.history.operation import Invocation
 from capsize.run.clients.lanes import Answer
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
-from capsize.run.scenarios.basics import Basics
+from capsize.run.scenarios.control import ClusterControl
 from capsize.workloads.framework.objects import ObjectSource
 
 Via = Node | str | None
@@ -22,7 +22,7 @@ Via = Node | str | None
 class Objects:
     """`objects[:4]` are the first four. Methods that send requests return the number of those that succeeded."""
 
-    def __init__(self, session: Basics, source: ObjectSource, keys: Sequence[int]) -> None:
+    def __init__(self, session: ClusterControl, source: ObjectSource, keys: Sequence[int]) -> None:
         self.keys = list(keys)
         self._session, self._source = session, source
 

@@ -10,13 +10,13 @@ from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.history.cluster.timeline import SCENARIO
 from capsize.nemesis.scenario import MAX_PLAY_S, Scenario
 from capsize.nemesis.step import Step
-from capsize.run.manual_nemesis import NotLanded
-from capsize.run.proxy_check import connections_warning
+from capsize.run.cluster_run import ClusterRun
+from capsize.run.monitors.proxy_check import connections_warning
 from capsize.run.scenarios.builtin import FUNCTIONS
 from capsize.run.scenarios.every_node import look_at_every_node, still_serves
+from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.recording import Recording
 from capsize.run.scenarios.session import Session
-from capsize.run.session import ClusterSession
 from capsize.seed import stream
 from capsize.supervisor import SupervisedThread
 from capsize.text.progress_lines import warning
@@ -36,7 +36,7 @@ class ScenarioPlayer:
     Call `look_at_every_node` at the end of the run.
     """
 
-    def __init__(self, run: ClusterSession) -> None:
+    def __init__(self, run: ClusterRun) -> None:
         self._current: str | None = None
         self._left = 0
         self.problem: str | None = None

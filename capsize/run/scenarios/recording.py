@@ -8,7 +8,7 @@ from typing import Any
 
 from capsize.errors import Refused, StoreError
 from capsize.history.recorder import Recorder
-from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.manual_nemesis import NotLanded
 
 
 class HiddenBySnapshot(NotLanded):

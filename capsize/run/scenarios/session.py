@@ -17,13 +17,13 @@ from capsize.nemesis.faults.shaping import Shaping
 from capsize.nemesis.targeting import Record
 from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
-from capsize.run.manual_nemesis import ManualNemesis, NotLanded
-from capsize.run.scenarios.basics import Basics, Nodes
+from capsize.run.cluster_run import ClusterRun
 from capsize.run.scenarios.compaction import Compaction
+from capsize.run.scenarios.control import ClusterControl, Nodes
 from capsize.run.scenarios.leadership import Leadership
+from capsize.run.scenarios.manual_nemesis import ManualNemesis, NotLanded
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.recording import Recording
-from capsize.run.session import ClusterSession
 from capsize.seed import stream
 from capsize.waiter import Waiter
 from capsize.workloads.framework.objects import ObjectSource
@@ -37,10 +37,10 @@ HOLD_S = 0.4
 DELAY_MS = 80.0
 
 
-class Session(Basics):
+class Session(ClusterControl):
     """A running cluster with its clients and faults: what a scenario gets."""
 
-    def __init__(self, run: ClusterSession) -> None:
+    def __init__(self, run: ClusterRun) -> None:
         super().__init__(run)
         self.leadership = Leadership(self)
         self.compaction = Compaction(self, self.fill_log)

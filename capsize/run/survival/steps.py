@@ -18,8 +18,8 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.admin_requests import TakeSnapshot, TransferLeadership
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.upgrade import Upgrade
-from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.compaction import HOOK_S, SnapshotWatch
+from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.session import Session
 
 LEADER_S = 2.0

@@ -8,8 +8,8 @@ from capsize.history.cluster.roster import Roster
 from capsize.history.operation import Value
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.run.clients.worker import close_clients
-from capsize.run.progress_listener import WAITING_FOR_EVENTS, WAITING_FOR_TIMERS
-from capsize.run.session import ClusterSession
+from capsize.run.cluster_run import ClusterRun
+from capsize.run.output.progress_listener import WAITING_FOR_EVENTS, WAITING_FOR_TIMERS
 from capsize.run.survival.steps import Steps
 from capsize.run.timers.deadlines import DeadlineExperiment
 from capsize.run.timers.objects import TimedObjects
@@ -28,7 +28,7 @@ FIRST_POLL_S = 1.0
 class TimeSteps:
     """The methods are in the order of a run."""
 
-    def __init__(self, session: ClusterSession) -> None:
+    def __init__(self, session: ClusterRun) -> None:
         assert session.clients.player is not None
         self._session, self._workload = session, session.clients.player.workload
         self._objects = TimedObjects(session.clients.player, session.clock, session.probes.limits)
@@ -37,7 +37,7 @@ class TimeSteps:
         self._restarted: list[str] = []
 
     @classmethod
-    def of(cls, session: ClusterSession) -> TimeSteps | None:
+    def of(cls, session: ClusterRun) -> TimeSteps | None:
         """Return the steps; None if the workload has neither timers nor events."""
         player = session.clients.player
         return cls(session) if player is not None and player.workload.is_timed else None

@@ -24,16 +24,17 @@ from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.cluster_admin import ClusterAdmin
 from capsize.nemesis.faults.process import Kill
-from capsize.run import key_groups, teardown
 from capsize.run.clients import final_reads
 from capsize.run.clients.silent_groups import SilentGroups
 from capsize.run.liveness.group_probes import GroupProbes
 from capsize.run.liveness.last_requests import LastRequests
 from capsize.run.liveness.liveness_mode import LivenessMode
 from capsize.run.liveness.write_probes import Probes
+from capsize.run.monitors import key_groups
+from capsize.run.monitors.status_poller import StatusPoller
+from capsize.run.phases import teardown
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
-from capsize.run.status_poller import StatusPoller
 
 SHARDS = str(Path(__file__).parents[2] / "fakes" / "shards" / "shards.toml")
 

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 from capsize.history.cluster.timeline import Timeline
-from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.every_node import MAX_QUERIES, look_at_every_node
+from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.workloads.register import Registers
 
 NODES = [SimpleNamespace(name=name) for name in ("n1", "n2", "n3")]

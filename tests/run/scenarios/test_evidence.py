@@ -9,13 +9,13 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from capsize.cluster.system import NodeStatus
-from capsize.run.manual_nemesis import NotLanded
 from capsize.run.scenarios.builtin.crashes import MAX_CRASHES, crash_in_own_snapshot, crash_in_received_snapshot
 from capsize.run.scenarios.builtin.leaders import lost_replies
 from capsize.run.scenarios.builtin.no_fault import no_fault
 from capsize.run.scenarios.builtin.restarts import restart, restart_from_snapshot
 from capsize.run.scenarios.builtin.snapshots import OPEN_FOR, broken_transfer, installed_snapshot
 from capsize.run.scenarios.builtin.tails import cut_off_leader, lost_tail
+from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.session import Session
 
 

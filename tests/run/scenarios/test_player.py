@@ -18,7 +18,7 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
 from capsize.nemesis.faults import find
 from capsize.run.clients.lanes import Answer
-from capsize.run.ending import Ending
+from capsize.run.phases.ending import Ending
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 from capsize.run.scenarios import player
@@ -198,6 +198,6 @@ def test_the_time_limit_skips_no_scenario_of_a_schedule_that_leads_to_a_required
 
 def test_a_missed_scenario_looks_for_a_bypass_of_the_proxy(tmp_path, monkeypatch):
     checks = []
-    monkeypatch.setattr(player.ClusterSession, "warn_if_bypassed", lambda session, check: checks.append(check))
+    monkeypatch.setattr(player.ClusterRun, "warn_if_bypassed", lambda session, check: checks.append(check))
     play(tmp_path, World(3), 'session.require(False, "no new leader was elected")')
     assert checks[-1] is player.connections_warning

@@ -9,9 +9,9 @@ from itertools import pairwise
 from capsize.cluster.node import Node
 from capsize.history.cluster.crash_points import CRASH_POINT, operation_of
 from capsize.nemesis.trigger import Failpoint, RecordedPoint
-from capsize.run.manual_nemesis import InjectedFault, NotLanded
 from capsize.run.scenarios.builtin.snapshots import leave_behind
 from capsize.run.scenarios.compaction import SWITCHES, SnapshotWatch
+from capsize.run.scenarios.manual_nemesis import InjectedFault, NotLanded
 from capsize.run.scenarios.session import Session
 
 MAX_CRASHES, MAX_CRASHES_IN_SCHEDULE = 4, 12

@@ -8,8 +8,8 @@ from typing import Any
 
 from capsize.errors import Refused
 from capsize.nemesis.faults.composite.followers import lose_replies
-from capsize.run.scenarios.basics import progress_of
 from capsize.run.scenarios.builtin.syncs import holding_syncs
+from capsize.run.scenarios.control import progress_of
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 

@@ -6,10 +6,10 @@ import contextlib
 from collections.abc import Generator
 
 from capsize.cluster.node import Node
-from capsize.run.manual_nemesis import InjectedFault
-from capsize.run.scenarios.basics import progress_of
 from capsize.run.scenarios.builtin.syncs import holding_syncs
 from capsize.run.scenarios.compaction import SnapshotWatch
+from capsize.run.scenarios.control import progress_of
+from capsize.run.scenarios.manual_nemesis import InjectedFault
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.recording import HiddenBySnapshot
 from capsize.run.scenarios.session import Session

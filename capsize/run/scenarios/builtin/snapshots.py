@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from capsize.cluster.node import Node
-from capsize.run.scenarios.basics import progress_of
 from capsize.run.scenarios.compaction import SnapshotWatch
+from capsize.run.scenarios.control import progress_of
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 

@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Generator, Iterable
 
 from capsize.cluster.node import Node
-from capsize.run.manual_nemesis import NotLanded
+from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.session import Session
 
 

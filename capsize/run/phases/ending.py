@@ -18,16 +18,16 @@ from capsize.checker.liveness.limits import MIN_LIMIT_S
 from capsize.cluster.client import in_background
 from capsize.errors import AdapterError, BackendError
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
-from capsize.run.final_members import record_members
+from capsize.run.cluster_run import ClusterRun
 from capsize.run.liveness.last_requests import LastRequests
+from capsize.run.output.results import proves_stall
+from capsize.run.output.stacks import collect_at_end
+from capsize.run.phases.final_members import record_members
+from capsize.run.phases.teardown import compare_replicas, detect_starvation, recover, unreachable
 from capsize.run.plan.missing_hooks import is_users_own
-from capsize.run.results import proves_stall
 from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.run.scenarios.session import Session
-from capsize.run.session import ClusterSession
-from capsize.run.stacks import collect_at_end
 from capsize.run.survival.steps import Steps
-from capsize.run.teardown import compare_replicas, detect_starvation, recover, unreachable
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
 from capsize.workloads.framework.spec_workload import SpecWorkload
@@ -51,7 +51,7 @@ class Ending:
 
     _last: LastRequests
 
-    def __init__(self, session: ClusterSession, scenarios: ScenarioPlayer | None = None) -> None:
+    def __init__(self, session: ClusterRun, scenarios: ScenarioPlayer | None = None) -> None:
         self._session, self._scenarios = session, scenarios
         self._cluster, self._recorder, self._waiter = session.cluster, session.recorder, session.waiter
         self._serves = False

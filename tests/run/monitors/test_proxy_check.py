@@ -9,13 +9,13 @@ import pytest
 from capsize.cluster.backends.local import LocalNode
 from capsize.config import RunConfig
 from capsize.errors import NotReady
-from capsize.run import proxy_check
+from capsize.run.cluster_run import ClusterRun
+from capsize.run.monitors import proxy_check
+from capsize.run.monitors.proxy_check import bypass_warning
+from capsize.run.output.record import RunRecord
 from capsize.run.plan.planner import plan_run
-from capsize.run.proxy_check import bypass_warning
-from capsize.run.record import RunRecord
-from capsize.run.session import ClusterSession
 
-PEBBLE = Path(__file__).parents[2] / "examples" / "pebble"
+PEBBLE = Path(__file__).parents[3] / "examples" / "pebble"
 BYPASSING = """
 from pathlib import Path
 from capsize.adapter import from_toml
@@ -96,7 +96,7 @@ def test_a_real_server_gets_the_remedy_before_the_load(tmp_path, monkeypatch, sy
     (tmp_path / "direct_pebble.py").write_text(BYPASSING)
     monkeypatch.chdir(tmp_path)
     plan = plan_run(RunConfig(seed=1, system=system, nodes=3, faults=("partition",), backend="local", disk="plain"))
-    session = ClusterSession(plan, RunRecord(plan, tmp_path / "store", argv=(), campaign=""))
+    session = ClusterRun(plan, RunRecord(plan, tmp_path / "store", argv=(), campaign=""))
     session.open()
     session.warn_if_bypassed(proxy_check.connections_warning)  # as after a missed scenario; it says so only once
     session.close()

@@ -139,8 +139,8 @@ def test_a_kind_that_hangs_until_a_restart_is_reported_before_the_restart(execut
 @pytest.mark.parametrize("stalls", [False, True])
 def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkeypatch, stalls):
     waits, recoveries = [], []
-    monkeypatch.setattr("capsize.run.ending.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
-    monkeypatch.setattr("capsize.run.ending.recover", lambda cluster, *_, **__: recoveries.append(cluster))
+    monkeypatch.setattr("capsize.run.phases.ending.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
+    monkeypatch.setattr("capsize.run.phases.ending.recover", lambda cluster, *_, **__: recoveries.append(cluster))
     execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", lambda *_: stalls and recoveries)
     assert bool(waits) is not stalls
 
@@ -148,7 +148,7 @@ def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkey
 @pytest.mark.parametrize("ignores_anomalies", [False, True])
 def test_no_timer_is_awaited_once_the_verdict_is_certain(execute, monkeypatch, ignores_anomalies):
     waits = []
-    monkeypatch.setattr("capsize.run.ending.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
+    monkeypatch.setattr("capsize.run.phases.ending.TimeSteps.test_deadlines", lambda steps: waits.append(steps))
     monkeypatch.setattr(JobClient, "_apply", lambda client, op: -1 if op.f == "waiting" else None)
     verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:ExpiringJobs", ignores_anomalies=ignores_anomalies)
     assert verdict.valid is False

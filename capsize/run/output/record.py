@@ -19,17 +19,17 @@ from capsize.history import store
 from capsize.history.clock import wall_offset_ns
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.schedule import Schedule
-from capsize.run.machine_watch import is_full
+from capsize.run.monitors.machine_watch import is_full
 from capsize.run.origin.fingerprint import fingerprint_of_cluster
 from capsize.run.origin.legacy_fingerprint import legacy_fingerprint_of_cluster
 from capsize.run.origin.provenance import origin, product, tested_program, users_program
+from capsize.run.phases.teardown import dump_logs
 from capsize.run.plan.missing_hooks import is_users_own, missing_hooks, needs_changed_code
 from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.possible_faults import build_simulate_command, explain_families, list_possible_faults
 from capsize.run.plan.rare_states import find_unreached, list_reachable_states
 from capsize.run.plan.requirements import refused_while_running
 from capsize.run.plan.upgrade import option_value
-from capsize.run.teardown import dump_logs
 
 
 class RunRecord:

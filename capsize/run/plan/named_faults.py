@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from capsize.nemesis.faults.skip_time import SkipTime
+from capsize.run.output.record import RunRecord
 from capsize.run.plan.planner import RunPlan
-from capsize.run.record import RunRecord
 
 
 def require_named_faults(first_plan: RunPlan, record: RunRecord) -> None:

@@ -14,7 +14,7 @@ from capsize.cluster.roles import declared_roles
 from capsize.errors import StoreError
 from capsize.history.cluster.roster import VOTERS
 from capsize.history.recorder import Recorder
-from capsize.run.final_members import Answer
+from capsize.run.phases.final_members import Answer
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
 

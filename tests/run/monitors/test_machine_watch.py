@@ -12,8 +12,8 @@ import pytest
 
 from capsize.errors import DefiniteError
 from capsize.history.recorder import Recorder
-from capsize.run import machine_watch
-from capsize.run.machine_watch import MachineWatch, note_error, raise_file_limit
+from capsize.run.monitors import machine_watch
+from capsize.run.monitors.machine_watch import MachineWatch, note_error, raise_file_limit
 
 S = 10**9
 NO_FILES = OSError(errno.EMFILE, "Too many open files")

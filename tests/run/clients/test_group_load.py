@@ -10,7 +10,7 @@ from capsize.cluster.groups import KnownGroups
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.history.live import LiveView
 from capsize.nemesis.group_choice import GroupChoice
-from capsize.run.group_load import GroupLoad
+from capsize.run.clients.group_load import GroupLoad
 from capsize.workloads.framework.kept_keys import KeptKeys
 from capsize.workloads.register import Registers
 

@@ -13,8 +13,9 @@ from capsize.campaign.finding.sources import config_of
 from capsize.config import LOAD_KEY, MAX_DEFAULT_LOAD_S, RunConfig
 from capsize.errors import Refused
 from capsize.history import store
-from capsize.run import load_phase, runner
-from capsize.run.load_time import LATE_S, late_allowance_s
+from capsize.run import runner
+from capsize.run.phases import load_phase
+from capsize.run.phases.load_time import LATE_S, late_allowance_s
 from capsize.run.plan.planner import CreatedCluster, plan_run
 
 

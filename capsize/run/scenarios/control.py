@@ -21,10 +21,10 @@ from capsize.nemesis.catching_up import Goal
 from capsize.nemesis.faults.partition import Partition
 from capsize.run.clients.lanes import Answer
 from capsize.run.clients.sender import Sender
-from capsize.run.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
+from capsize.run.cluster_run import ClusterRun
 from capsize.run.plan.planner import explain_left_out
+from capsize.run.scenarios.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
 from capsize.run.scenarios.recording import Recording
-from capsize.run.session import ClusterSession
 from capsize.waiter import Waiter
 
 T = TypeVar("T")
@@ -50,7 +50,7 @@ class NoLeader(NotLanded, AdapterError):
     """No node reported that it leads, within the time for several elections."""
 
 
-class Basics:
+class ClusterControl:
     """The base of `Session`. Every wait is bounded, and raises NotLanded once `waiter` is cancelled."""
 
     nemesis: ManualNemesis
@@ -58,7 +58,7 @@ class Basics:
     waiter: Waiter
     sender: Sender
 
-    def __init__(self, run: ClusterSession) -> None:
+    def __init__(self, run: ClusterRun) -> None:
         self.run = run
         self.group: str | None = None
         """The Raft group that `leader`, `voters` and `statuses` refer to; None for the main group."""

@@ -37,14 +37,26 @@ from capsize.nemesis.executor import Nemesis
 from capsize.run.clients.client_process import ClientProcesses
 from capsize.run.clients.pool import ClientPool
 from capsize.run.clients.warm_up import warm_up_programs
-from capsize.run.final_members import ask_members
 from capsize.run.interrupts import Interrupted, Interruption
 from capsize.run.library_process import LibrarySimulation
 from capsize.run.liveness.group_probes import GroupProbes
 from capsize.run.liveness.liveness_mode import LivenessMode
 from capsize.run.liveness.write_probes import Probes, choose_limits
-from capsize.run.machine_watch import MachineWatch, raise_file_limit
-from capsize.run.node_data import keep_data
+from capsize.run.monitors.machine_watch import MachineWatch, raise_file_limit
+from capsize.run.monitors.proxy_check import bypass_warning
+from capsize.run.monitors.status_poller import StatusPoller
+from capsize.run.monitors.voter_watch import VoterWatch
+from capsize.run.output.node_data import keep_data
+from capsize.run.output.progress_listener import ProgressListener, RunProgress, WatchedListener
+from capsize.run.output.record import RunRecord
+from capsize.run.output.results import check_run, preload
+from capsize.run.output.stacks import collect_under_faults
+from capsize.run.phases.final_members import ask_members
+from capsize.run.phases.teardown import (
+    collect_logs_for_error,
+    record_refused_members,
+    remove_cluster,
+)
 from capsize.run.plan.missing_hooks import is_users_own, join_left_out
 from capsize.run.plan.planner import (
     ClusterFactory,
@@ -54,20 +66,8 @@ from capsize.run.plan.planner import (
     plan_for_ready_cluster,
     plan_for_running_servers,
 )
-from capsize.run.progress_listener import ProgressListener, RunProgress, WatchedListener
-from capsize.run.proxy_check import bypass_warning
-from capsize.run.record import RunRecord
-from capsize.run.results import check_run, preload
-from capsize.run.stacks import collect_under_faults
-from capsize.run.status_poller import StatusPoller
 from capsize.run.survival.experiment import SurvivalExperiment
 from capsize.run.survival.postponed_upgrade import with_upgrade_postponed
-from capsize.run.teardown import (
-    collect_logs_for_error,
-    record_refused_members,
-    remove_cluster,
-)
-from capsize.run.voter_watch import VoterWatch
 from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
 from capsize.text.progress_lines import backend_line, left_out_line, options_line, warning
 from capsize.waiter import IDLE, Waiter
@@ -82,7 +82,7 @@ SHOW_REMOVAL_AFTER_S = 1.0
 """A removal that takes longer is shown."""
 
 
-class ClusterSession:
+class ClusterRun:
     """Call `open`, run load and faults, then an `Ending`, then `check`. `close` removes the cluster at any time."""
 
     cluster: Cluster

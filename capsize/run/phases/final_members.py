@@ -14,7 +14,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
-from capsize.run.teardown import detect_starvation
+from capsize.run.phases.teardown import detect_starvation
 from capsize.waiter import Waiter
 
 MIN_WAIT_S = 2 * STILL_S

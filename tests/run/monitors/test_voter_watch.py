@@ -4,7 +4,7 @@ from concurrent.futures import wait
 from types import SimpleNamespace
 
 from capsize.cluster.groups import KnownGroups
-from capsize.run.voter_watch import VoterWatch
+from capsize.run.monitors.voter_watch import VoterWatch
 
 NAMES = ["n1", "n2", "n3"]
 

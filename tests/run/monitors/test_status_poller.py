@@ -16,8 +16,8 @@ from capsize.cluster.system import NodeStatus
 from capsize.errors import Refused
 from capsize.history.recorder import Recorder
 from capsize.nemesis.active import ActiveFaults
-from capsize.run.status_poller import StatusPoller
-from capsize.run.teardown import detect_starvation
+from capsize.run.monitors.status_poller import StatusPoller
+from capsize.run.phases.teardown import detect_starvation
 from capsize.waiter import Waiter
 
 
@@ -110,7 +110,7 @@ def test_a_silent_node_does_not_delay_the_polls_of_the_others(monkeypatch: pytes
             return {"n1": None}
         return {"n2": Poll(NodeStatus("n2", role="leader", term=next(terms)), 0, 0)}
 
-    monkeypatch.setattr("capsize.run.status_poller.POLL_S", 0.001)
+    monkeypatch.setattr("capsize.run.monitors.status_poller.POLL_S", 0.001)
     cluster = SimpleNamespace(nodes=[SimpleNamespace(name="n1"), SimpleNamespace(name="n2")], polls=polls)
     poller = StatusPoller(cast(Cluster, cluster), Mock(), cast(Recorder, Lines()), origin_ns=0)
     poller.start()

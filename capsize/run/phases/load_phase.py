@@ -5,10 +5,10 @@ from __future__ import annotations
 from capsize.config import LOAD_KEY, is_given
 from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.optional_operations import can_delete
-from capsize.run.early_stop import EarlyStop
-from capsize.run.load_time import LATE_S, OPEN_ENDED_SHARE_S, late_allowance_s
+from capsize.run.cluster_run import ClusterRun
+from capsize.run.monitors.early_stop import EarlyStop
+from capsize.run.phases.load_time import LATE_S, OPEN_ENDED_SHARE_S, late_allowance_s
 from capsize.run.scenarios.player import ScenarioPlayer
-from capsize.run.session import ClusterSession
 from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
 
@@ -29,7 +29,7 @@ If the system's elections are slow, some scenarios are left for the next run.
 class LoadPhase:
     """`run` returns when the time is over, an anomaly is seen, a signal comes, or the run cannot continue."""
 
-    def __init__(self, session: ClusterSession, scenarios: ScenarioPlayer) -> None:
+    def __init__(self, session: ClusterRun, scenarios: ScenarioPlayer) -> None:
         self._session, self._config, self._scenarios = session, session.config, scenarios
         self._early_stop: EarlyStop | None = None
         self._began_ns = 0

@@ -11,8 +11,8 @@ from capsize.cluster.node import Node
 from capsize.errors import StoreError, in_words
 from capsize.history import store
 from capsize.nemesis.active import ActiveFaults
-from capsize.run.record import RunRecord
-from capsize.run.teardown import is_running
+from capsize.run.output.record import RunRecord
+from capsize.run.phases.teardown import is_running
 
 logger = logging.getLogger(__name__)
 

@@ -20,7 +20,7 @@ from capsize.history.recorder import Recorder
 from capsize.history.store import RAFT_LOG
 from capsize.nemesis.active import ActiveFaults
 from capsize.nemesis.faults.membership import MembershipNotes
-from capsize.run.status_poller import StatusPoller
+from capsize.run.monitors.status_poller import StatusPoller
 from capsize.text.progress_lines import warning
 from capsize.waiter import Waiter
 

@@ -28,9 +28,10 @@ from capsize.history.operation import Invocation
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import Axis
 from capsize.nemesis.schedule import Schedule
-from capsize.run import early_stop, load_phase
-from capsize.run.early_stop import EarlyStop
-from capsize.run.ending import Ending
+from capsize.run.monitors import early_stop
+from capsize.run.monitors.early_stop import EarlyStop
+from capsize.run.phases import load_phase
+from capsize.run.phases.ending import Ending
 
 from .test_runner import execute
 
@@ -93,7 +94,7 @@ def test_without_the_option_the_load_goes_on_after_an_anomaly(tmp_path: Path) ->
 def test_what_looks_wrong_to_the_early_stop_alone_is_never_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from capsize.run import early_stop
+    from capsize.run.monitors import early_stop
 
     class Suspicious(early_stop.PrefixChecker):
         def check_now(self, rest):  # type: ignore[no-untyped-def]
@@ -176,7 +177,7 @@ def test_a_line_is_read_once_it_is_whole_and_a_broken_search_says_so(tmp_path: P
 
 def test_keys_that_were_too_expensive_to_check_are_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     from capsize.checker.budget import Budget
-    from capsize.run import early_stop as module
+    from capsize.run.monitors import early_stop as module
 
     monkeypatch.setattr(module, "BUDGET", Budget(steps=3))
     path = tmp_path / "history.jsonl"

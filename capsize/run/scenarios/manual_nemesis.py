@@ -19,12 +19,12 @@ from capsize.nemesis.schedule import Schedule, Step, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.targeting import Record
 from capsize.nemesis.trigger import Failpoint
+from capsize.run.cluster_run import ClusterRun
 from capsize.run.plan import requirements
 from capsize.run.plan.recipe import build_schedule
 from capsize.run.plan.run_recipes import fault_recipe
 from capsize.run.plan.scenarios import split_kinds
 from capsize.run.plan.upgrade import check_upgrades
-from capsize.run.session import ClusterSession
 from capsize.seed import stream
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
@@ -101,7 +101,7 @@ class ManualNemesis:
 
     def __init__(
         self,
-        session: ClusterSession,
+        session: ClusterRun,
         within: int | None = None,
         waiter: Waiter | None = None,
         record: Record | None = None,

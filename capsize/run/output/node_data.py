@@ -10,7 +10,7 @@ from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
 from capsize.errors import StoreError, in_words
 from capsize.history import store
-from capsize.run.record import RunRecord
+from capsize.run.output.record import RunRecord
 
 MAX_BYTES = 100 * 10**6
 """For the archives of all nodes together."""

@@ -1,0 +1,1 @@
+"""What watches a cluster while it runs, and records what it sees."""
