@@ -2,5 +2,14 @@
 
 from __future__ import annotations
 
+from capsize.history.cluster.timeline import RecordedFault
+
 EVERY_NODE = "every-node"
 """The name under which the history has the last act of a default run."""
+LACKS = "lacks"
+"""In the detail of a scenario's probe line: the fields of `status` that would have shown its state, or "disk"."""
+
+
+def is_reached(scenario: RecordedFault) -> bool:
+    """Return whether the history shows a scenario's state. One that landed without that was played without evidence."""
+    return bool(scenario.landed) and not scenario.detail("probe").get(LACKS)
