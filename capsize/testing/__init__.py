@@ -28,11 +28,12 @@ __all__ = [
     "Session",
     "replay_test",
 ]
+_MODULES = ("testing.fixture", "run.scenarios.manual_nemesis", "testing.recorded_client", "testing.findings")
 
 
 def __getattr__(name: str) -> Any:
     if name in __all__:
-        for module in ("testing.fixture", "run.manual_nemesis", "testing.recorded_client", "testing.findings"):
+        for module in _MODULES:
             value = vars(import_module(f"capsize.{module}")).get(name)
             if value is not None:
                 return value
