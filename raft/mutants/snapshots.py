@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 from ..core import Core
 from ..events import Snapshot
 from ..log import Position
 from ..messages import AppendEntries
+from ..persistence.storage import DiskStorage
 from ..replication import Progress
 from . import mutant
 
@@ -96,6 +98,19 @@ class SnapshotNonatomicWrite(Core):
         if self.late is not None and self.applied_index >= self.late.base.index + 5:
             self.save_snapshot(self.late)
             self.late = None
+
+
+@mutant(
+    "snap.write_error_ignored",
+    "the log is discarded although a write, sync or rename of its snapshot has failed",
+    "I13",
+    "durability",
+    bites_with="--disk fuse --opt snapshot_every=20",
+)
+class SnapshotWriteErrorIgnored(DiskStorage):
+    def save_snapshot(self, snapshot: Snapshot) -> None:
+        with contextlib.suppress(OSError):
+            super().save_snapshot(snapshot)
 
 
 @mutant(

@@ -87,3 +87,18 @@ class StepDownWait(Core):
 
     def may_campaign(self) -> bool:
         return (self.eligible_ns is None or self.now_ns >= self.eligible_ns) and super().may_campaign()
+
+
+@quirk(
+    "elections.never_stands",
+    "n3 votes, but starts no election while there is another voter",
+    real_only="the simulator expects a leader from every majority",
+)
+class NeverStands(Core):
+    """Like a node with the election priority 0 in SOFAJRaft.
+
+    If it alone has the longest log of a bare majority, the cluster has no leader until another voter returns.
+    """
+
+    def may_campaign(self) -> bool:
+        return (self.name != "n3" or not self.other_voters()) and super().may_campaign()

@@ -53,6 +53,17 @@ class WaitsForQuorum(Node):
                 connection.abort()
 
 
+@quirk("start.listens_late", "after each start a node refuses all connections for 8 s")
+class ListensLate(Node):
+    """Like a server that loads its runtime and its data before it opens its port."""
+
+    START_S = 8.0
+
+    async def run(self) -> str | None:
+        await asyncio.sleep(self.START_S)
+        return await super().run()
+
+
 class Retiring(Core):
     """A server that gives up its leadership for good when its process is about to stop."""
 

@@ -7,7 +7,7 @@ import time
 import zlib
 from typing import Any
 
-from ..runtime.frames import BadFrame
+from ..runtime.frames import BadFrame, Frame, FrameProtocol
 from ..runtime.node import Node, log
 from . import quirk
 
@@ -34,6 +34,25 @@ class LateLogs(Node):
             self.published = {key: status[key] for key in ("role", "term", "vote", "leader")}
             self.published_s = time.monotonic()
         return status | self.published
+
+
+@quirk("status.slow", "a node needs 0.5 s to answer 'status'", real_only="the simulator does not poll")
+class SlowStatus(Node):
+    """Like a status that comes from a command-line tool, which has to start first."""
+
+    STATUS_S = 0.5
+
+    def _on_frame(self, connection: FrameProtocol, frame: Frame, text: str) -> None:
+        if frame.get("do") == "status":
+            asyncio.get_running_loop().call_later(self.STATUS_S, self._answer_status, connection, frame, text)
+        else:
+            super()._on_frame(connection, frame, text)
+
+    def _answer_status(self, connection: FrameProtocol, frame: Frame, text: str) -> None:
+        try:
+            super()._on_frame(connection, frame, text)
+        except BadFrame:
+            connection.abort()
 
 
 @quirk(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 import random
 from pathlib import Path
@@ -14,8 +15,10 @@ from capsize.config import DISKS, parse_options
 from capsize.nemesis.faults import choose
 from capsize.raft.configuration import Configuration
 from capsize.raft.core import Core
-from capsize.raft.events import Recovered
+from capsize.raft.events import AppendLog, CompactLog, Recovered, SaveSnapshot, Snapshot
+from capsize.raft.log import COMMAND, Entry, Position
 from capsize.raft.mutants import UnknownMutant, catalogue, core_class, find, state_machine_class, storage_class
+from capsize.raft.persistence.files import Files
 from capsize.raft.persistence.storage import DiskStorage
 from capsize.raft.settings import Settings
 from capsize.raft.state_machine import StateMachine
@@ -55,6 +58,7 @@ def test_only_these_mutants_are_spared_the_simulator_and_a_golden_trial() -> Non
     assert spared == {
         "disk.no_folder_sync",
         "disk.rename_unsynced",
+        "snap.write_error_ignored",
         "upgrade.old_records_lose_client",
         "force.drops_log",
         "restore.skips_source",
@@ -109,6 +113,25 @@ def test_acknowledging_before_fsync_is_caught_by_a_power_loss(bench):
     for name in b.names:
         b.boot(name)
     assert all(core.log.last_index == 1 for core in b.cores.values())
+
+
+class SnapshotsFail(Files):
+    def rename(self, path, new):
+        if new.suffix == ".snap":
+            raise OSError("Input/output error")
+        super().rename(path, new)
+
+
+@pytest.mark.parametrize(("mutants", "kept"), [([], 1), (["snap.write_error_ignored"], 0)])
+def test_ignoring_a_failed_snapshot_loses_the_log(mutants, kept, tmp_path):
+    storage = storage_class(mutants)(tmp_path, files=SnapshotsFail())
+    storage.recover()
+    storage.execute([AppendLog(1, (Entry(1, 1, COMMAND, '["put","x",1]'),))])
+    with contextlib.suppress(OSError):
+        storage.execute([SaveSnapshot(2, Snapshot(Position(5, 1), "{}")), CompactLog(3, Position(5, 1), True)])
+    storage.close()
+    recovered = DiskStorage(tmp_path).recover()
+    assert (recovered.snapshot, len(recovered.entries)) == (None, kept)
 
 
 def test_the_standard_library_is_all_that_the_package_needs():

@@ -132,6 +132,14 @@ def test_a_majority_that_needs_a_snapshot_keeps_its_leader_and_commits_after_8_s
     assert served(b, "n3", "get", only=("n1", "n3")) == ("ok", "last")
 
 
+def test_a_voter_that_never_stands_still_votes(cluster):
+    b = cluster("elections.never_stands")
+    b.pass_time(5_000, only=("n3",))
+    assert b.cores["n3"].status()["role"] == "follower"
+    b.pass_time(5_000, only=("n2", "n3"))
+    assert leaders(b) == ["n2"]
+
+
 class Connection:
     """A client's connection that collects the answers."""
 
@@ -185,5 +193,31 @@ def test_a_quiescing_node_steps_down_and_refuses_status_before_it_stops(tmp_path
         with pytest.raises(BadFrame):
             node.status()
         assert await running is None
+
+    asyncio.run(asyncio.wait_for(scenario(), 30))
+
+
+@pytest.mark.realtime
+def test_a_slow_status_is_answered_later(tmp_path):
+    async def scenario():
+        node, connection = single_node(tmp_path, "status.slow"), Connection()
+        node.STATUS_S = 0.01
+        node._on_frame(connection, {"do": "status", "id": 1}, "")
+        assert connection.answers.empty()
+        assert (await connection.answers.get())["role"] == "follower"
+
+    asyncio.run(asyncio.wait_for(scenario(), 30))
+
+
+@pytest.mark.realtime
+def test_a_node_that_listens_late_refuses_connections_at_first(tmp_path):
+    async def scenario():
+        node = single_node(tmp_path, "start.listens_late")
+        node.START_S = 60
+        running = asyncio.create_task(node.run())
+        await asyncio.sleep(0.05)
+        with pytest.raises(ConnectionRefusedError):
+            await asyncio.open_connection(*node.config.listen)
+        running.cancel()
 
     asyncio.run(asyncio.wait_for(scenario(), 30))
