@@ -311,7 +311,7 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
             ("transfer-leader",),
             ("crash-point",),
         ),
-        covered_by={"kill-again": frozenset({"restart:power", "crash-points"})},
+        covered_by={"kill-again": frozenset({"restart:power", "snapshot-crash"})},
         outages=(OUTAGES, OUTAGES[::-1]),
     ),
     "default-2": DefaultRun(

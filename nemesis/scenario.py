@@ -16,6 +16,7 @@ from capsize.class_loader import load_object
 from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe
+from capsize.nemesis.old_names import current_name
 from capsize.nemesis.target import Target
 
 QUEUE = "scenarios"
@@ -110,9 +111,11 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "processes",
             snapshots=False,
         ),
-        _scenario("lost-replies", "Lose the leader's replies to the requests that a follower forwards", "network"),
         _scenario(
-            "crash-points",
+            "forwarding-follower", "Lose the leader's replies to the requests that a follower forwards", "network"
+        ),
+        _scenario(
+            "snapshot-crash",
             "Crash a node between the file operations of its own snapshots",
             "processes",
             "fuse",
@@ -120,7 +123,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             snapshots=True,
         ),
         _scenario(
-            "crash-points:received",
+            "snapshot-crash:received",
             "Crash a node between the file operations of a snapshot that it receives",
             "network",
             "processes",
@@ -145,11 +148,22 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
 
 
 @cache
+def built_in_scenario(name: str) -> type[Scenario] | None:
+    """Return capsize's scenario of this name, or None. Under an old name, it keeps that name as its `word`."""
+    kind = SCENARIOS.get(current_name(name))
+    if kind is None or kind.word == name:
+        return kind
+    alias = cast("type[Scenario]", type(name, (kind,), {"__module__": __name__, "__doc__": kind.__doc__}))
+    alias.word = name
+    return alias
+
+
+@cache
 def users_scenario(name: str, function: Callable[..., object]) -> type[Scenario]:
     """Return the `Scenario` class for a user's function. `name` has the form module:function."""
     return _kind(name, function.__doc__ or "", function=staticmethod(function))
 
 
 def _by_name(name: str, target: Target) -> Scenario:
-    kind = SCENARIOS.get(name) or users_scenario(name, load_object(name, flag="--faults", what="scenario"))
+    kind = built_in_scenario(name) or users_scenario(name, load_object(name, flag="--faults", what="scenario"))
     return kind(target)

@@ -21,7 +21,7 @@ from capsize.history.cluster.fault_table import Harm
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.preemption import Preempt
 from capsize.nemesis.faults.rare import Rare
-from capsize.nemesis.scenario import SCENARIOS, users_scenario
+from capsize.nemesis.scenario import SCENARIOS, built_in_scenario, users_scenario
 from capsize.nemesis.target import SYMBOLS
 
 FAMILIES = (
@@ -90,8 +90,8 @@ def find(name: str, *, flag: str = "") -> type[Fault]:
         return _aimed_at_role(find(plain, flag=flag), role)
     if name in FAULTS:
         return FAULTS[name]
-    if name in SCENARIOS:
-        return SCENARIOS[name]
+    if scenario := built_in_scenario(name):
+        return scenario
     if ":" not in name:
         if name[:1].isupper():
             where = flag or "fault"

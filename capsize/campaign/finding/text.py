@@ -10,7 +10,7 @@ from capsize.campaign.finding.scenario import RealScenario
 from capsize.campaign.milder_faults import with_length
 from capsize.checker.cases.aim import NO_AIM
 from capsize.diagnosis.cause.sentences import general_clause
-from capsize.nemesis.scenario import SCENARIOS
+from capsize.nemesis.scenario import built_in_scenario
 from capsize.text.formatting import count
 
 
@@ -58,7 +58,8 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
             others.append(shown)
     lines.append(("with", ", ".join([*others, count(config.nodes, "node"), f"the workload {config.workload}"])))
     if finding.shown_in is not None:
-        what = f" · {SCENARIOS[finding.shown_in].says()}" if finding.shown_in in SCENARIOS else ""
+        kind = built_in_scenario(finding.shown_in)
+        what = f" · {kind.says()}" if kind else ""
         lines.insert(0, ("scenario", f"{finding.shown_in}{what}"))
     if config.skip_operations:
         lines.append(("load", f"leaves out these operations: {config.skip_operations.replace(',', ', ')}"))

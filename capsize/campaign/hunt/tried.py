@@ -17,7 +17,7 @@ from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.families import family_of
-from capsize.nemesis.scenario import SCENARIOS
+from capsize.nemesis.scenario import built_in_scenario
 from capsize.text.formatting import count
 
 MAX_MISSES = 5
@@ -121,7 +121,7 @@ class Tried:
             return []
         families = Counter[str]()
         for name, landed in self.landed.items():
-            families["scenarios" if name in SCENARIOS else family_of(name) or name] += landed
+            families["scenarios" if built_in_scenario(name) else family_of(name) or name] += landed
         rows = [("load", f"{count(self.operations, 'operation')}; runs: {_list_counts(self.runs)}")]
         if families:
             kinds = count(len(self.landed), "kind")

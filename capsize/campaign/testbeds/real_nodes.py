@@ -24,7 +24,7 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.upgrade import Downgrade, Upgrade
 from capsize.nemesis.rollout import Stages, generate_stages, lasting_changes, other_kinds
-from capsize.nemesis.scenario import SCENARIOS
+from capsize.nemesis.scenario import built_in_scenario
 from capsize.run.interrupts import EndedEarly
 from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan.planner import (
@@ -204,7 +204,7 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
     choices["workload"] = tuple(base.workload.split(",")) if "workload" in given else list_default_workloads(base)
     if base.ssh.nodes_file or make(base.system, base.options).node_count:
         choices.pop("nodes", None)
-    scenarios = tuple(name for name in base.faults if name in SCENARIOS)
+    scenarios = tuple(name for name in base.faults if built_in_scenario(name))
     if scenarios and "workload" not in given:
         choices["workload"] = with_objects(base, choices["workload"]) or choices["workload"]
     sized = replace(base, nodes=min(choices.get("nodes", (base.nodes,))))

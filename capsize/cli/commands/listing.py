@@ -148,6 +148,7 @@ def _faults(backend: str | None) -> list[dict[str, Any]]:
     """Return the faults and scenarios, each with the backends that cannot inject it here: `backend`, or all."""
     from capsize.cluster.backends.choose import missing_here
     from capsize.nemesis.faults import FAULTS
+    from capsize.nemesis.old_names import OLD_NAMES
     from capsize.nemesis.scenario import SCENARIOS
 
     backends = missing_here(backend)
@@ -167,7 +168,8 @@ def _faults(backend: str | None) -> list[dict[str, Any]]:
                 "refused": {backend_name: why[0] for backend_name, why in whys.items() if why},
             }
         )
-    return rows
+    by_name = {row["name"]: row for row in rows}
+    return rows + [by_name[name] | {"name": old, "now": name} for old, name in OLD_NAMES.items()]
 
 
 def _needed(features: Iterable[str], hooks: Iterable[str]) -> str:

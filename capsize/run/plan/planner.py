@@ -36,6 +36,7 @@ from capsize.nemesis.faults import FAULTS, choose, find
 from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.faults.upgrade import Upgrade
+from capsize.nemesis.old_names import current_name
 from capsize.nemesis.scenario import SCENARIOS, Scenario
 from capsize.nemesis.schedule import Schedule, parse, step_of
 from capsize.nemesis.target import check_target
@@ -188,11 +189,13 @@ def _list_unplayable(plan: RunPlan, backend: Backend, *, has_groups: bool = Fals
     if plan.config.faults != (DEFAULT,):
         return {}
     reasons = {name: SEVERAL_GROUPS if has_groups else explain_unplayable(name, plan, backend) for name in SCENARIOS}
-    return {name: reason for name, reason in reasons.items() if reason}
+    as_given = {current_name(name): name for name in (*profile_of(plan.system).without, *plan.config.skipped_faults)}
+    return {as_given.get(name, name): reason for name, reason in reasons.items() if reason}
 
 
 def _playable(plan: RunPlan, unplayable: Mapping[str, str]) -> list[type[Scenario]]:
-    return [kind for name, kind in SCENARIOS.items() if name not in unplayable and plan.config.faults == (DEFAULT,)]
+    left_out = {current_name(name) for name in unplayable}
+    return [kind for name, kind in SCENARIOS.items() if name not in left_out and plan.config.faults == (DEFAULT,)]
 
 
 def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:

@@ -13,6 +13,7 @@ from capsize.config import RunConfig
 from capsize.errors import Refused
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.old_names import current_name
 from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, Scenario
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.step import role_in
@@ -31,9 +32,9 @@ RESTS_ON = {
     "old-leader:paused": ("pause-process", "pause-process:isolated"),
     "restart:snapshot": ("kill",),
     "lost-tail": ("kill",),
-    "lost-replies": ("lose-replies",),
-    "crash-points": ("kill", "crash-point"),
-    "crash-points:received": ("kill", "crash-point"),
+    "forwarding-follower": ("lose-replies",),
+    "snapshot-crash": ("kill", "crash-point"),
+    "snapshot-crash:received": ("kill", "crash-point"),
     "lost-tail:figure-8": ("shape",),
     "join": ("kill", "wipe-rejoin", "remove-member"),
     "failing-disk": ("kill", "full-disk"),
@@ -99,9 +100,9 @@ def explain_unwanted_scenario(kind: type[Scenario], config: RunConfig, system: S
         plain.append("snapshot")
     for name in (kind.word, *plain):
         named = "it" if name == kind.word else name
-        if name in profile_of(system).without:
+        if name in map(current_name, profile_of(system).without):
             return f"default_faults.without names {named}"
-        if name in config.skipped_faults:
+        if name in map(current_name, config.skipped_faults):
             return f"--skip-faults names {named}"
     for name in plain if system.unfair else ():
         reasons = [requirements.explain_unfair(fault, system) for fault in FAULTS[name].examples()]

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from capsize.errors import Refused, StoreError, in_words, line_of
 from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.history.cluster.timeline import SCENARIO
+from capsize.nemesis.old_names import current_name
 from capsize.nemesis.scenario import MAX_PLAY_S, Scenario
 from capsize.nemesis.step import Step
 from capsize.run.cluster_run import ClusterRun
@@ -115,11 +116,12 @@ class ScenarioPlayer:
             is_over = self._waiter.is_cancelled or self.problem is not None
             may_be_left = step.optional and number > max(required, default=0)
             if is_over or (may_be_left and self._waiter.now_s() >= until_s):
-                reason = (self.problem or ENDED) if is_over else self._session.pointless.get(step.kind, NO_TIME)
+                pointless = self._session.pointless.get(current_name(step.kind), NO_TIME)
+                reason = (self.problem or ENDED) if is_over else pointless
                 if step.nth == 0:
                     recording.skip(reason, left=reason == NO_TIME)
                 continue
-            function = type(step.fault).function or FUNCTIONS[step.fault.word]
+            function = type(step.fault).function or FUNCTIONS[current_name(step.fault.word)]
             self._session.rng = stream(self._run.plan.schedule.seed, "scenario", step.kind, step.nth)
             self._choose_subject(step)
             self._play(recording, number, function, step.duration_s or MAX_PLAY_S, tries=TRIES)
@@ -165,7 +167,7 @@ class ScenarioPlayer:
         clock, name = self._run.nemesis.clock, recording.name
         clock.sleep(seconds, waiter)
         waiter.cancel()
-        if name in (*FUNCTIONS, EVERY_NODE):  # built-in scenarios have only bounded waits
+        if current_name(name) in (*FUNCTIONS, EVERY_NODE):  # built-in scenarios have only bounded waits
             return
         clock.sleep(END_S, playing)
         if not playing.is_cancelled:

@@ -11,6 +11,7 @@ from capsize.cli import invoke
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.backends.choose import missing_here
 from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.old_names import OLD_NAMES
 from capsize.nemesis.scenario import SCENARIOS
 
 
@@ -58,7 +59,7 @@ def test_the_list_names_every_word_what_it_needs_and_where_it_is_refused(
     monkeypatch.setenv("DOCKER_HOST", "unix:///nowhere/docker.sock")
     assert invoke(["list", "faults", "--json"]) == 0
     rows = {row["name"]: row for row in json.loads(capsys.readouterr().out)["faults"]}
-    assert set(rows) == {*FAULTS, *SCENARIOS}
+    assert set(rows) == {*FAULTS, *SCENARIOS, *OLD_NAMES}
     assert rows["cut-clients"]["needs"] == ["clients"]
     assert set(rows["cut-clients"]["refused"]) == {"docker"}
     assert invoke(["list", "faults"]) == 0

@@ -109,7 +109,7 @@ def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
         ("--system zookeeper", "join", "needs members, add_member, remove_member, which the adapter of zookeeper"),
         ("--skip-faults lost-tail", "lost-tail", "--skip-faults names it"),
         ("--skip-faults kill", "restart", "--skip-faults names kill"),
-        ("--skip-faults partition", "lost-replies", "--skip-faults names partition"),
+        ("--skip-faults partition", "forwarding-follower", "--skip-faults names partition"),
         ("--skip-faults snapshot", "installed-snapshot", "--skip-faults names snapshot"),
         ("--skip-faults power-loss:renames", "restart:power", "--skip-faults names power-loss:renames"),
         ("--quorum keep", "failing-disk", "it takes the quorum"),
@@ -131,7 +131,7 @@ def test_the_backend_rules_out_scenarios() -> None:
 
 def test_scenarios_that_need_a_disk_have_one_reason_if_there_is_none() -> None:
     plan = plan_for_backend(plan_run(run_config(seed=1)), LocalBackend("test-no-disks", disk="plain"))
-    reasons = {plan.unplayable[name] for name in ("restart:power", "crash-points", "failing-disk")}
+    reasons = {plan.unplayable[name] for name in ("restart:power", "snapshot-crash", "failing-disk")}
     assert reasons == {"needs disks, which local cannot do here: disks were switched off"}
 
 

@@ -127,7 +127,7 @@ def test_a_restart_names_an_older_snapshot(base_index, earlier, words):
     assert words in session.reached.call_args.args[1]
 
 
-@pytest.mark.parametrize(("changed", "pointless"), [((0, 12, 0), ["lost-replies"]), ((12, 12, 12), [])])
+@pytest.mark.parametrize(("changed", "pointless"), [((0, 12, 0), ["forwarding-follower"]), ((12, 12, 12), [])])
 def test_next_does_not_offer_lost_replies_if_only_one_node_takes_commands(changed, pointless):
     session = MagicMock(pointless={})
     session.run.cluster.client_nodes, session.run.clients.player = ["n1", "n2", "n3"], None

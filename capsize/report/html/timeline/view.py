@@ -104,8 +104,9 @@ def _does(fault: FaultRow) -> str:
     if fault.state == RECORDED:
         return ""
     from capsize.nemesis.faults import FAULTS  # slow to load, and most files to check have no faults
-    from capsize.nemesis.scenario import SCENARIOS
+    from capsize.nemesis.scenario import built_in_scenario
 
     if fault.step is not None:
-        return SCENARIOS[fault.name].says() if fault.name in SCENARIOS else ""
+        scenario = built_in_scenario(fault.name)
+        return scenario.says() if scenario else ""
     return FAULTS[fault.name].says() if fault.name in FAULTS else ""

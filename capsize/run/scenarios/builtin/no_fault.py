@@ -26,7 +26,7 @@ def no_fault(session: Session) -> None:
         objects.query(node)
         changed.append(objects.change(node))
     if sum(map(bool, changed)) == 1:
-        session.pointless["lost-replies"] = NO_FORWARDING
+        session.pointless["forwarding-follower"] = NO_FORWARDING
     objects.change(times=5)
     objects.collide()
     objects.examine()
