@@ -1,5 +1,11 @@
 package main
 
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
 // bug names a planted defect. bugs.json describes each one.
 type bug string
 
@@ -28,4 +34,24 @@ var allBugs = []bug{
 	bugCrossedReplies,
 	bugFollowerSkipsCheck,
 	bugUnreadyRead,
+}
+
+// A bugSet holds the bugs that are switched on. It implements flag.Value.
+type bugSet []bug
+
+func (s bugSet) has(b bug) bool { return slices.Contains(s, b) }
+
+func (s *bugSet) String() string { return fmt.Sprint(*s) }
+
+// Set reads names that are separated by commas. The name "none" stands for no bug.
+func (s *bugSet) Set(names string) error {
+	*s = nil
+	for name := range strings.SplitSeq(names, ",") {
+		if b := bug(name); slices.Contains(allBugs, b) {
+			*s = append(*s, b)
+		} else if b != bugNone {
+			return fmt.Errorf("unknown bug %q: see bugs.json", name)
+		}
+	}
+	return nil
 }

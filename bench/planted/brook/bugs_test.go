@@ -160,3 +160,17 @@ func firstReadIsStale(c *cluster) bool {
 	}
 	return false
 }
+
+func TestSeveralBugsCanBeOn(t *testing.T) {
+	var on bugSet
+	err := on.Set(string(bugStaleCache + "," + bugLocalDedup))
+	if err != nil || len(on) != 2 || !on.has(bugStaleCache) || !on.has(bugLocalDedup) {
+		t.Errorf("two names gave %v, %v", on, err)
+	}
+	if err := on.Set("none"); err != nil || len(on) != 0 {
+		t.Errorf("none gave %v, %v", on, err)
+	}
+	if on.Set(string(bugStaleCache+",unknown")) == nil {
+		t.Error("an unknown name was accepted")
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"flag"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +17,7 @@ type config struct {
 	applyTimeout, forwardTimeout           time.Duration
 	peers                                  []raft.Server
 	raft                                   *raft.Config
-	bug                                    bug
+	bugs                                   bugSet
 	dial                                   dialFunc
 }
 
@@ -31,7 +30,7 @@ func parseFlags(args []string) (config, error) {
 	fs.StringVar(&c.httpAddr, "http", "127.0.0.1:7400", "address to listen on for clients")
 	fs.StringVar(&c.raftAddr, "raft", "", "address to listen on for peers (default: own entry in --peers)")
 	fs.StringVar(&c.dataDir, "data", "data", "folder for the log and snapshots")
-	fs.StringVar((*string)(&c.bug), "bug", string(bugNone), "bug to switch on, from bugs.json")
+	fs.Var(&c.bugs, "bug", "bugs to switch on, separated by commas (see bugs.json)")
 	fs.StringVar(&r.LogLevel, "log-level", "info", "debug, info, warn, error or off")
 	fs.DurationVar(&c.applyTimeout, "apply-timeout", 2*time.Second, "how long the leader waits for a commit")
 	fs.DurationVar(&c.forwardTimeout, "forward-timeout", time.Second, "how long a follower waits for the leader")
@@ -41,9 +40,6 @@ func parseFlags(args []string) (config, error) {
 	fs.Uint64Var(&r.TrailingLogs, "trailing-logs", 1024, "log entries kept after a snapshot")
 	if err := fs.Parse(args); err != nil {
 		return c, err
-	}
-	if c.bug != bugNone && !slices.Contains(allBugs, c.bug) {
-		return c, fmt.Errorf("unknown bug %q", c.bug)
 	}
 	r.LocalID = raft.ServerID(*id)
 	r.HeartbeatTimeout = r.ElectionTimeout

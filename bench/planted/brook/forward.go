@@ -59,7 +59,7 @@ func (f *forwarder) send(addr string, r request) reply {
 		l = &link{conn, addr, bufio.NewReader(conn)}
 	}
 	answer, err := l.exchange(r, f.cfg.forwardTimeout)
-	if err == nil || (f.cfg.bug == bugCrossedReplies && errors.Is(err, os.ErrDeadlineExceeded)) {
+	if err == nil || (f.cfg.bugs.has(bugCrossedReplies) && errors.Is(err, os.ErrDeadlineExceeded)) {
 		f.put(l)
 	} else {
 		l.Close()

@@ -18,7 +18,7 @@ type command struct {
 
 // fsm applies committed commands to the streams.
 type fsm struct {
-	bug       bug
+	bugs      bugSet
 	origin    string
 	replayEnd uint64 // last index on disk at start
 
@@ -27,8 +27,8 @@ type fsm struct {
 	cache   latestCache
 }
 
-func newFSM(b bug, replayEnd uint64) *fsm {
-	return &fsm{bug: b, origin: rand.Text(), replayEnd: replayEnd, streams: map[string]*stream{}, cache: latestCache{}}
+func newFSM(bugs bugSet, replayEnd uint64) *fsm {
+	return &fsm{bugs: bugs, origin: rand.Text(), replayEnd: replayEnd, streams: map[string]*stream{}, cache: latestCache{}}
 }
 
 // stream returns the named stream, or an empty one that is not yet stored.
@@ -60,7 +60,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	if c.readOnly() {
 		return s.query(c.request)
 	}
-	if own || f.bug != bugStaleCache {
+	if own || !f.bugs.has(bugStaleCache) {
 		delete(f.cache, c.Stream)
 	}
 	switch c.Op {
@@ -75,12 +75,12 @@ func (f *fsm) Apply(entry *raft.Log) any {
 		f.streams[c.Stream] = s
 		return s.append(c.request)
 	case opPurge:
-		if f.bug == bugReplayPurgesAll && entry.Index <= f.replayEnd {
+		if f.bugs.has(bugReplayPurgesAll) && entry.Index <= f.replayEnd {
 			return s.purge("")
 		}
 		return s.purge(c.Subject)
 	case opCommit:
-		if c.Seq > s.Last && (own || f.bug != bugFollowerSkipsCheck) {
+		if c.Seq > s.Last && (own || !f.bugs.has(bugFollowerSkipsCheck)) {
 			return reply{Status: statusOutOfRange, Seq: s.Last}
 		}
 		return s.commit(c.Group, c.Seq)

@@ -49,7 +49,7 @@ func openNode(cfg config) (*node, error) {
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 		return nil, errors.Join(err, transport.Close(), store.Close())
 	}
-	state := newFSM(cfg.bug, last)
+	state := newFSM(cfg.bugs, last)
 	r, err := raft.NewRaft(cfg.raft, state, store, store, snapshots, transport)
 	if err != nil {
 		return nil, errors.Join(err, transport.Close(), store.Close())

@@ -33,14 +33,14 @@ func (p *proposer) execute(r request) reply {
 }
 
 func (p *proposer) run(r request) (answer reply) {
-	if p.cfg.bug == bugUnreadyRead && r.readOnly() {
+	if p.cfg.bugs.has(bugUnreadyRead) && r.readOnly() {
 		if p.raft.VerifyLeader().Error() != nil {
 			return reply{Status: statusUnavailable}
 		}
 		p.fsm.inspect(r.Stream, func(s *stream) { answer = s.query(r) })
 		return answer
 	}
-	if p.cfg.bug == bugEarlyExpect && r.Expect != nil {
+	if p.cfg.bugs.has(bugEarlyExpect) && r.Expect != nil {
 		p.fsm.inspect(r.Stream, func(s *stream) {
 			if s.Last == *r.Expect {
 				r.Expect = nil
@@ -53,7 +53,7 @@ func (p *proposer) run(r request) (answer reply) {
 		return future.Response().(reply)
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout):
 		return reply{Status: statusUnavailable}
-	case errors.Is(err, raft.ErrLeadershipLost) && p.cfg.bug == bugFalseRefusal:
+	case errors.Is(err, raft.ErrLeadershipLost) && p.cfg.bugs.has(bugFalseRefusal):
 		return reply{Status: statusUnavailable}
 	}
 	return reply{Status: statusUnknown}
@@ -61,7 +61,7 @@ func (p *proposer) run(r request) (answer reply) {
 
 func (p *proposer) submit(r request) raft.ApplyFuture {
 	c := command{request: r, Origin: p.fsm.origin}
-	if p.cfg.bug == bugLocalDedup && r.ID != "" {
+	if p.cfg.bugs.has(bugLocalDedup) && r.ID != "" {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if len(p.seen) >= maxSeenIDs {

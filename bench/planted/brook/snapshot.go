@@ -19,7 +19,7 @@ func (f *fsm) encode() ([]byte, error) {
 }
 
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if f.bug == bugLateSnapshot {
+	if f.bugs.has(bugLateSnapshot) {
 		return snapshot(f.encode), nil
 	}
 	data, err := f.encode()
@@ -34,7 +34,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.bug != bugRestoreMerges {
+	if !f.bugs.has(bugRestoreMerges) {
 		clear(f.streams)
 	}
 	maps.Copy(f.streams, streams)

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // A bug is a planted defect that can be switched on. bugs.json describes each.
@@ -46,9 +47,22 @@ var allBugs = []bug{
 	bugStickyLeaderAddress,
 }
 
-func parseBug(name string) (bug, error) {
-	if b := bug(name); b == bugNone || slices.Contains(allBugs, b) {
-		return b, nil
+// A bugSet holds the bugs that are switched on. It implements flag.Value.
+type bugSet []bug
+
+func (s bugSet) has(b bug) bool { return slices.Contains(s, b) }
+
+func (s *bugSet) String() string { return fmt.Sprint(*s) }
+
+// Set reads names that are separated by commas. The name "none" stands for no bug.
+func (s *bugSet) Set(names string) error {
+	*s = nil
+	for name := range strings.SplitSeq(names, ",") {
+		if b := bug(name); slices.Contains(allBugs, b) {
+			*s = append(*s, b)
+		} else if b != bugNone {
+			return fmt.Errorf("unknown bug %q: see bugs.json", name)
+		}
 	}
-	return "", fmt.Errorf("unknown bug %q: see bugs.json", name)
+	return nil
 }

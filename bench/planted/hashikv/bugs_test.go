@@ -219,3 +219,17 @@ func TestCatalogue(t *testing.T) {
 		}
 	}
 }
+
+func TestSeveralBugsCanBeOn(t *testing.T) {
+	var on bugSet
+	err := on.Set(string(bugLazyFsync + "," + bugLiveSnapshot))
+	if err != nil || len(on) != 2 || !on.has(bugLazyFsync) || !on.has(bugLiveSnapshot) {
+		t.Errorf("two names gave %v, %v", on, err)
+	}
+	if err := on.Set("none"); err != nil || len(on) != 0 {
+		t.Errorf("none gave %v, %v", on, err)
+	}
+	if on.Set(string(bugLazyFsync+",unknown")) == nil {
+		t.Error("an unknown name was accepted")
+	}
+}

@@ -61,7 +61,7 @@ func (c *cluster) start(ids ...string) {
 		e := endpoint{transport, c.network}
 		n, err := startNode(config{
 			id: id, peers: peers, join: !slices.Contains(founders, id), snapshotEvery: 1024, trailingLogs: 4,
-			bug: c.bug, disk: c.disks[id], transport: e, http: &http.Client{Transport: e}, logOutput: io.Discard,
+			bugs: bugSet{c.bug}, disk: c.disks[id], transport: e, http: &http.Client{Transport: e}, logOutput: io.Discard,
 		})
 		if err != nil {
 			c.t.Logf("%s does not start: %v", id, err)

@@ -37,13 +37,13 @@ func (n *node) read(ctx context.Context, key string) reply {
 // before the call. It uses a barrier because VerifyLeader also counts answers
 // to heartbeats that were sent before the call.
 func (n *node) confirmRead(ctx context.Context) error {
-	if n.bug == bugReadBeforeCatchUp {
+	if n.bugs.has(bugReadBeforeCatchUp) {
 		return await(ctx, n.raft.VerifyLeader())
 	}
 	if !n.readyForReads() {
 		return errors.New("not ready for reads")
 	}
-	if n.bug == bugUnconfirmedRead {
+	if n.bugs.has(bugUnconfirmedRead) {
 		return nil
 	}
 	return await(ctx, n.raft.Barrier(enqueueTimeout))
@@ -100,7 +100,7 @@ func (n *node) outcome(err error) reply {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout),
 		errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return failure(statusRetry, err) // it never reached the log
-	case errors.Is(err, raft.ErrLeadershipLost) && n.bug == bugUnknownAsFailed:
+	case errors.Is(err, raft.ErrLeadershipLost) && n.bugs.has(bugUnknownAsFailed):
 		return failure(statusNotApplied, err)
 	default:
 		return failure(statusUnknown, err)

@@ -49,10 +49,10 @@ func (n *node) forward(ctx context.Context, op string, req request) reply {
 		}
 		return r
 	}
-	if n.bug != bugStickyLeaderAddress {
+	if !n.bugs.has(bugStickyLeaderAddress) {
 		n.cachedLeader.Store(nil)
 	}
-	if op == "read" || neverSent(err) || n.bug == bugForwardReplay && ctx.Err() == nil {
+	if op == "read" || neverSent(err) || n.bugs.has(bugForwardReplay) && ctx.Err() == nil {
 		return failure(statusRetry, err)
 	}
 	return failure(statusUnknown, err)

@@ -27,12 +27,12 @@ type fsmState struct {
 
 // fsm is the replicated map.
 type fsm struct {
-	bug   bug
+	bugs  bugSet
 	mu    sync.Mutex
 	state fsmState
 }
 
-func newFSM(b bug) *fsm { return &fsm{bug: b, state: fsmState{Data: map[string]string{}}} }
+func newFSM(bugs bugSet) *fsm { return &fsm{bugs: bugs, state: fsmState{Data: map[string]string{}}} }
 
 // Apply runs a committed command and returns its reply.
 func (f *fsm) Apply(entry *raft.Log) any {
@@ -82,7 +82,7 @@ func (f *fsm) digest() (uint64, string) {
 }
 
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	if f.bug == bugLiveSnapshot {
+	if f.bugs.has(bugLiveSnapshot) {
 		return fsmSnapshot(f.copyState), nil
 	}
 	state := f.copyState()
@@ -91,7 +91,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 
 func (f *fsm) Restore(source io.ReadCloser) error {
 	var state fsmState
-	if f.bug == bugRestoreMerges {
+	if f.bugs.has(bugRestoreMerges) {
 		state = f.copyState()
 	}
 	if err := json.NewDecoder(source).Decode(&state); err != nil {

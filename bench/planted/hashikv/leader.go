@@ -27,7 +27,7 @@ func (n *node) watchLeadership(ctx context.Context, leadership <-chan bool) {
 			if !leading {
 				continue
 			}
-			if n.bug == bugNotifyDeadlock {
+			if n.bugs.has(bugNotifyDeadlock) {
 				for n.raft.Barrier(0).Error() != nil && sleep(ctx, retryPause) {
 				}
 			}
@@ -46,7 +46,7 @@ func (n *node) lead(ctx context.Context) {
 		if err := n.raft.Barrier(enqueueTimeout).Error(); err == nil {
 			n.readyTerm.Store(term)
 			pause = housekeepingEvery
-		} else if n.bug == bugLeaderLoopExits {
+		} else if n.bugs.has(bugLeaderLoopExits) {
 			n.readyTerm.CompareAndSwap(term, 0)
 			return
 		}

@@ -22,7 +22,7 @@ const (
 // delete entries. It keeps every entry in memory too, encoded.
 type logStore struct {
 	disk disk
-	bug  bug
+	bugs bugSet
 
 	writing  ioLock
 	file     file
@@ -35,16 +35,16 @@ type logStore struct {
 	cache       [entryCacheSize]*raft.Log // recently read entries, decoded
 }
 
-func openLogStore(d disk, b bug) (*logStore, error) {
+func openLogStore(d disk, bugs bugSet) (*logStore, error) {
 	data, _, err := readIfExists(d, logFile)
 	if err != nil {
 		return nil, err
 	}
-	s := &logStore{disk: d, bug: b, writing: newIOLock(), entries: map[uint64][]byte{}}
+	s := &logStore{disk: d, bugs: bugs, writing: newIOLock(), entries: map[uint64][]byte{}}
 	for len(data) > 0 {
 		payload, rest, err := nextRecord(data)
 		if err != nil {
-			if containsRecord(data) || b == bugTornTailFatal {
+			if containsRecord(data) || bugs.has(bugTornTailFatal) {
 				return nil, fmt.Errorf("log, after entry %d: %w", s.last, err)
 			}
 			break // an interrupted append, which nobody acknowledged
@@ -98,7 +98,7 @@ func (s *logStore) append(record []byte) error {
 	if err := failpoint("after_append"); err != nil {
 		return err
 	}
-	if s.bug != bugLazyFsync || time.Since(s.lastSync) >= lazySyncInterval {
+	if !s.bugs.has(bugLazyFsync) || time.Since(s.lastSync) >= lazySyncInterval {
 		s.lastSync = time.Now()
 		if err := s.file.Sync(); err != nil {
 			return err
@@ -189,7 +189,7 @@ func (s *logStore) DeleteRange(from, to uint64) error {
 	for index, payload := range kept {
 		s.remember(index, payload)
 	}
-	if s.bug != bugStaleEntryCache {
+	if !s.bugs.has(bugStaleEntryCache) {
 		clear(s.cache[:])
 	}
 	return nil

@@ -14,7 +14,7 @@ func TestAppendWithLostSectorIsDropped(t *testing.T) {
 		}
 	}
 	d := newMemDisk()
-	store, err := openLogStore(d, "")
+	store, err := openLogStore(d, nil)
 	must(err)
 	must(store.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}))
 	synced, err := d.ReadFile(logFile)
@@ -26,7 +26,7 @@ func TestAppendWithLostSectorIsDropped(t *testing.T) {
 	_, err = replaceFile(d, logFile, data)
 	must(err)
 
-	store, err = openLogStore(d, "")
+	store, err = openLogStore(d, nil)
 	must(err)
 	if store.last != 2 {
 		t.Fatalf("the log ends at %d, not at 2", store.last)

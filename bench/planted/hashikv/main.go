@@ -33,15 +33,12 @@ func run() (err error) {
 	peers := flag.String("peers", "", "id=host:port of every node, this one included, separated by commas")
 	listen := flag.String("listen", "", "address to bind (default: this node's in --peers)")
 	dir := flag.String("data", "", "data directory")
-	bugName := flag.String("bug", string(bugNone), "the bug to switch on, from bugs.json")
+	flag.Var(&cfg.bugs, "bug", "bugs to switch on, separated by commas (see bugs.json)")
 	failpoints := flag.Bool("failpoints", false, "serve /arm, with which a tester can crash or stop this node")
 	flag.Parse()
 
 	if cfg.id == "" || *peers == "" || *dir == "" {
 		return errors.New("--id, --peers and --data are required")
-	}
-	if cfg.bug, err = parseBug(*bugName); err != nil {
-		return err
 	}
 	if cfg.peers, err = parseAddressBook(*peers); err != nil {
 		return err

@@ -19,7 +19,7 @@ type config struct {
 	join          bool        // wait to be added to a running cluster
 	snapshotEvery uint64
 	trailingLogs  uint64
-	bug           bug
+	bugs          bugSet
 
 	disk      disk
 	transport raft.Transport
@@ -42,15 +42,15 @@ type node struct {
 }
 
 func startNode(cfg config) (*node, error) {
-	n := &node{config: cfg, fsm: newFSM(cfg.bug)}
+	n := &node{config: cfg, fsm: newFSM(cfg.bugs)}
 	var err error
-	if n.snapshots, err = openSnapshotStore(cfg.disk, cfg.bug); err != nil {
+	if n.snapshots, err = openSnapshotStore(cfg.disk, cfg.bugs); err != nil {
 		return nil, err
 	}
-	if n.stable, err = openStableStore(cfg.disk, cfg.bug); err != nil {
+	if n.stable, err = openStableStore(cfg.disk, cfg.bugs); err != nil {
 		return nil, err
 	}
-	if n.logs, err = openLogStore(cfg.disk, cfg.bug); err != nil {
+	if n.logs, err = openLogStore(cfg.disk, cfg.bugs); err != nil {
 		return nil, err
 	}
 
@@ -102,7 +102,7 @@ func (n *node) founders() []raft.Server {
 	ids := slices.Sorted(maps.Keys(n.peers))
 	if n.join {
 		ids = nil
-		if n.bug == bugJoinerBootstraps && !n.peersHaveLeader() {
+		if n.bugs.has(bugJoinerBootstraps) && !n.peersHaveLeader() {
 			ids = []string{n.id}
 		}
 	}

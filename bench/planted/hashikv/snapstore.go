@@ -20,7 +20,7 @@ type storedSnapshot struct {
 // snapshotStore is a raft.SnapshotStore that keeps the newest snapshot in one file.
 type snapshotStore struct {
 	disk    disk
-	bug     bug
+	bugs    bugSet
 	writing ioLock // held by the open sink
 
 	mu     sync.Mutex
@@ -28,8 +28,8 @@ type snapshotStore struct {
 	recent []*storedSnapshot // Raft may open a snapshot just after a newer one arrived
 }
 
-func openSnapshotStore(d disk, b bug) (*snapshotStore, error) {
-	s := &snapshotStore{disk: d, bug: b, writing: newIOLock()}
+func openSnapshotStore(d disk, bugs bugSet) (*snapshotStore, error) {
+	s := &snapshotStore{disk: d, bugs: bugs, writing: newIOLock()}
 	data, exists, err := readIfExists(d, snapshotFile)
 	if !exists {
 		return s, err
@@ -85,7 +85,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 			Configuration: members, ConfigurationIndex: membersIndex,
 		},
 	}
-	if s.bug == bugSnapshotInPlace && sink.isNewest {
+	if s.bugs.has(bugSnapshotInPlace) && sink.isNewest {
 		sink.name = snapshotFile
 	}
 	var err error

@@ -12,13 +12,13 @@ const stableFile = "stable"
 // stableStore is a raft.StableStore: the term and the vote, in one small file.
 type stableStore struct {
 	disk   disk
-	bug    bug
+	bugs   bugSet
 	lock   ioLock
 	values map[string][]byte
 }
 
-func openStableStore(d disk, b bug) (*stableStore, error) {
-	s := &stableStore{disk: d, bug: b, lock: newIOLock(), values: map[string][]byte{}}
+func openStableStore(d disk, bugs bugSet) (*stableStore, error) {
+	s := &stableStore{disk: d, bugs: bugs, lock: newIOLock(), values: map[string][]byte{}}
 	data, exists, err := readIfExists(d, stableFile)
 	if !exists {
 		return s, err
@@ -47,7 +47,7 @@ func (s *stableStore) Set(key, value []byte) error {
 	defer s.lock.Unlock()
 	values := maps.Clone(s.values)
 	values[string(key)] = value
-	if s.bug != bugForgottenTerm {
+	if !s.bugs.has(bugForgottenTerm) {
 		if err := s.save(values); err != nil {
 			return err
 		}

@@ -110,7 +110,7 @@ func (n *Node) forward(ctx context.Context, c Command) (r Result) {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
 		return Result{Code: codeNotLeader}
 	}
-	if n.cfg.Bug == bugForwardReplayed && ctx.Value(replayed{}) == nil && ctx.Err() == nil {
+	if n.cfg.Bugs.has(bugForwardReplayed) && ctx.Value(replayed{}) == nil && ctx.Err() == nil {
 		if r = n.route(context.WithValue(ctx, replayed{}, true), c); r.Code != codeRejected {
 			return r
 		}

@@ -3,9 +3,10 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
-// Bug names the planted bug that is switched on; the zero value is none.
+// Bug names a planted bug.
 // bugs.json describes each and gives the report that it is modelled on.
 type Bug string
 
@@ -35,16 +36,22 @@ var allBugs = []Bug{
 	bugBlockingSend, bugCommitBeforeSnapshot, bugSnapshotPredatesMember,
 }
 
-func (b *Bug) String() string { return string(*b) }
+// A BugSet holds the bugs that are switched on. It implements flag.Value.
+type BugSet []Bug
 
-// Set implements flag.Value. Both "" and "none" leave every bug off.
-func (b *Bug) Set(name string) error {
-	if name == "none" {
-		name = ""
+func (s BugSet) has(b Bug) bool { return slices.Contains(s, b) }
+
+func (s *BugSet) String() string { return fmt.Sprint(*s) }
+
+// Set reads names that are separated by commas. Both "" and "none" stand for no bug.
+func (s *BugSet) Set(names string) error {
+	*s = nil
+	for name := range strings.SplitSeq(names, ",") {
+		if b := Bug(name); slices.Contains(allBugs, b) {
+			*s = append(*s, b)
+		} else if name != "" && name != "none" {
+			return fmt.Errorf("unknown bug %q: see bugs.json", name)
+		}
 	}
-	if name != "" && !slices.Contains(allBugs, Bug(name)) {
-		return fmt.Errorf("no bug is named %q", name)
-	}
-	*b = Bug(name)
 	return nil
 }

@@ -234,3 +234,17 @@ var scenarios = map[Bug]scenario{
 		return c.read(4)
 	}},
 }
+
+func TestSeveralBugsCanBeOn(t *testing.T) {
+	var on BugSet
+	err := on.Set(string(bugDeferredFsync + "," + bugBlockingSend))
+	if err != nil || len(on) != 2 || !on.has(bugDeferredFsync) || !on.has(bugBlockingSend) {
+		t.Errorf("two names gave %v, %v", on, err)
+	}
+	if err := on.Set("none"); err != nil || len(on) != 0 {
+		t.Errorf("none gave %v, %v", on, err)
+	}
+	if on.Set(string(bugDeferredFsync+",unknown")) == nil {
+		t.Error("an unknown name was accepted")
+	}
+}

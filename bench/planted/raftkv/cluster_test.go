@@ -93,7 +93,7 @@ func (c *cluster) start(ids ...uint64) {
 		ticks := make(chan time.Time, 1)
 		cfg := Config{
 			ID: id, Peers: map[uint64]string{1: "1", 2: "2", 3: "3", id: addr(id)}, Join: id > 3,
-			Dir: filepath.Dir(c.wal(id)), Bug: c.bug, SnapshotEvery: 100, KeepEntries: 10,
+			Dir: filepath.Dir(c.wal(id)), Bugs: BugSet{c.bug}, SnapshotEvery: 100, KeepEntries: 10,
 			RequestTimeout: 10 * time.Second, PeerTimeout: time.Second, Ticks: ticks, Network: c,
 			OpenFile: func(path string, flags int) (file, error) {
 				f, err := os.OpenFile(path, flags, 0o644)

@@ -137,14 +137,14 @@ func (d *disk) replay(r *recovered) error {
 			if at > uint64(len(r.entries)) {
 				return fmt.Errorf("the wal has a gap before entry %d", e.GetIndex())
 			}
-			if d.cfg.Bug == bugTruncationNotDurable && at < uint64(len(r.entries)) {
+			if d.cfg.Bugs.has(bugTruncationNotDurable) && at < uint64(len(r.entries)) {
 				continue
 			}
 			r.entries = r.entries[:at]
 		}
 		r.entries = append(r.entries, e)
 	}
-	if d.cfg.Bug == bugTornTailKept {
+	if d.cfg.Bugs.has(bugTornTailKept) {
 		return nil
 	}
 	return d.wal.Truncate(int64(len(data) - len(rest)))
@@ -183,7 +183,7 @@ func (d *disk) encode(entries []*pb.Entry, hard *pb.HardState) (buf []byte) {
 	if hard == nil {
 		return buf
 	}
-	if d.cfg.Bug == bugVoteNotPersisted {
+	if d.cfg.Bugs.has(bugVoteNotPersisted) {
 		hard = &pb.HardState{Commit: hard.Commit}
 	}
 	return appendRecord(buf, kindHardState, hard)
@@ -199,7 +199,7 @@ func (d *disk) save(entries []*pb.Entry, hard *pb.HardState, sync bool) error {
 			return err
 		}
 	}
-	if d.cfg.Bug == bugDeferredFsync {
+	if d.cfg.Bugs.has(bugDeferredFsync) {
 		sync = time.Since(d.lastSync) > 2*time.Minute
 	}
 	if !sync {

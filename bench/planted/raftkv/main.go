@@ -19,7 +19,7 @@ type Config struct {
 	Peers map[uint64]string // peer addresses by id, this node's included
 	Join  bool              // wait to be added instead of founding a cluster of Peers
 	Dir   string
-	Bug   Bug
+	Bugs  BugSet
 
 	SnapshotEvery  uint64 // applied entries between snapshots
 	KeepEntries    uint64 // entries kept behind a periodic snapshot for slow followers
@@ -46,7 +46,7 @@ func main() {
 	flag.DurationVar(&cfg.RequestTimeout, "request-timeout", 2*time.Second, "time limit of a client's request")
 	flag.DurationVar(&cfg.PeerTimeout, "peer-timeout", time.Second, "time limit of a request to a peer")
 	tick := flag.Duration("tick", 50*time.Millisecond, "heartbeat interval; elections time out after 10 to 20")
-	flag.Var(&cfg.Bug, "bug", "switch on one planted bug (see bugs.json)")
+	flag.Var(&cfg.Bugs, "bug", "planted bugs to switch on, separated by commas (see bugs.json)")
 	flag.Parse()
 	log.SetFlags(log.LstdFlags | log.Lmicroseconds)
 

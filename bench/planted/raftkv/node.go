@@ -116,7 +116,7 @@ func (n *Node) post(ctx context.Context, f func()) bool {
 }
 
 func (n *Node) handle(rd raft.Ready) error {
-	if n.cfg.Bug == bugAckBeforePersist {
+	if n.cfg.Bugs.has(bugAckBeforePersist) {
 		n.send(rd.Messages)
 		rd.Messages = nil
 	}
@@ -169,7 +169,7 @@ func (n *Node) reportSent(m *pb.Message, delivered bool) {
 	case m.GetType() != pb.MsgSnap:
 	case delivered:
 		n.raft.ReportSnapshot(m.GetTo(), raft.SnapshotFinish)
-	case n.cfg.Bug != bugSnapshotFailureUnreported:
+	case !n.cfg.Bugs.has(bugSnapshotFailureUnreported):
 		n.raft.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
 	}
 }
@@ -207,7 +207,7 @@ func (n *Node) changeMembers(c Command, change *pb.ConfChange) Result {
 		n.store.Members[c.Node] = c.Addr
 		n.net.setAddr(c.Node, c.Addr)
 		// Raft refuses a snapshot that does not list its receiver.
-		if n.snapIndex > 0 && n.cfg.Bug != bugSnapshotPredatesMember {
+		if n.snapIndex > 0 && !n.cfg.Bugs.has(bugSnapshotPredatesMember) {
 			n.snapWanted = true
 		}
 	} else if len(n.store.Members) == 1 && n.store.Members[c.Node] != "" {
@@ -263,7 +263,7 @@ func (n *Node) snapshot(keep uint64) error {
 
 // install takes over a snapshot that the leader sent.
 func (n *Node) install(rd raft.Ready) error {
-	if n.cfg.Bug == bugCommitBeforeSnapshot {
+	if n.cfg.Bugs.has(bugCommitBeforeSnapshot) {
 		if err := n.disk.save(nil, rd.HardState, true); err != nil {
 			return err
 		}
@@ -277,7 +277,7 @@ func (n *Node) install(rd raft.Ready) error {
 }
 
 func (n *Node) restore(snap *pb.Snapshot) error {
-	if err := n.store.restore(snap.GetData(), n.cfg.Bug); err != nil {
+	if err := n.store.restore(snap.GetData(), n.cfg.Bugs); err != nil {
 		return err
 	}
 	for id, addr := range n.store.Members {

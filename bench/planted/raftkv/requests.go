@@ -89,7 +89,7 @@ func (n *Node) trackWrites(entries []*pb.Entry) {
 // this node's log. Other nodes may hold them still, and commit them.
 func (n *Node) displaceWrites(from uint64) {
 	r := unknown("leadership was lost")
-	if n.cfg.Bug == bugDisplacedWriteRejected {
+	if n.cfg.Bugs.has(bugDisplacedWriteRejected) {
 		r = Result{Code: codeNotLeader}
 	}
 	for id, p := range n.writes {
@@ -102,8 +102,8 @@ func (n *Node) displaceWrites(from uint64) {
 func (n *Node) askReadIndex(id string, p *pending) {
 	s := n.raft.BasicStatus()
 	switch {
-	case n.cfg.Bug == bugLeaderLocalRead && s.RaftState == raft.StateLeader && n.appliedTerm == s.GetTerm(),
-		n.cfg.Bug == bugFollowerLocalRead && s.RaftState == raft.StateFollower && s.Lead != raft.None:
+	case n.cfg.Bugs.has(bugLeaderLocalRead) && s.RaftState == raft.StateLeader && n.appliedTerm == s.GetTerm(),
+		n.cfg.Bugs.has(bugFollowerLocalRead) && s.RaftState == raft.StateFollower && s.Lead != raft.None:
 		p.index = s.GetCommit()
 	default:
 		n.raft.ReadIndex([]byte(id))
@@ -153,7 +153,7 @@ func (n *Node) checkTransfer() {
 		if s.LeadTransferee == raft.None { // Raft gave up
 			n.transfer = nil
 		}
-	} else if n.transfer.handedOver || n.cfg.Bug != bugTransferFlagStuck {
+	} else if n.transfer.handedOver || !n.cfg.Bugs.has(bugTransferFlagStuck) {
 		n.transfer = nil
 	}
 }

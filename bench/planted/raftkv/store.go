@@ -62,9 +62,9 @@ func (s *store) apply(c Command) Result {
 }
 
 // restore replaces the state with a snapshot's.
-func (s *store) restore(data []byte, bug Bug) error {
+func (s *store) restore(data []byte, bugs BugSet) error {
 	clear(s.Members)
-	if bug != bugSnapshotMerged {
+	if !bugs.has(bugSnapshotMerged) {
 		clear(s.Keys)
 	}
 	return json.Unmarshal(data, s)

@@ -43,7 +43,7 @@ func (t *transport) send(m *pb.Message) bool {
 		go t.deliverAndReport([]*pb.Message{m})
 		return true
 	}
-	if t.node.cfg.Bug == bugBlockingSend {
+	if t.node.cfg.Bugs.has(bugBlockingSend) {
 		return t.deliver([]*pb.Message{m})
 	}
 	if t.queues[to] == nil {
