@@ -75,7 +75,7 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     "trace": {
         "": "the last write of the newest run",
         "store/latest --index 42": "the entry at this index",
-        "--scenario figure-8 --html trace.html": "a script, as a diagram",
+        "--script figure-8 --html trace.html": "a script, as a diagram",
     },
     "serve": {
         "": "the folder store/, on port 8080",

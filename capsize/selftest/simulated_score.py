@@ -92,17 +92,17 @@ class SimulatedScore:
         )
 
 
-def score_mutant(name: str, seeds: Iterable[int], scenarios: Sequence[str]) -> SimulatedScore:
+def score_mutant(name: str, seeds: Iterable[int], scripts: Sequence[str]) -> SimulatedScore:
     """Run one mutant, or the clean core, through scripts as they are, and through random runs."""
     began = time.perf_counter()
     names = [] if name == CLEAN else [name]
     chosen = mutants.find(names)
     testbed = simulated_testbed(REFERENCE, fixed={"mutant": ",".join(names)})
     directed: dict[str, tuple[str, ...]] = {}
-    for scenario in scenarios:
-        results = testbed.execute_all(plain_trials(testbed, named_script(scenario, "--scenario")))
+    for script in scripts:
+        results = testbed.execute_all(plain_trials(testbed, named_script(script, "--script")))
         if alarms := tuple(dict.fromkeys(alarm for result in results for alarm in result.alarms)):
-            directed[scenario] = alarms
+            directed[script] = alarms
     checks: Counter[str] = Counter()
     runs = caught = 0
     first_seed, first_s, computing = None, None, 0.0
@@ -134,12 +134,12 @@ def score(
     *,
     runs: int,
     first_seed: int = 0,
-    scenarios: Sequence[str] | None = None,
+    scripts: Sequence[str] | None = None,
     workers: Workers | None = None,
     on_score: Callable[[SimulatedScore], None] = lambda row: None,
 ) -> list[SimulatedScore]:
     """Return one score per mutant, the clean core first; `on_score` receives each as soon as it is done."""
-    played = list(all_scripts()) if scenarios is None else list(scenarios)
+    played = list(all_scripts()) if scripts is None else list(scripts)
     mutants.find(names)
     rows: list[SimulatedScore] = []
     task = ScoreTask(range(first_seed, first_seed + runs), tuple(played))
@@ -151,14 +151,14 @@ def score(
 
 @dataclass(frozen=True, slots=True)
 class ScoreTask:
-    """The task of scoring one mutant, with the same seeds and scenarios as all others."""
+    """The task of scoring one mutant, with the same seeds and scripts as all others."""
 
     seeds: range
-    scenarios: tuple[str, ...]
+    scripts: tuple[str, ...]
 
     def execute(self, name: str) -> SimulatedScore:
         """Return the score of one mutant."""
-        return score_mutant(name, self.seeds, self.scenarios)
+        return score_mutant(name, self.seeds, self.scripts)
 
 
 def all_names() -> list[str]:

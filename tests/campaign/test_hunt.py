@@ -277,7 +277,7 @@ def test_the_issue_of_a_finding_has_the_proof_of_its_run(tmp_path: Path) -> None
     (finding,) = made.findings
     issue = (finding.folder / store.ISSUE).read_text()
     assert issue.partition("## How often")[0] == issue_text(finding.run(finding.best)).partition("## To repeat")[0]
-    assert read_finding(finding.folder).scenario.trial == trial
+    assert read_finding(finding.folder).reproducer.trial == trial
 
 
 def test_a_hunt_that_ended_early_says_that_fewer_faults_may_be_enough(tmp_path: Path) -> None:
@@ -337,7 +337,7 @@ def test_a_finding_of_a_hunt_is_one_that_replay_takes(tmp_path: Path) -> None:
     folder = tmp_path / FINDINGS / "lost-write"
     finding = read_finding(folder)
     assert str(finding.tally) == "10 of 10"
-    assert sorted(step.kind for step in finding.scenario.schedule.steps) == ["halves", "kill"]
+    assert sorted(step.kind for step in finding.reproducer.schedule.steps) == ["halves", "kill"]
     assert re.search(r'(?s)10 of 10.*needs: kill.*"kind": "halves".*capsize replay', (folder / store.ISSUE).read_text())
 
 

@@ -70,7 +70,7 @@ from capsize.text.progress_lines import backend_line, left_out_line, warning
         ("trace nowhere", 254, "nowhere: there is no such run"),
         ("trace /", 254, "/: this is no run, it has no run.json"),
         ("mutants --profile foo", 254, "--profile: works only with real runs; add --backend docker or local"),
-        ("mutants --backend local --scenario x", 254, "--scenario: works only with the simulator"),
+        ("mutants --backend local --scenario x", 254, "--script: works only with the simulator"),
         ("mutants --backend ssh", 254, "--backend: cannot score mutants on 'ssh'"),
         ("run leftover", 254, "leftover"),
         ("rnu", 254, "unknown command 'rnu'; did you mean 'run'?"),

@@ -16,7 +16,7 @@ from capsize.campaign.finding.confirmation import Replay
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay_output import replay_as_text
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.text import facts_of, rate_sentence
 from capsize.config import RunConfig
 from capsize.nemesis.faults.partition import Partition
@@ -42,8 +42,8 @@ def test_the_toml_file_of_the_page_is_the_example() -> None:
 @pytest.mark.parametrize("page", [PAGE, (ROOT / "README.md").read_text()], ids=["tutorial", "README"])
 def test_the_samples_of_shrink_and_replay_have_the_words_of_the_product(page: str) -> None:
     step = Step(1.0, 1.0, "isolate-leader", 0, Partition("leader"))
-    scenario = RealScenario(RunConfig(seed=1, nodes=3), Schedule((step,), 1))
-    finding = Finding("stale-read", scenario, ROOT, "", Tally(10, 10), 2.0, without={step.kind: Tally(0, 2)})
+    reproducer = RealReproducer(RunConfig(seed=1, nodes=3), Schedule((step,), 1))
+    finding = Finding("stale-read", reproducer, ROOT, "", Tally(10, 10), 2.0, without={step.kind: Tally(0, 2)})
     assert rate_sentence(finding) in page
     assert facts_of(finding)[0][1] in page
     assert replay_as_text(Replay(finding, has_changed=True, clean=3), ROOT) in page

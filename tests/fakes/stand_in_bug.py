@@ -4,7 +4,7 @@ import random
 
 from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.outcome import Outcome, Strike
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.shrink.conclusion import conclude
 from capsize.campaign.shrink.search import Search
 from capsize.campaign.shrink.tries import Purpose, Try, TryLog
@@ -67,4 +67,4 @@ def run_search(search, bug, total_s=600.0, max_tries=200):
         if left_s < 0:
             break
         search.record(planned, outcome)
-    return conclude(search, "stale-read", RealScenario(RunConfig(seed=1), Schedule((), 1)), None)
+    return conclude(search, "stale-read", RealReproducer(RunConfig(seed=1), Schedule((), 1)), None)

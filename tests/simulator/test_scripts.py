@@ -15,7 +15,7 @@ from capsize.campaign.testbeds.simulated import SimulatedCore, close, driver, si
 from capsize.campaign.trial import Trial
 from capsize.cli import invoke
 from capsize.errors import UsageError
-from capsize.simulator.scripts.parser import SCENARIO_NAMES, all_scripts, own_scripts, parse
+from capsize.simulator.scripts.parser import OLD_NAMES, all_scripts, own_scripts, parse
 from capsize.simulator.scripts.player import Scripted
 from capsize.simulator.scripts.single_faults import SYNC_FAILS
 from capsize.simulator.world import World
@@ -204,7 +204,7 @@ snapshot_while_a_change_is_not_committed snapshot_at_the_conflict changes_by_two
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SCENARIOS.split())
 def test_each_scenario_can_be_traced(name: str, capsys: pytest.CaptureFixture[str]) -> None:
-    writes = any(action.key for line in all_scripts()[SCENARIO_NAMES.get(name, name)].lines for action in line.actions)
+    writes = any(action.key for line in all_scripts()[OLD_NAMES.get(name, name)].lines for action in line.actions)
     assert invoke(["trace", "--scenario", name, *([] if writes else ["--index", "1"])]) == 0
     out = capsys.readouterr().out
     assert out.startswith("Entry ")

@@ -14,7 +14,7 @@ from capsize.campaign.candidate import is_scenario
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.finding.point_evidence import MIN_FAULTS, PointEvidence, action_of
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.verdict import Validity
 from capsize.nemesis.schedule import Schedule
@@ -58,14 +58,14 @@ class Replay:
     def __post_init__(self) -> None:
         self.points = PointEvidence(self.finding, self.needed or 0)
 
-    def next_scenario(self) -> RealScenario:
+    def next_reproducer(self) -> RealReproducer:
         """Return the setup of the next real run, chosen so that it adds the evidence that is still missing."""
-        scenario = self.finding.scenario
-        assert isinstance(scenario, RealScenario)
-        scenario = self.points.next_scenario(scenario, has_clean_runs=self._has_clean_runs())
+        reproducer = self.finding.reproducer
+        assert isinstance(reproducer, RealReproducer)
+        reproducer = self.points.next_reproducer(reproducer, has_clean_runs=self._has_clean_runs())
         aims = self._aims_without(self._wanted_factor) or self.aims
         self._planned += 1
-        return scenario.with_aim(aims[(self._planned - 1) % len(aims)]) if aims else scenario
+        return reproducer.with_aim(aims[(self._planned - 1) % len(aims)]) if aims else reproducer
 
     def add_points(self, of_run: KnownPoints, schedule: Schedule) -> None:
         """Take the crash points of the last real run. If a point was only rare, the runs without it prove nothing."""
@@ -175,11 +175,11 @@ def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
             return f"no {operation} operation succeeded, but the anomaly needs one"
     if finding.must_survive not in (None, *outcome.survived):
         return f"the state was not compared at the step `{finding.must_survive}`, which showed the anomaly"
-    if not isinstance(finding.scenario, RealScenario):
+    if not isinstance(finding.reproducer, RealReproducer):
         return None
-    if lack := _lack_of_faults(outcome, finding, finding.scenario.schedule) or _lack_of_last_look(outcome, finding):
+    if lack := _lack_of_faults(outcome, finding, finding.reproducer.schedule) or _lack_of_last_look(outcome, finding):
         return lack
-    config = finding.scenario.config
+    config = finding.reproducer.config
     script = finding.script or _event_of_only_script(config.aim)
     if script not in (None, *outcome.played):
         return f"the load had no script for the event {script}, which showed the anomaly"

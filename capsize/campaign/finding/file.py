@@ -14,7 +14,7 @@ from capsize.campaign.candidate import is_scenario
 from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.project_folder import in_project
 from capsize.campaign.finding.rate import MAX_TRIES, Tally
-from capsize.campaign.finding.scenario import RealScenario, Scenario, SimulatedScenario
+from capsize.campaign.finding.reproducer import RealReproducer, Reproducer, SimulatedReproducer
 from capsize.credentials import is_masked, masked
 from capsize.errors import CapsizeError, UsageError
 from capsize.history import store
@@ -45,9 +45,9 @@ class Finding:
     """A failure, the way to cause it, and how often that works."""
 
     anomaly: str
-    scenario: Scenario
+    reproducer: Reproducer
     directory: Path
-    """The absolute path of the folder at which the scenario's paths and modules start."""
+    """The absolute path of the folder at which the reproducer's paths and modules start."""
     fingerprint: str | None = None
     """Of the program with the bug; None if an earlier release tested it."""
     tally: Tally = field(default_factory=Tally)
@@ -112,7 +112,7 @@ class Finding:
             return False
         if self.origin is not None:
             return self.origin == other.origin
-        return (self.scenario.trial.seed, self.fingerprint) == (other.scenario.trial.seed, other.fingerprint)
+        return (self.reproducer.trial.seed, self.fingerprint) == (other.reproducer.trial.seed, other.fingerprint)
 
     def supersedes(self, earlier: Finding) -> bool:
         """Return whether it is at least as good as an earlier finding of the same failure.
@@ -127,24 +127,24 @@ class Finding:
     @property
     def _measured(self) -> object:
         """What the rate is about."""
-        if isinstance(self.scenario, SimulatedScenario):
-            return self.scenario.unshrunk
-        scenario = self.scenario.anchored(self.directory)[1]
-        steps = scenario.schedule.steps
+        if isinstance(self.reproducer, SimulatedReproducer):
+            return self.reproducer.unshrunk
+        reproducer = self.reproducer.anchored(self.directory)[1]
+        steps = reproducer.schedule.steps
         if steps and all(map(is_scenario, steps)):  # further tries may change the number of rounds
             first = {step.kind: step for step in reversed(steps)}
-            scenario = replace(
-                scenario, schedule=scenario.schedule.only([first[kind] for kind in sorted(first)]), every_s=None
+            reproducer = replace(
+                reproducer, schedule=reproducer.schedule.only([first[kind] for kind in sorted(first)]), every_s=None
             )
-        return scenario.to_json()
+        return reproducer.to_json()
 
     @property
     def exact(self) -> bool:
         """Whether every run of the same program is the same, as on the simulator."""
-        return isinstance(self.scenario, SimulatedScenario)
+        return isinstance(self.reproducer, SimulatedReproducer)
 
     def in_directory(self) -> contextlib.AbstractContextManager[None]:
-        """Return a context in which the scenario's paths are right. Raises UsageError if their folder is missing."""
+        """Return a context in which the reproducer's paths are right. Raises UsageError if their folder is missing."""
         if not self.directory.is_dir():
             raise UsageError(
                 f"the finding expects its system in {self.directory}, but there is no such folder; "
@@ -154,8 +154,8 @@ class Finding:
 
     def to_json(self, folder: Path) -> dict[str, Any]:
         """Return the content of its file in `folder`."""
-        directory, scenario = self.scenario.anchored(self.directory)
-        lacks_credentials = any(is_masked(masked(str(value))) for value in scenario.settings.values())
+        directory, reproducer = self.reproducer.anchored(self.directory)
+        lacks_credentials = any(is_masked(masked(str(value))) for value in reproducer.settings.values())
         version = VERSION_AFTER_0_7 if lacks_credentials or SEPARATOR in (self.fingerprint or "") else VERSION
         data = {
             "capsize": MARK,
@@ -185,7 +185,7 @@ class Finding:
             "fingerprint": self.fingerprint,
             "capsize_digest": self.capsize_digest,
             "directory": os.path.relpath(directory, folder.resolve()),
-            **scenario.to_json(),
+            **reproducer.to_json(),
         }
         return {key: value for key, value in data.items() if value is not None}
 
@@ -210,7 +210,7 @@ class Finding:
                 tally = Tally()
             return cls(
                 str(data["anomaly"]),
-                SimulatedScenario.from_json(data) if "trial" in data else RealScenario.from_json(data),
+                SimulatedReproducer.from_json(data) if "trial" in data else RealReproducer.from_json(data),
                 (path.resolve().parent / data.text("directory")).resolve(),
                 data.text("fingerprint") or None,
                 tally,

@@ -15,7 +15,7 @@ from itertools import count, islice
 from capsize.campaign.batches import GroupTask
 from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.rate import MAX_TRIES, Tally
-from capsize.campaign.finding.scenario import SimulatedScenario
+from capsize.campaign.finding.reproducer import SimulatedReproducer
 from capsize.campaign.testbeds.legacy_trials import translate_legacy
 from capsize.campaign.testbeds.scripts import played
 from capsize.campaign.testbeds.simulated import SimulatedCore
@@ -28,9 +28,9 @@ GROUP_SIZE = 8
 """This many runs share a driver."""
 
 
-def fresh_trials(scenario: SimulatedScenario, testbed: SimulatedCore, start: int = 0) -> Iterator[Trial]:
+def fresh_trials(reproducer: SimulatedReproducer, testbed: SimulatedCore, start: int = 0) -> Iterator[Trial]:
     """Yield trials without end, from the one with the number `start`."""
-    trial = scenario.unshrunk or scenario.trial
+    trial = reproducer.unshrunk or reproducer.trial
     if isinstance(trial, LegacyTrial):
         trial = translate_legacy(trial)[0]
     faults: list[dict[int, int]] = []
@@ -43,7 +43,7 @@ def fresh_trials(scenario: SimulatedScenario, testbed: SimulatedCore, start: int
             yield _with_options(trial, wrong={str(index): choice for index, choice in rng.choice(faults).items()})
         elif isinstance(trial, ScriptTrial):
             yield _with_options(trial, timing_seed=seed)
-        elif scenario.unshrunk is None:
+        elif reproducer.unshrunk is None:
             yield _reseeded(_grown(trial, testbed, seed, with_new_faults=number % 2 == 1), seed)
         else:
             yield _reseeded(trial, seed)
@@ -73,10 +73,10 @@ def _grown(shrunk: Trial, testbed: SimulatedCore, seed: int, *, with_new_faults:
 
 
 def run_fresh_seeds(
-    scenario: SimulatedScenario, testbed: SimulatedCore, workers: Workers, start: int = 0
+    reproducer: SimulatedReproducer, testbed: SimulatedCore, workers: Workers, start: int = 0
 ) -> Generator[TrialResult, None, None]:
     """Yield the results of `fresh_trials` in order. Raises EndedEarly after a signal."""
-    trials = islice(fresh_trials(scenario, testbed, start), MAX_TRIES - start)
+    trials = islice(fresh_trials(reproducer, testbed, start), MAX_TRIES - start)
     groups = iter(lambda: list(islice(trials, GROUP_SIZE)), list[Trial]())
     with closing(in_order(workers, GroupTask(testbed), groups)) as finished:
         for _, future in finished:
@@ -98,6 +98,6 @@ class MeasureTask:
 
     def execute(self, unshrunk: Trial, /) -> Tally:
         """Return how often the anomaly reproduced."""
-        trials = fresh_trials(SimulatedScenario(unshrunk, unshrunk=unshrunk), self.testbed, self.start)
+        trials = fresh_trials(SimulatedReproducer(unshrunk, unshrunk=unshrunk), self.testbed, self.start)
         results = self.testbed.execute_all(list(islice(trials, GROUP_SIZE)))
         return sum((tally_of_result(self.anomaly, result) for result in results), Tally())

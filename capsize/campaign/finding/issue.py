@@ -31,7 +31,7 @@ def issue_of(finding: Finding, run: Path, notes: str = "") -> str:
     """Return the issue in Markdown, with the finding's file. `notes` opens the section on its rate."""
     facts = [rate_sentence(finding), *(f"{label}: {text}" for label, text in facts_of(finding))]
     how_often = "\n".join([notes, "", *(f"- {with_code(fact)}" for fact in facts)]).strip()
-    beside_system, _ = finding.scenario.anchored(finding.directory)
+    beside_system, _ = finding.reproducer.anchored(finding.directory)
     repetition = Repetition(f"capsize replay {FILE}", FILE, finding.to_text(beside_system).rstrip())
     cause, run = general_clause(finding.causes[0]) if finding.causes else None, run.absolute()
     with finding.in_directory():

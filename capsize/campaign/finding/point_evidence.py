@@ -20,7 +20,7 @@ from typing import Any
 
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.cluster.disk.crash_points import point_regex
 from capsize.history.cluster.crash_points import SWITCHES, KnownPoints, operation_of
 from capsize.history.cluster.fault_table import fault_facts
@@ -67,8 +67,8 @@ class PointEvidence:
     # -- what the finding says ---------------------------------------------------------------------------------------
     @cached_property
     def _steps(self) -> list[Step]:
-        scenario = self.finding.scenario
-        return list(scenario.schedule.steps) if isinstance(scenario, RealScenario) else []
+        reproducer = self.finding.reproducer
+        return list(reproducer.schedule.steps) if isinstance(reproducer, RealReproducer) else []
 
     @cached_property
     def _originals(self) -> dict[str, Step]:
@@ -216,8 +216,8 @@ class PointEvidence:
         return f"the program no longer reaches `{self.removed[0]}`; instead, capsize {self.known}"
 
     # -- the runs ----------------------------------------------------------------------------------------------------
-    def next_scenario(self, own: RealScenario, *, has_clean_runs: bool) -> RealScenario:
-        """Return the scenario of the next run; `own` is the scenario of the finding.
+    def next_reproducer(self, own: RealReproducer, *, has_clean_runs: bool) -> RealReproducer:
+        """Return the reproducer of the next run; `own` is that of the finding.
 
         A series begins once `own` has had its clean runs, or at once if a crash point has been removed.
         """
@@ -262,7 +262,7 @@ class PointEvidence:
             tried = {*self.known.points} - {*self.known.untried}
             self._idle_runs = self._idle_runs + 1 if {*of_run.points} - {*of_run.untried} <= tried else 0
         self.known += of_run
-        own = self.finding.scenario.trial.schedule
+        own = self.finding.reproducer.trial.schedule
         is_own = {*_point_triggers(schedule)} == {*_point_triggers(own)}
         kinds = {step.kind for step in self._originals.values()}
         for operation, polls in of_run.seen.items():

@@ -16,7 +16,7 @@ from capsize.campaign.finding.fresh_seeds import GROUP_SIZE, run_fresh_seeds
 from capsize.campaign.finding.outcome import Outcome, observe
 from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.finding.replay_memory import ReplayMemory
-from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
+from capsize.campaign.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.campaign.finding.sources import schedule_of
 from capsize.campaign.finding.time_limit import time_limit
 from capsize.campaign.testbeds.simulated import close_drivers
@@ -40,15 +40,17 @@ def with_changes(finding: Finding, system: str | None, options: Mapping[str, str
     Raises UsageError if an option still lacks its credentials.
     """
     note_credentials(options.values())
-    refuse_masked({**finding.scenario.settings, **options})
+    refuse_masked({**finding.reproducer.settings, **options})
     return _with_changes(finding, system, options, backend)
 
 
 def _with_changes(finding: Finding, system: str | None, options: Mapping[str, str], backend: str | None) -> Finding:
     if system is not None or "bin" in options:
-        finding = replace(finding, scenario=finding.scenario.moved(finding.directory, Path.cwd()), directory=Path.cwd())
+        finding = replace(
+            finding, reproducer=finding.reproducer.moved(finding.directory, Path.cwd()), directory=Path.cwd()
+        )
     with finding.in_directory():
-        return replace(finding, scenario=finding.scenario.changed(system, options, backend))
+        return replace(finding, reproducer=finding.reproducer.changed(system, options, backend))
 
 
 def replay_finding(
@@ -79,18 +81,18 @@ def replay_finding(
         log(warning("this finding cannot confirm a fix; first run `capsize shrink` on the program with the bug"))
     with (
         finding.in_directory(),
-        finding.scenario.open_workers(workers, log) as pool,
+        finding.reproducer.open_workers(workers, log) as pool,
         time_limit(seconds, pool) as interruption,
     ):
-        has_changed = changed or not with_old_settings.scenario.has_settings(options or {})
-        aims = finding.scenario.possible_aims() if isinstance(finding.scenario, RealScenario) else ()
+        has_changed = changed or not with_old_settings.reproducer.has_settings(options or {})
+        aims = finding.reproducer.possible_aims() if isinstance(finding.reproducer, RealReproducer) else ()
         replay = Replay(finding, has_changed=has_changed, aims=aims)
         session = _Session(replay, root, shown_runs, pool, interruption, log, trusts_fingerprint=not changed)
         with contextlib.suppress(EndedEarly):
-            if isinstance(finding.scenario, RealScenario):
+            if isinstance(finding.reproducer, RealReproducer):
                 session.run_real()
             else:
-                session.run_simulated(finding.scenario)
+                session.run_simulated(finding.reproducer)
         replay.ended_by = interruption.by or None
     close_drivers()
     replay.seconds = time.monotonic() - began_s
@@ -113,8 +115,8 @@ class _Session:
 
     def run_real(self) -> None:
         replay = self.replay
-        scenarios = (replay.next_scenario() for _ in itertools.count())
-        outcomes = repeat(replay.finding, scenarios, self.root, RUNS, self.workers, self.interruption)
+        reproducers = (replay.next_reproducer() for _ in itertools.count())
+        outcomes = repeat(replay.finding, reproducers, self.root, RUNS, self.workers, self.interruption)
         with contextlib.closing(outcomes):
             for outcome in outcomes:
                 self._recall(outcome.fingerprint)
@@ -123,8 +125,8 @@ class _Session:
                 if replay.is_settled:
                     return
 
-    def run_simulated(self, scenario: SimulatedScenario) -> None:
-        replay, finding, testbed = self.replay, self.replay.finding, scenario.testbed(self.root, RUNS)
+    def run_simulated(self, reproducer: SimulatedReproducer) -> None:
+        replay, finding, testbed = self.replay, self.replay.finding, reproducer.testbed(self.root, RUNS)
         now = testbed.fingerprint()
 
         def outcome_of(result: TrialResult) -> Outcome:
@@ -135,7 +137,7 @@ class _Session:
                 outcome = replace(outcome, run=folder.name)
             return replace(outcome, fingerprint=now["driver"], legacy_fingerprint=now["legacy_driver"])
 
-        for trial in scenario.exact_trials:
+        for trial in reproducer.exact_trials:
             replay.add_exact(outcome_of(testbed.execute(trial)))
             self.log(f"trial     {trial.size}: {replay.anomaly or ('undecided' if replay.is_suspect else 'clean')}")
             if replay.anomaly is not None:
@@ -146,7 +148,7 @@ class _Session:
             replay.has_changed, self.trusts_fingerprint = True, False  # only the driver can have changed this run
         self._recall(now["driver"])
         used = replay.clean + replay.doubtful
-        with contextlib.closing(run_fresh_seeds(scenario, testbed, self.workers, used)) as results:
+        with contextlib.closing(run_fresh_seeds(reproducer, testbed, self.workers, used)) as results:
             for number, result in enumerate(results, start=1):
                 self._add(weigh(outcome_of(result), finding))
                 if replay.is_settled:
@@ -182,7 +184,7 @@ def describe_run(replay: Replay, outcome: Outcome, runs: Path) -> str:
 
 def repeat(
     finding: Finding,
-    scenarios: Iterable[RealScenario],
+    reproducers: Iterable[RealReproducer],
     root: Path,
     name: str,
     workers: Workers,
@@ -190,15 +192,15 @@ def repeat(
 ) -> Generator[Outcome, None, None]:
     """Yield the outcomes of runs on real nodes, in the order of their starts.
 
-    `scenarios` may differ from the finding's own in their faults, their length and their `aim`.
+    `reproducers` may differ from the finding's own in their faults, their length and their `aim`.
     After the interruption, yield those of the runs that it has cut short, and then raise EndedEarly.
     """
-    scenario = finding.scenario
-    assert isinstance(scenario, RealScenario)
-    testbed = replace(scenario.testbed(root, name), returns_cut_runs=True)
+    reproducer = finding.reproducer
+    assert isinstance(reproducer, RealReproducer)
+    testbed = replace(reproducer.testbed(root, name), returns_cut_runs=True)
     trials = (
         replace(each.trial, options={"aim": each.config.aim, "time_limit_s": each.config.time_limit_s})
-        for each in itertools.takewhile(lambda _: not interruption.by, scenarios)
+        for each in itertools.takewhile(lambda _: not interruption.by, reproducers)
     )
     with contextlib.closing(in_order(workers, testbed, trials)) as futures:
         for _, future in futures:

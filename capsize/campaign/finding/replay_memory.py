@@ -15,7 +15,7 @@ class ReplayMemory:
     """What earlier replays of a finding showed about the program with this fingerprint."""
 
     def __init__(self, folder: Path, replay: Replay, fingerprint: str) -> None:
-        about = json.dumps([replay.finding.anomaly, replay.finding.scenario.to_json(), fingerprint], sort_keys=True)
+        about = json.dumps([replay.finding.anomaly, replay.finding.reproducer.to_json(), fingerprint], sort_keys=True)
         self._path = folder / f"earlier-{hashlib.sha256(about.encode()).hexdigest()[:12]}.json"
         self._replay = replay
 

@@ -17,7 +17,7 @@ from capsize.campaign.finding.outcome import related_anomalies, witness_of
 from capsize.campaign.finding.project_folder import in_project
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.recorded_schedule import only_struck
-from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
+from capsize.campaign.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.trial import TRIAL, Trial, read_trial
 from capsize.checker.cases.aim import NO_AIM
@@ -82,8 +82,8 @@ def _of_earlier_hunt(folder: Path, data: JsonObject) -> Finding:
 
 def with_first_trial(finding: Finding, first: Trial) -> Finding:
     """Return a simulated finding with the trial from which it was shrunk."""
-    assert isinstance(finding.scenario, SimulatedScenario)
-    return replace(finding, scenario=replace(finding.scenario, unshrunk=first), origin=first.name)
+    assert isinstance(finding.reproducer, SimulatedReproducer)
+    return replace(finding, reproducer=replace(finding.reproducer, unshrunk=first), origin=first.name)
 
 
 def run_of_hunt(folder: Path) -> Path:
@@ -137,9 +137,9 @@ def finding_of_run(folder: Path, anomaly: str) -> Finding:
             raise UsageError(f"{folder}: this simulated run has no {TRIAL}; `{run.text('repeat')}` repeats it exactly")
         stored, trial = JsonObject(store.read_json(path)), read_trial(path)
         if "tested" in stored:
-            simulated = SimulatedScenario.from_json({**stored["tested"], "trial": stored})
+            simulated = SimulatedReproducer.from_json({**stored["tested"], "trial": stored})
         else:
-            simulated = SimulatedScenario.of_command(run.texts("argv"), trial)
+            simulated = SimulatedReproducer.of_command(run.texts("argv"), trial)
         shown, found_with = related_anomalies(anomaly, StoredRun.read(folder).verdict), stored.child("found_with")
         finding = Finding(anomaly, simulated, directory, found_with.text("driver") or None)
         if shown:
@@ -147,8 +147,8 @@ def finding_of_run(folder: Path, anomaly: str) -> Finding:
         return with_first_trial(finding, trial)
     with contextlib.chdir(directory):
         schedule = only_struck(schedule_of(folder), folder / store.HISTORY)
-    scenario = RealScenario(config_of(run), schedule)
-    return Finding(anomaly, scenario, directory, run.text("fingerprint") or None, origin=folder.name)
+    reproducer = RealReproducer(config_of(run), schedule)
+    return Finding(anomaly, reproducer, directory, run.text("fingerprint") or None, origin=folder.name)
 
 
 def directory_of(run: JsonObject) -> Path:

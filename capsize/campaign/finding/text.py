@@ -6,7 +6,7 @@ import math
 
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.milder_faults import with_length
 from capsize.checker.cases.aim import NO_AIM
 from capsize.diagnosis.cause.sentences import general_clause
@@ -43,15 +43,15 @@ def cost_sentence(finding: Finding, loads: int = 1) -> str | None:
 
 def facts_of(finding: Finding) -> list[tuple[str, str]]:
     """Return labelled lines. A fault or setting is called needed only if the tries without it show that."""
-    scenario = finding.scenario
-    if not isinstance(scenario, RealScenario):
-        return [("with", f"{scenario.trial.size}; the simulator's checks of liveness may add faults")]
-    config, lines = scenario.config, list[tuple[str, str]]()
-    kinds = list(dict.fromkeys(step.kind for step in scenario.schedule.steps))
+    reproducer = finding.reproducer
+    if not isinstance(reproducer, RealReproducer):
+        return [("with", f"{reproducer.trial.size}; the simulator's checks of liveness may add faults")]
+    config, lines = reproducer.config, list[tuple[str, str]]()
+    kinds = list(dict.fromkeys(step.kind for step in reproducer.schedule.steps))
     others = [] if kinds else ["no fault"]
     for name in (*kinds, *(f"{option}={value}" for option, value in config.options.items())):
         without = finding.without.get(name, Tally())
-        shown = with_length(name, scenario.schedule.steps)
+        shown = with_length(name, reproducer.schedule.steps)
         if finding.tally.is_higher_than(without):
             lines.append(("helps" if without.came_back else "needs", f"{shown}  (without it: {without})"))
         else:

@@ -21,7 +21,7 @@ from capsize.campaign.finding.file import FILE as FILE
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome, observe
 from capsize.campaign.finding.rate import ENOUGH_FAILURES, Tally
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.sources import finding_of_run, read_finding, with_first_trial
 from capsize.campaign.shrink import tries
 from capsize.campaign.shrink.conclusion import conclude
@@ -198,11 +198,11 @@ class HuntFinding:
             finding = _with_credentials(finding_of_run(self.run(self.best), self.name))
         except CapsizeError:
             return
-        if not isinstance(finding.scenario, RealScenario):
+        if not isinstance(finding.reproducer, RealReproducer):
             self.finding = replace(with_first_trial(finding, self.first.trial), tally=self.tally)
             return
         if self.search.log.tries:
-            finding = conclude(self.search, self.name, finding.scenario, finding.directory)
+            finding = conclude(self.search, self.name, finding.reproducer, finding.directory)
         if self.finding is None or finding.supersedes(self.finding):
             self.finding = finding
 
@@ -263,6 +263,6 @@ class HuntFinding:
 
 def _with_credentials(finding: Finding) -> Finding:
     """Return a stored finding with the credentials that the options of this hunt have."""
-    stored = finding.scenario.settings
+    stored = finding.reproducer.settings
     given = {name: value for name, value in unmasked_data(dict(stored)).items() if value != stored[name]}
-    return replace(finding, scenario=finding.scenario.changed(None, given)) if given else finding
+    return replace(finding, reproducer=finding.reproducer.changed(None, given)) if given else finding

@@ -11,7 +11,7 @@ from statistics import median, median_low, mode
 from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.shrink.search import Search, controls_of
 from capsize.campaign.shrink.tries import Try, tally_of
 from capsize.checker.assumptions.fit import family_of
@@ -21,7 +21,7 @@ MIN_HISTORIES = 3
 MIN_ROUNDS = 3
 
 
-def conclude(search: Search, anomaly: str, fixed: RealScenario, directory: Path) -> Finding:
+def conclude(search: Search, anomaly: str, fixed: RealReproducer, directory: Path) -> Finding:
     """Return the best finding so far. `fixed` has what the candidates of the search do not."""
     best, failures = search.best, [each.outcome for each in search.failures_of_best]
     names = Counter(name for outcome in failures for name in outcome.related)

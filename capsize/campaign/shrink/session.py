@@ -13,7 +13,7 @@ from pathlib import Path
 from capsize.campaign.finding.file import FILE, Finding
 from capsize.campaign.finding.outcome import Outcome, are_related, observe
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
+from capsize.campaign.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.campaign.finding.sources import finding_of_run, schedule_of
 from capsize.campaign.finding.time_limit import time_limit
 from capsize.campaign.shrink import tries
@@ -68,28 +68,28 @@ class Shrinking:
 
     def shrink(self, seconds: float, workers: str, *, accept: Tally | None = None) -> None:
         """Search until nothing is left to try, the time is over, or a signal comes."""
-        scenario = self.finding.scenario
+        reproducer = self.finding.reproducer
         store.make_store(self.root)
-        with self.finding.in_directory(), scenario.open_workers(workers, self.log) as pool:
-            if isinstance(scenario, SimulatedScenario):
-                self._shrink_simulated(scenario, seconds, pool)
+        with self.finding.in_directory(), reproducer.open_workers(workers, self.log) as pool:
+            if isinstance(reproducer, SimulatedReproducer):
+                self._shrink_simulated(reproducer, seconds, pool)
             else:
-                self._shrink_real(scenario, seconds, pool, accept)
+                self._shrink_real(reproducer, seconds, pool, accept)
 
     @property
     def kept_earlier(self) -> bool:
         """Whether the file still has the finding of an earlier session, because this one found nothing better."""
         return self.finding is self.out.earlier
 
-    def _shrink_real(self, scenario: RealScenario, seconds: float, workers: Workers, accept: Tally | None) -> None:
-        anomaly, (fixed, original) = self.finding.anomaly, scenario.split()
+    def _shrink_real(self, reproducer: RealReproducer, seconds: float, workers: Workers, accept: Tally | None) -> None:
+        anomaly, (fixed, original) = self.finding.anomaly, reproducer.split()
         testbed, base = fixed.testbed(self._runs, "runs"), fixed.trial
         stored = replace(original, schedule=schedule_of(self.run))
         result = TrialResult(stored.applied_to(base), False, (anomaly,), (), original.time_limit_s, self.run.name)
         first = Try(stored, tries.Purpose.SEARCH, observe(anomaly, result, self.run.parent))
-        about = {"scenario": scenario.to_json(), "anomaly": anomaly, "capsize": [__version__, commit()]}
+        about = {"scenario": reproducer.to_json(), "anomaly": anomaly, "capsize": [__version__, commit()]}
         log = TryLog(self.run / tries.FILE, about=about)
-        workloads = other_workloads(scenario.config, first.outcome.witness)
+        workloads = other_workloads(reproducer.config, first.outcome.witness)
         search = Search(original, first, log, accept=accept, workloads=workloads)
         if search.log.tries:
             self.log(f"continue  after {count(len(search.log.tries), 'earlier try', 'earlier tries')}")
@@ -130,16 +130,16 @@ class Shrinking:
         else:
             shutil.rmtree(folder, ignore_errors=True)
 
-    def _save(self, search: Search, anomaly: str, fixed: RealScenario) -> None:
+    def _save(self, search: Search, anomaly: str, fixed: RealReproducer) -> None:
         concluded = conclude(search, anomaly, fixed, self._directory)
         self.finding, self.has_reproduced = self.out.offer(concluded), concluded.tally.came_back > 0
         self.tries = search.log.tries
         folder = self._runs / "runs" / simplest_failure(search.failures_of_best, self.finding.anomaly).outcome.run
         self.evidence = folder if folder.is_dir() else self.run
 
-    def _shrink_simulated(self, scenario: SimulatedScenario, seconds: float, workers: Workers) -> None:
+    def _shrink_simulated(self, reproducer: SimulatedReproducer, seconds: float, workers: Workers) -> None:
         close_drivers()
-        testbed = scenario.testbed(self.root, TRIES)
+        testbed = reproducer.testbed(self.root, TRIES)
         search = SimulatedSearch(testbed, self.finding, self.out, self.log)
         self.has_reproduced = search.resume()
         if self.has_reproduced:
@@ -148,5 +148,5 @@ class Shrinking:
             self.ended_by = interruption.by or None
         self.finding = search.saved
         if self.has_reproduced and not self.kept_earlier:
-            trial, self.evidence = self.finding.scenario.trial, self._runs
+            trial, self.evidence = self.finding.reproducer.trial, self._runs
             testbed.keep(trial, self.evidence, testbed.command(trial, self.evidence))

@@ -12,7 +12,7 @@ from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.fresh_seeds import GROUP_SIZE, run_fresh_seeds, tally_of_result
 from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.rate import ENOUGH_FAILURES, Tally
-from capsize.campaign.finding.scenario import SimulatedScenario
+from capsize.campaign.finding.reproducer import SimulatedReproducer
 from capsize.campaign.shrink.destination import Destination
 from capsize.campaign.testbeds.simulated import SimulatedCore
 from capsize.campaign.trial import Trial
@@ -36,7 +36,7 @@ class SimulatedSearch:
     def resume(self) -> bool:
         """Take the smallest known trial that still shows the anomaly. Return False if none does."""
         now, earlier, anomaly = self._testbed.fingerprint(), self.saved, self._finding.anomaly
-        for trial in (earlier.scenario.trial, *self._scenario.exact_trials):
+        for trial in (earlier.reproducer.trial, *self._reproducer.exact_trials):
             alarms = [name for name in self._testbed.execute(trial).alarms if are_related(anomaly, anomaly_name(name))]
             if alarms:
                 self._alarm = next((name for name in alarms if anomaly_name(name) == anomaly), alarms[0])
@@ -47,7 +47,7 @@ class SimulatedSearch:
                     run_s=earlier.run_s,
                     fingerprint=now["driver"],
                     capsize_digest=now["capsize"],
-                    scenario=replace(self._scenario, trial=trial),
+                    reproducer=replace(self._reproducer, trial=trial),
                 )
                 return True
         return False
@@ -56,27 +56,27 @@ class SimulatedSearch:
         """Measure and shrink. Raises EndedEarly after a signal, or at the time limit."""
         failures = self._finding.tally.came_back + ENOUGH_FAILURES
         self._measure(workers, failures, RATE_FIRST * seconds)
-        smallest = self._testbed.shrink(self._scenario.trial, self._alarm, on_smaller=self._take)
+        smallest = self._testbed.shrink(self._reproducer.trial, self._alarm, on_smaller=self._take)
         if smallest is not None:
             self._take(smallest.trial)
         self._measure(workers, failures, math.inf)
 
     @property
-    def _scenario(self) -> SimulatedScenario:
-        assert isinstance(self._finding.scenario, SimulatedScenario)
-        return self._finding.scenario
+    def _reproducer(self) -> SimulatedReproducer:
+        assert isinstance(self._finding.reproducer, SimulatedReproducer)
+        return self._finding.reproducer
 
     def _take(self, trial: Trial) -> None:
-        if trial.size != self._scenario.trial.size:
+        if trial.size != self._reproducer.trial.size:
             self._log(f"smaller   {trial.size}")
-        self._save(replace(self._finding, scenario=replace(self._scenario, trial=trial)))
+        self._save(replace(self._finding, reproducer=replace(self._reproducer, trial=trial)))
 
     def _measure(self, workers: Workers, failures: int, seconds: float) -> None:
         """Run fresh seeds until the rate rests on this many failures, or the time is over."""
         tally, began_s = self._finding.tally, time.monotonic()
         if tally.came_back >= failures:
             return
-        with closing(run_fresh_seeds(self._scenario, self._testbed, workers, tally.tries)) as results:
+        with closing(run_fresh_seeds(self._reproducer, self._testbed, workers, tally.tries)) as results:
             for number, result in enumerate(results, start=1):
                 tally += tally_of_result(self._finding.anomaly, result)
                 if number % GROUP_SIZE:

@@ -18,7 +18,7 @@ import click
 from capsize.campaign.bisect import Bisected, Bisection
 from capsize.campaign.finding.confirmation import MAX_DOUBTFUL
 from capsize.campaign.finding.replay import repeat as repeat_finding
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
@@ -58,13 +58,13 @@ def bisect(
     Exit code 2 means that no older or no newer version could be tested, or that the bug did not reproduce.
     """
     finding, root = read_finding(path), store.resolve()
-    scenario = finding.scenario
-    if not isinstance(scenario, RealScenario):
+    reproducer = finding.reproducer
+    if not isinstance(reproducer, RealReproducer):
         raise UsageError(f"{path}: this finding is from the simulator, which has no versions")
-    refuse_masked(scenario.settings, advice="write the whole URL into a copy of the finding")
-    config, memory = scenario.config, root / RUNS / MEMORY
+    refuse_masked(reproducer.settings, advice="write the whole URL into a copy of the finding")
+    config, memory = reproducer.config, root / RUNS / MEMORY
     stored = files.read_json(memory) if memory.exists() else {}
-    about = json.dumps([scenario.to_json(), option], sort_keys=True)
+    about = json.dumps([reproducer.to_json(), option], sort_keys=True)
     remembered: dict[str, list[bool]] = stored["tries"] if stored.get("about") == about else {}
 
     with (
@@ -79,14 +79,14 @@ def bisect(
             raise UsageError(f"--option: {config.system} has no option {option!r}; its options: {known_ones}")
         system = make(config.system, config.options)
         known = config.options.get(option) or option_value(system, option) or str(getattr(system, option, ""))
-        aims = scenario.possible_aims()
+        aims = reproducer.possible_aims()
 
         def attempts(version: str) -> Generator[bool, None, None]:
             """Yield the version's tries. Earlier ones count once a run has shown that its program is the same."""
-            of_version, yielded = scenario.changed(None, {option: version}), 0
-            changed, scenarios = replace(finding, scenario=of_version), cycle(map(of_version.with_aim, aims))
+            of_version, yielded = reproducer.changed(None, {option: version}), 0
+            changed, reproducers = replace(finding, reproducer=of_version), cycle(map(of_version.with_aim, aims))
             uncounted, is_suspect = 0, False
-            with closing(repeat_finding(changed, scenarios, root, RUNS, pool, interruption)) as outcomes:
+            with closing(repeat_finding(changed, reproducers, root, RUNS, pool, interruption)) as outcomes:
                 for outcome in outcomes:
                     progress.log(f"{version:<9} {outcome}")
                     is_suspect |= outcome.is_suspect and version != known  # then only a failure settles it

@@ -29,6 +29,7 @@ BACKENDS = ("docker", "local")
 @click.option("--runs", type=options.Number(int, 0), default=20, help="Random simulated runs per mutant.")
 @click.option("--seed", type=options.Number(int), default=0, help="Seed of the first run; the others count up from it.")
 @click.option(
+    "--script",
     "--scenario",
     type=options.Words(),
     default=(),
@@ -52,7 +53,7 @@ def mutants(
     only: Sequence[str],
     runs: int,
     seed: int,
-    scenario: Sequence[str],
+    script: Sequence[str],
     workers: str,
     backend: str,
     profile: Sequence[str],
@@ -78,14 +79,14 @@ def mutants(
     _refuse_ignored(
         backend,
         real={"--profile": profile, "--record": record},
-        simulated={"--scenario": scenario},
+        simulated={"--script": script},
     )
     if backend:
         return _real(
             only or known, backend, profile, rounds, minutes, seed, record, workers, store, as_json, bool(only)
         )
     real_only = {mutant.name for mutant in catalogue() if mutant.needs_real_nodes}
-    return _simulated(only or [name for name in known if name not in real_only], runs, seed, scenario, workers, as_json)
+    return _simulated(only or [name for name in known if name not in real_only], runs, seed, script, workers, as_json)
 
 
 def _refuse_ignored(backend: str, *, real: Mapping[str, object], simulated: Mapping[str, object]) -> None:
@@ -98,11 +99,9 @@ def _refuse_ignored(backend: str, *, real: Mapping[str, object], simulated: Mapp
             raise UsageError(f"{flag}: works only with {other}")
 
 
-def _simulated(
-    names: Sequence[str], runs: int, seed: int, scenarios: Sequence[str], workers: str, as_json: bool
-) -> int:
-    for name in scenarios:
-        named_script(name, "--scenario")
+def _simulated(names: Sequence[str], runs: int, seed: int, scripts: Sequence[str], workers: str, as_json: bool) -> int:
+    for name in scripts:
+        named_script(name, "--script")
 
     def report(mutant: SimulatedScore) -> None:
         if as_json:
@@ -118,10 +117,10 @@ def _simulated(
         sys.stdout.flush()
 
     with open_workers(workers, lambda line: print(line, file=sys.stderr, flush=True)) as pool:
-        scores = score(names, runs=runs, first_seed=seed, scenarios=scenarios or None, workers=pool, on_score=report)
+        scores = score(names, runs=runs, first_seed=seed, scripts=scripts or None, workers=pool, on_score=report)
     if as_json:
         rows = [mutant.to_json() for mutant in scores]
-        played = len(scenarios or all_scripts())
+        played = len(scripts or all_scripts())
         print(json.dumps({"version": 1, "command": "mutants", **_provenance(), "scenarios": played, "rows": rows}))
     else:
         bugs = [mutant for mutant in scores if mutant.name != CLEAN and not mutant.control]

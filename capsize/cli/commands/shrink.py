@@ -17,7 +17,7 @@ from capsize.campaign.finding.file import FILE, Finding
 from capsize.campaign.finding.issue import write_up
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay import with_changes
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.sources import (
     failed_run,
     finding_of_run,
@@ -130,7 +130,7 @@ def shrink_and_print(
         session = Shrinking(folder.resolve(), finding, file, store.resolve(), progress.log)
         progress.log(f"shrink    {finding.anomaly}; the best result so far is always in {files.shown(file.path)}")
         session.shrink(seconds, workers, accept=accept)
-        files.write_text(folder / SHRUNK_SCHEDULE, session.finding.scenario.trial.schedule.to_text())
+        files.write_text(folder / SHRUNK_SCHEDULE, session.finding.reproducer.trial.schedule.to_text())
         write_up(session.finding, session.evidence)
         if as_json:
             data = _as_data(session, finding, time.monotonic() - began_s)
@@ -163,16 +163,16 @@ def _as_text(session: Shrinking, original: Finding) -> str:
 
 def _replay_command(finding: Finding, path: str) -> str:
     """Return the command that replays a finding, with the options whose credentials its file lacks."""
-    stored = {name: masked(str(value)) for name, value in finding.scenario.settings.items()}
+    stored = {name: masked(str(value)) for name, value in finding.reproducer.settings.items()}
     again = [f"{name}={value}" for name, value in stored.items() if is_masked(value) and name != "version"]
     return shlex.join(["capsize", "replay", path, *(word for option in again for word in ("--opt", option))])
 
 
 def _notes(session: Shrinking, original: Finding) -> Iterator[str]:
-    now, before = session.finding.scenario, original.scenario
+    now, before = session.finding.reproducer, original.reproducer
     if session.kept_earlier:
         yield "this search found nothing better, so the file keeps its earlier finding"
-    elif isinstance(now, RealScenario) and isinstance(before, RealScenario):
+    elif isinstance(now, RealReproducer) and isinstance(before, RealReproducer):
         workload = before.config.workload
         if now.config.workload != workload:
             yield f"the run had the workload {workload}; check in the report that this is the same bug"
@@ -187,17 +187,17 @@ def _notes(session: Shrinking, original: Finding) -> Iterator[str]:
 
 def _as_data(session: Shrinking, original: Finding, took_s: float) -> dict[str, Any]:
     finding, out = session.finding, str(files.shown(session.out.path))
-    scenario, schedule = finding.scenario, str(files.shown(session.run / SHRUNK_SCHEDULE))
-    if isinstance(scenario, RealScenario):
-        steps, limit_s = scenario.schedule.steps, scenario.config.time_limit_s
-        repeat = replace(scenario.config, schedule=schedule).command()
+    reproducer, schedule = finding.reproducer, str(files.shown(session.run / SHRUNK_SCHEDULE))
+    if isinstance(reproducer, RealReproducer):
+        steps, limit_s = reproducer.schedule.steps, reproducer.config.time_limit_s
+        repeat = replace(reproducer.config, schedule=schedule).command()
     else:
-        steps, limit_s = scenario.trial.schedule.steps, scenario.trial.options.get("time_limit_s", 0.0)
+        steps, limit_s = reproducer.trial.schedule.steps, reproducer.trial.options.get("time_limit_s", 0.0)
         repeat = _replay_command(finding, out)
     return {
         "anomaly": finding.anomaly,
         "finding": out,
-        "from_faults": len(original.scenario.trial.schedule.steps),
+        "from_faults": len(original.reproducer.trial.schedule.steps),
         "faults": len(steps),
         "time_limit_s": limit_s,
         "came_back": finding.tally.came_back,

@@ -22,27 +22,27 @@ from capsize.trace.events import TraceEvent, one_by_one, parse_trace
 @click.argument("folder", metavar="[DIR]", type=options.PATH, default=Path("store/latest"))
 @click.option("--index", type=options.Number(int), show_default="the last command", help="Log index of the entry.")
 @click.option("--term", type=options.Number(int), help="Term of the entry, if several leaders wrote at this index.")
-@click.option("--scenario", help="Play this script on the reference Raft, and trace that (docs/reference/scripts.md).")
+@click.option(
+    "--script", "--scenario", help="Play this script on the reference Raft, and trace that (docs/reference/scripts.md)."
+)
 @click.option("--html", type=options.PATH, help="Write a diagram of the messages to this HTML file.")
 @options.as_json
 def trace(
-    folder: Path, index: int | None, term: int | None, scenario: str | None, html: Path | None, as_json: bool
+    folder: Path, index: int | None, term: int | None, script: str | None, html: Path | None, as_json: bool
 ) -> int:
     """Trace one write through the cluster.
 
     Shows append, fsync, AppendEntries, checks, acknowledgements, majority and apply. DIR is a run in the store; without
     it, the newest.
     """
-    if scenario:
-        (events, known), clocks = _played(scenario), ""
+    if script:
+        (events, known), clocks = _played(script), ""
     else:
         events, clocks = _recorded(folder)
         known = commands(events)
     if index is None:
         if not known:
-            raise UsageError(
-                f"{scenario or folder}: no leader appended a client's command; --index names another entry"
-            )
+            raise UsageError(f"{script or folder}: no leader appended a client's command; --index names another entry")
         index, term = known[-1]
     traced = trace_entry(events, index, term)
     if traced is None:
@@ -89,7 +89,7 @@ def _played(name: str) -> tuple[Sequence[TraceEvent], list[tuple[int, int]]]:
     from capsize.simulator.drivers.reference import WORD
     from capsize.simulator.scripts.parser import named_script
 
-    script = named_script(name, "--scenario")
+    script = named_script(name, "--script")
     testbed = simulated_testbed(WORD, fixed={"pre_vote": "true"})  # no terms without a leader
     run = played(testbed, plain_trials(testbed, script)[-1])  # with the plainest settings
     events = [one for fact in run.facts for one in (one_by_one(fact) if fact.ev == "apply" else (fact,))]

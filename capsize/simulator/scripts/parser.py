@@ -12,7 +12,7 @@ from capsize.errors import UsageError, no_such
 
 FOLDER = Path(__file__).parent
 """The scripts that come with capsize. Those in `scenarios` below it are played only if they are named."""
-SCENARIO_NAMES = {
+OLD_NAMES = {
     "acknowledgement_of_an_earlier_leadership": "figure-7",
     "changes_by_two_leaders": "early-change",
     "counts_of_an_earlier_leadership": "figure-7",
@@ -145,10 +145,9 @@ def all_scripts() -> dict[str, Script]:
 def named_script(name: str, flag: str) -> Script:
     """Return a script that comes with capsize. Raises UsageError, which names the option `flag`."""
     scripts = all_scripts()
-    if SCENARIO_NAMES.get(name, name) not in scripts:
-        known = [*scripts, *SCENARIO_NAMES] if flag == "--scenario" else scripts
-        raise no_such("scenario" if flag == "--scenario" else "script", name, known, flag=flag)
-    return scripts[SCENARIO_NAMES.get(name, name)]
+    if OLD_NAMES.get(name, name) not in scripts:
+        raise no_such("script", name, scripts, flag=flag)
+    return scripts[OLD_NAMES.get(name, name)]
 
 
 def _scripts_in(folder: Path) -> dict[str, Script]:

@@ -12,7 +12,7 @@ from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome, Strike, SuspectPoint, observe
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay_memory import ReplayMemory
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.sources import config_of, read_finding
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.config import RunConfig
@@ -24,8 +24,8 @@ from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.schedule import Schedule, Step
 
 KILL, SKIP = Step(1.0, 1.0, "kill", 0, Kill("leader")), Step(2.0, 0.0, "skip-time", 0, SkipTime(seconds=5000.0))
-SCENARIO = RealScenario(RunConfig(seed=1, faults=()), Schedule((KILL,), 1))
-FINDING = Finding("stale-read", SCENARIO, Path(), "old", Tally(10, 10))
+REPRODUCER = RealReproducer(RunConfig(seed=1, faults=()), Schedule((KILL,), 1))
+FINDING = Finding("stale-read", REPRODUCER, Path(), "old", Tally(10, 10))
 ON_LEADER, ON_FOLLOWER = Strike("kill", 0, 1, 2, "leader"), Strike("kill", 0, 1, 2, "follower")
 
 
@@ -38,13 +38,13 @@ def stored(folder, finding=FINDING, without=()):
 def test_the_file_states_the_load_even_where_it_is_the_default(tmp_path):
     data = FINDING.to_json(tmp_path)
     assert (data["version"], data["aim"], data["skip_operations"], data["recovery_timeout_s"]) == (5, "", "", 30)
-    assert stored(tmp_path).scenario.possible_aims() == ("",)
+    assert stored(tmp_path).reproducer.possible_aims() == ("",)
 
 
 def test_the_file_keeps_all_conditions(tmp_path):
-    scenario = replace(SCENARIO, config=replace(SCENARIO.config, skip_faults="snapshot"))
+    reproducer = replace(REPRODUCER, config=replace(REPRODUCER.config, skip_faults="snapshot"))
     conditions = {"landed": {"kill on leader": 2}, "script": "restart", "point": "after write log", "after_crashes": 2}
-    finding = replace(FINDING, scenario=scenario, directory=tmp_path, file_operations=("write log",), **conditions)
+    finding = replace(FINDING, reproducer=reproducer, directory=tmp_path, file_operations=("write log",), **conditions)
     assert stored(tmp_path, finding) == finding
 
 
@@ -58,9 +58,9 @@ def test_the_file_keeps_all_conditions(tmp_path):
     ],
 )
 def test_a_file_without_aim_may_mean_either_load_if_the_workload_has_scripts(tmp_path, config, aims):
-    finding = replace(FINDING, scenario=replace(SCENARIO, config=replace(SCENARIO.config, **config)))
+    finding = replace(FINDING, reproducer=replace(REPRODUCER, config=replace(REPRODUCER.config, **config)))
     old = stored(tmp_path, finding, without=["aim"])
-    assert old.scenario.possible_aims() == aims
+    assert old.reproducer.possible_aims() == aims
     assert "aim" not in old.to_json(tmp_path)
 
 
@@ -76,7 +76,7 @@ def test_each_possible_load_needs_its_own_clean_runs(tmp_path):
         for aim in aims:
             replay.add(Outcome(fingerprint="new", aim=aim))
         memory.save()
-        return replay, [replay.next_scenario().config.aim for _ in range(2)]
+        return replay, [replay.next_reproducer().config.aim for _ in range(2)]
 
     assert replay([])[1] == ["none", ""]
     one_sided, aims = replay([""] * 9)
@@ -86,8 +86,8 @@ def test_each_possible_load_needs_its_own_clean_runs(tmp_path):
 
 @pytest.mark.parametrize(("optional", "doubt"), [(False, "skip-time never landed"), (True, None)])
 def test_a_valid_run_without_one_of_the_faults_does_not_count(optional, doubt):
-    scenario = replace(SCENARIO, schedule=Schedule((KILL, replace(SKIP, optional=optional)), 1))
-    assert weigh(Outcome(strikes=(ON_LEADER,) * 9), replace(FINDING, scenario=scenario)).doubt == doubt
+    reproducer = replace(REPRODUCER, schedule=Schedule((KILL, replace(SKIP, optional=optional)), 1))
+    assert weigh(Outcome(strikes=(ON_LEADER,) * 9), replace(FINDING, reproducer=reproducer)).doubt == doubt
 
 
 def test_other_faults_do_not_make_up_for_one_that_the_anomaly_took():
@@ -97,7 +97,7 @@ def test_other_faults_do_not_make_up_for_one_that_the_anomaly_took():
     assert weigh(Outcome(strikes=(ON_LEADER, ON_LEADER, ON_FOLLOWER)), finding).doubt is None
 
 
-@pytest.mark.parametrize("stated", [{"script": "collision"}, {"scenario": SCENARIO.with_aim("collision:add#1.1")}])
+@pytest.mark.parametrize("stated", [{"script": "collision"}, {"reproducer": REPRODUCER.with_aim("collision:add#1.1")}])
 def test_a_run_without_the_scripts_that_showed_the_anomaly_does_not_count(stated):
     finding, outcome = replace(FINDING, **stated), Outcome(strikes=(ON_LEADER,), played=("restart",))
     assert "collision" in weigh(outcome, finding).doubt

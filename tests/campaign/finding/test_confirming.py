@@ -15,13 +15,13 @@ from capsize.campaign.finding.rate import LUCK, Tally
 from capsize.campaign.finding.replay import describe_run
 from capsize.campaign.finding.replay_memory import ReplayMemory
 from capsize.campaign.finding.replay_output import replay_as_text
-from capsize.campaign.finding.scenario import RealScenario, SimulatedScenario
+from capsize.campaign.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.config import RunConfig
 from capsize.nemesis.schedule import Schedule
 
-FINDING = Finding("stale-read", RealScenario(RunConfig(seed=1), Schedule((), 1)), Path(), "old", Tally(9, 10))
-SIMULATED = replace(FINDING, scenario=SimulatedScenario(Trial(1, {}, Schedule((), 1))))
+FINDING = Finding("stale-read", RealReproducer(RunConfig(seed=1), Schedule((), 1)), Path(), "old", Tally(9, 10))
+SIMULATED = replace(FINDING, reproducer=SimulatedReproducer(Trial(1, {}, Schedule((), 1))))
 CLEAN = Outcome(fingerprint="new")
 FAILURE = replace(CLEAN, related=("stale-read",))
 DOUBTFUL = replace(CLEAN, doubt="kill never landed")
@@ -127,8 +127,8 @@ def test_a_run_counts_only_if_it_served_the_operations_of_the_anomaly(finding):
 
 
 def test_a_run_need_not_serve_more_than_its_load_can_send():
-    scenario = RealScenario(RunConfig(seed=1, rate=60, time_limit_s=6), Schedule((), 1))
-    finding = replace(FINDING, scenario=scenario, after_answers=1912)
+    reproducer = RealReproducer(RunConfig(seed=1, rate=60, time_limit_s=6), Schedule((), 1))
+    finding = replace(FINDING, reproducer=reproducer, after_answers=1912)
     assert [weigh(Outcome(answers=answers), finding).doubt is None for answers in (89, 90)] == [False, True]
 
 
@@ -169,7 +169,7 @@ def call(tmp_path):
 def test_clean_runs_of_one_program_add_up_until_the_fix_is_confirmed(call):
     assert call([CLEAN, DOUBTFUL, CLEAN]).exit_code == 2
     assert call([CLEAN], program="another").clean == 1
-    assert call([CLEAN], replace(FINDING, scenario=FINDING.scenario.changed(None, {"a": "1"}))).clean == 1
+    assert call([CLEAN], replace(FINDING, reproducer=FINDING.reproducer.changed(None, {"a": "1"}))).clean == 1
     confirmed = call([CLEAN, CLEAN])
     assert (confirmed.exit_code, confirmed.doubtful) == (0, 1)
     assert call([CLEAN]).clean == 1
@@ -206,7 +206,7 @@ def test_a_replay_whose_time_ended_in_its_first_run_is_unknown_and_names_the_rep
 
 def test_the_order_of_options_does_not_make_another_program(call):
     for options in ({"a": "1", "b": "2"}, {"b": "2", "a": "1"}):
-        replay = call([CLEAN], replace(FINDING, scenario=FINDING.scenario.changed(None, options)))
+        replay = call([CLEAN], replace(FINDING, reproducer=FINDING.reproducer.changed(None, options)))
     assert replay.clean == 2
 
 

@@ -11,7 +11,7 @@ import pytest
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay import with_changes
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.sources import finding_files, read_finding
 from capsize.campaign.shrink.destination import Destination
 from capsize.class_loader import load_class
@@ -27,8 +27,8 @@ TOP = Path(__file__).parents[3]
 def finding(tmp_path):
     shutil.copytree(TOP / "examples" / "pebble", tmp_path / "checkout" / "server")
     config = RunConfig(seed=7, system="checkout/server/pebble.toml", faults=(), nodes=3, recovery_timeout_s=9.0)
-    scenario = RealScenario(config, Schedule((Step(1.0, 1.0, "kill", 0, Kill("leader")),), 8), 2.0)
-    return Finding("stale-read", scenario, tmp_path, "abc", Tally(9, 10), 8.0, 2, 50, {"kill": Tally(0, 3)}, ("x",))
+    reproducer = RealReproducer(config, Schedule((Step(1.0, 1.0, "kill", 0, Kill("leader")),), 8), 2.0)
+    return Finding("stale-read", reproducer, tmp_path, "abc", Tally(9, 10), 8.0, 2, 50, {"kill": Tally(0, 3)}, ("x",))
 
 
 @pytest.fixture
@@ -39,14 +39,14 @@ def path(finding, tmp_path):
 
 def test_it_finds_its_system_in_another_checkout(finding, path, tmp_path):
     moved = (tmp_path / "checkout").rename(tmp_path / "other")
-    expected = replace(finding, directory=moved / "server", scenario=finding.scenario.changed("pebble.toml", {}))
+    expected = replace(finding, directory=moved / "server", reproducer=finding.reproducer.changed("pebble.toml", {}))
     assert read_finding(moved / "tests" / path.name) == expected
 
 
 def test_spelling_out_a_default_changes_no_setting(finding):
     with finding.in_directory():
-        assert finding.scenario.has_settings({"reads": "leader"})
-        assert not finding.scenario.has_settings({"reads": "quorum"})
+        assert finding.reproducer.has_settings({"reads": "leader"})
+        assert not finding.reproducer.has_settings({"reads": "quorum"})
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
@@ -86,13 +86,13 @@ def test_the_findings_of_hunts_of_every_release_open():
 
 
 def test_the_class_of_its_workload_moves_with_the_checkout(finding, tmp_path, monkeypatch):
-    config = replace(finding.scenario.config, workload=f"{tmp_path}/checkout/tests/jobs.py:Jobs")
-    replace(finding, scenario=replace(finding.scenario, config=config)).write(tmp_path / "checkout" / "bug.json")
+    config = replace(finding.reproducer.config, workload=f"{tmp_path}/checkout/tests/jobs.py:Jobs")
+    replace(finding, reproducer=replace(finding.reproducer, config=config)).write(tmp_path / "checkout" / "bug.json")
     moved = read_finding((tmp_path / "checkout").rename(tmp_path / "other") / "bug.json")
-    assert (moved.directory.name, moved.scenario.config.workload) == ("server", "../tests/jobs.py:Jobs")
+    assert (moved.directory.name, moved.reproducer.config.workload) == ("server", "../tests/jobs.py:Jobs")
     monkeypatch.chdir(tmp_path)
     changed = with_changes(moved, "other/server/pebble.toml", {}, None)
-    assert changed.scenario.config.workload == "other/tests/jobs.py:Jobs"
+    assert changed.reproducer.config.workload == "other/tests/jobs.py:Jobs"
 
 
 def test_each_finding_loads_its_own_module_of_a_common_name(finding, tmp_path, monkeypatch):

@@ -13,7 +13,7 @@ from capsize.campaign.finding.outcome import Outcome, Strike
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay_memory import ReplayMemory
 from capsize.campaign.finding.replay_output import replay_as_text
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.cluster.disk.crash_points import point_regex
 from capsize.config import RunConfig
 from capsize.history.cluster.crash_points import KnownPoints, operation_of
@@ -29,8 +29,8 @@ def finding(place="after rename old", trigger="point", usual=1, every_s=0.7, ope
     """With the trigger `failpoint`, it is as release 0.9 wrote it."""
     step = {"duration_s": 1, "when": {trigger: place}, "fault": {"fault": "crash-point"}, "queue": "points"}
     schedule = parse(json.dumps({"steps": [step]}), where="test")
-    scenario = RealScenario(RunConfig(seed=1, time_limit_s=12), schedule, every_s)
-    found = Finding("stale-read", scenario, Path(), "buggy", Tally(10, 10), after_faults=usual)
+    reproducer = RealReproducer(RunConfig(seed=1, time_limit_s=12), schedule, every_s)
+    found = Finding("stale-read", reproducer, Path(), "buggy", Tally(10, 10), after_faults=usual)
     if trigger == "failpoint":
         return found
     return replace(found, point=place, after_crashes=usual, file_operations=tuple(operations))
@@ -71,7 +71,7 @@ def replayed(found, program, runs=200, store=None):
     if memory:
         memory.recall()
     while replay.runs < runs and not replay.is_settled:
-        schedule = replay.next_scenario().trial.schedule
+        schedule = replay.next_reproducer().trial.schedule
         outcome, known = program.run(schedule)
         replay.add(weigh(outcome, found))
         replay.add_points(known, schedule)
@@ -199,8 +199,8 @@ def test_a_point_that_was_only_rare_starts_the_count_again():
     replay = replayed(finding(usual=4), Program(NEW), runs=3)
     assert replay.clean > 0
     replay.add(Outcome(fingerprint="changed"))
-    replay.add_points(KnownPoints(Counter(OLD)), replay.finding.scenario.schedule)
-    assert (replay.clean, replay.next_scenario()) == (0, replay.finding.scenario)
+    replay.add_points(KnownPoints(Counter(OLD)), replay.finding.reproducer.schedule)
+    assert (replay.clean, replay.next_reproducer()) == (0, replay.finding.reproducer)
 
 
 def test_the_evidence_of_several_replays_adds_up(tmp_path):

@@ -104,12 +104,12 @@ def test_shrinking_tries_the_scenario_alone_and_spends_no_run_on_the_random_load
     assert tried[0].kinds == ("second-term",)
     assert {candidate.kinds for candidate in tried} == {("second-term",), ()}
     assert {(each.others["rate"], each.others["timeout_s"]) for each in tried} == {(300, 1)}
-    assert (finding.shown_in, finding.tally.came_back, finding.scenario.config.nodes) == ("second-term", 10, 3)
+    assert (finding.shown_in, finding.tally.came_back, finding.reproducer.config.nodes) == ("second-term", 10, 3)
 
 
 def test_the_search_goes_on_if_the_scenario_alone_does_not_fail():
     finding, _ = shrunk(bug_in("second-term", after="restart"))
-    assert {step.kind for step in finding.scenario.schedule.steps} == {"restart", "second-term"}
+    assert {step.kind for step in finding.reproducer.schedule.steps} == {"restart", "second-term"}
 
 
 @pytest.mark.parametrize("needs", [{"in_round": 7}, {"nodes": 5}])
@@ -122,16 +122,16 @@ def test_a_scenario_gets_more_rounds_and_all_nodes_before_the_whole_run_is_repea
 @pytest.mark.parametrize(("in_round", "rounds"), [(0, 3), (3, 8)])
 def test_a_finding_plays_twice_the_rounds_of_its_latest_failure_however_slow_the_machine_is(in_round, rounds):
     finding, _ = shrunk(bug_in("second-term", in_round=in_round))
-    steps = finding.scenario.trial.schedule.steps
+    steps = finding.reproducer.trial.schedule.steps
     assert [(step.nth, step.optional) for step in steps] == [(nth, False) for nth in range(rounds)]
     assert finding.run_s == 3 * rounds + 4
 
 
 def test_more_tries_replace_a_finding_even_if_they_lower_its_rate_and_add_rounds(tmp_path):
     earlier = replace(shrunk(bug_in("second-term"))[0], directory=tmp_path, tally=Tally(3, 3))
-    steps = earlier.scenario.schedule.steps
-    longer = replace(earlier.scenario, schedule=earlier.scenario.schedule.only([*steps, replace(steps[-1], nth=3)]))
-    assert replace(earlier, scenario=longer, tally=Tally(4, 6)).supersedes(earlier)
+    steps = earlier.reproducer.schedule.steps
+    longer = replace(earlier.reproducer, schedule=earlier.reproducer.schedule.only([*steps, replace(steps[-1], nth=3)]))
+    assert replace(earlier, reproducer=longer, tally=Tally(4, 6)).supersedes(earlier)
 
 
 def test_slow_runs_measure_the_rate_of_a_scenario_before_they_simplify_it():
@@ -147,9 +147,9 @@ def test_a_short_search_spends_no_time_on_the_rate_of_a_run_that_has_not_reprodu
 
 def test_a_replay_counts_only_if_it_has_reached_the_scenario(tmp_path):
     finding, _ = shrunk(bug_in("second-term"))
-    steps = [replace(step, optional=True) for step in finding.scenario.schedule.steps]
-    lenient = replace(finding.scenario, schedule=finding.scenario.schedule.only(steps))
-    replace(finding, scenario=lenient, directory=tmp_path, landed={}, after_faults=0).write(tmp_path / "bug.json")
+    steps = [replace(step, optional=True) for step in finding.reproducer.schedule.steps]
+    lenient = replace(finding.reproducer, schedule=finding.reproducer.schedule.only(steps))
+    replace(finding, reproducer=lenient, directory=tmp_path, landed={}, after_faults=0).write(tmp_path / "bug.json")
     stored = read_finding(tmp_path / "bug.json")
     assert "second-term, which showed the anomaly, was not reached" in weigh(Outcome(), stored).doubt
     assert weigh(Outcome(strikes=(Strike("second-term", 0, 1, 2),)), stored).doubt is None
@@ -252,7 +252,10 @@ def test_a_replay_must_ask_the_voters_at_the_end_if_the_anomaly_showed_there(tmp
 
 def test_the_scenario_that_lost_a_write_is_tried_right_after_the_one_that_read_it_much_later(tmp_path):
     proof = [*request(1.5, "n1", "write", 4), *request(2.2, "n1", "write", 5), *request(9, "n1", "read", result=4)]
-    later = [*scenario(3, "second-term", 4, 7, "n1", "led again"), *scenario(4, "lost-tail", 7, 10, "n1", "restarted")]
+    later = [
+        *scenario(3, "second-term", 4, 7, "n1", "led again"),
+        *scenario(4, "lost-tail", 7, 10, "n1", "restarted"),
+    ]
     outcome = failure_with(tmp_path, proof, [line(0, "leader", leader="n1")], FIRST_TWO, later)
     tried = [candidate.kinds for candidate in single_scenarios(WHOLE, Try(WHOLE, Purpose.SEARCH, outcome))]
     assert tried[:2] == [("lost-tail",), ("restart",)]

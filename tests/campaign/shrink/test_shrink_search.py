@@ -37,7 +37,7 @@ def test_only_the_needed_kinds_are_left_and_they_fail_more_often_than_the_origin
 def test_needed_nodes_and_settings_stay_with_the_counts_of_tries_without_them():
     bug = Bug(1, "g", possible=lambda candidate: "x" in candidate.settings and candidate.others["nodes"] == 5)
     finding = run_search(new_search(bug, original(settings={"x": "1", "y": "2"})), bug)
-    assert (finding.scenario.config.options, finding.scenario.config.nodes) == ({"x": "1"}, 5)
+    assert (finding.reproducer.config.options, finding.reproducer.config.nodes) == ({"x": "1"}, 5)
     needs = [text for label, text in facts_of(finding) if label == "needs"]
     assert needs == ["g  (without it: 0 of 2)", "x=1  (without it: 0 of 2)"]
     unproved = replace(finding, without={"g": Tally(0, 1)})
@@ -47,7 +47,7 @@ def test_needed_nodes_and_settings_stay_with_the_counts_of_tries_without_them():
 def test_an_easy_bug_ends_the_search_early_on_three_nodes():
     bug = Bug(1, "g")
     search = new_search(bug, original())
-    assert run_search(search, bug).scenario.config.nodes == 3
+    assert run_search(search, bug).reproducer.config.nodes == 3
     assert sum(each.outcome.seconds for each in search.log.tries) < 300
 
 
@@ -66,7 +66,7 @@ def test_a_bug_that_never_returns_leaves_the_original_run():
     search = new_search(bug, original())
     bug.chance = 0
     finding = run_search(search, bug)
-    assert (finding.scenario.schedule, finding.tally.came_back) == (original().schedule, 0)
+    assert (finding.reproducer.schedule, finding.tally.came_back) == (original().schedule, 0)
 
 
 def test_a_try_that_proves_nothing_is_replaced():
@@ -174,7 +174,7 @@ def test_a_rare_bug_gets_the_workload_that_shows_it_often():
         return Outcome(("lost-write",), seconds=5, seen_s=1) if is_frequent else rare(candidate)
 
     finding = run_search(new_search(bug, original(), workloads=["set", "kv"]), bug)
-    assert (finding.scenario.config.workload, finding.scenario.schedule.steps) == ("set", ())
+    assert (finding.reproducer.config.workload, finding.reproducer.schedule.steps) == ("set", ())
     assert finding.tally == Tally(10, 10)
 
 
@@ -195,12 +195,12 @@ def test_failures_before_the_first_fault_do_not_keep_the_search_from_other_workl
         return Outcome(("lost-write",), seconds=5, seen_s=0.5) if is_lucky else Outcome(seconds=10)
 
     finding = run_search(new_search(bug, original(), workloads=["set"]), bug)
-    assert (finding.scenario.config.workload, finding.scenario.schedule.steps) == ("set", ())
+    assert (finding.reproducer.config.workload, finding.reproducer.schedule.steps) == ("set", ())
 
 
 def test_a_frequent_bug_keeps_its_workload():
     bug = Bug(1, "g")
-    assert run_search(new_search(bug, original(), workloads=["set"]), bug).scenario.config.workload == "register"
+    assert run_search(new_search(bug, original(), workloads=["set"]), bug).reproducer.config.workload == "register"
 
 
 def test_a_workload_that_is_built_on_an_operation_of_the_proof_comes_first():
@@ -221,7 +221,7 @@ def test_the_mildest_fault_that_shows_the_bug_is_left(mildest, needs_all):
         return not needs_all or all(step.fault.target == "all" for step in candidate.schedule.steps)
 
     bug = Bug(1, triggers, possible=hits_enough)
-    (step,) = run_search(new_search(bug, whole), bug).scenario.schedule.steps
+    (step,) = run_search(new_search(bug, whole), bug).reproducer.schedule.steps
     assert (step.kind, step.fault) == (triggers[0], FAULTS[triggers[0]]("all" if needs_all else "one"))
 
 
@@ -233,7 +233,7 @@ def test_operations_are_dropped_unless_the_bug_needs_them():
         return replace(strikes(candidate), served=tuple(kinds - {*candidate.skipped_operations}), witness=witness)
 
     finding = run_search(new_search(bug, original()), bug)
-    assert (finding.scenario.config.skip_operations, finding.operations) == ("cancel,finish", witness)
+    assert (finding.reproducer.config.skip_operations, finding.operations) == ("cancel,finish", witness)
 
 
 @pytest.mark.slow

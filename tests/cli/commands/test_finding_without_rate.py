@@ -8,7 +8,7 @@ from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.outcome import Outcome
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay import replay_finding
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.shrink.destination import Destination
 from capsize.campaign.shrink.session import Shrinking
 from capsize.campaign.shrink.tries import Try
@@ -20,7 +20,7 @@ CLEAN, DOUBTFUL, FAILURE = Outcome(), Outcome(doubt="kill never landed"), Outcom
 
 
 def finding_with(tally):
-    return Finding("stale-read", RealScenario(RunConfig(seed=1), Schedule((), 1)), Path.cwd(), "old", tally)
+    return Finding("stale-read", RealReproducer(RunConfig(seed=1), Schedule((), 1)), Path.cwd(), "old", tally)
 
 
 @pytest.mark.parametrize(

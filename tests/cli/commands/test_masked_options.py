@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from capsize import credentials
-from capsize.campaign.finding.scenario import RealScenario
+from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.hunt.folder import choose_folder
 from capsize.campaign.testbeds.simulated import close_drivers
 from capsize.cli import invoke
@@ -81,8 +81,8 @@ def test_a_hunt_of_any_release_continues(tmp_path, stored):
 def test_only_the_credentials_of_a_real_finding_may_be_added(tmp_path, stored, is_same):
     path = tmp_path / "system.toml"
     path.write_text('name = "kv"\n[node]\ncommand = ["true"]\n[client]\ncommand = ["true"]\n[options]\ndb = ""\n')
-    scenario = RealScenario(RunConfig(seed=1, system=str(path), options={"db": stored}), Schedule((), 1))
-    assert scenario.has_settings({"db": URL}) is is_same
+    reproducer = RealReproducer(RunConfig(seed=1, system=str(path), options={"db": stored}), Schedule((), 1))
+    assert reproducer.has_settings({"db": URL}) is is_same
 
 
 def test_a_download_needs_no_credentials_and_stars_in_a_password_are_no_mask():

@@ -68,7 +68,7 @@ def test_the_bug_of_pebble_is_found_shrunk_repaired_and_confirmed(tmp_path):
 
     out = shrink_until_frequent(first)
     finding = read_finding(first / "tests" / "bug.json")
-    assert {step.kind for step in finding.scenario.schedule.steps} == {"isolate-leader"}
+    assert {step.kind for step in finding.reproducer.schedule.steps} == {"isolate-leader"}
     issue = next(line.split()[1] for line in out.splitlines() if line.startswith("  issue"))
     assert f"reproduces in {finding.tally}" in (first / issue).read_text()
 
@@ -107,7 +107,7 @@ def test_the_failure_of_a_scenario_is_shrunk_to_it_and_its_fix_is_confirmed(tmp_
 
     shrink_until_frequent(tmp_path)
     finding = read_finding(tmp_path / "tests" / "bug.json")
-    assert {step.kind for step in finding.scenario.schedule.steps} == {finding.shown_in}
+    assert {step.kind for step in finding.reproducer.schedule.steps} == {finding.shown_in}
 
     before = capsize("replay tests/bug.json --workers 1", tmp_path)
     expect_exit(before.returncode, 1, before.stdout + before.stderr)

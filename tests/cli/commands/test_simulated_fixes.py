@@ -10,7 +10,7 @@ import pytest
 
 from capsize.api.replaying import replay
 from capsize.campaign.finding.fresh_seeds import fresh_trials
-from capsize.campaign.finding.scenario import SimulatedScenario
+from capsize.campaign.finding.reproducer import SimulatedReproducer
 from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.hunt.loop import Hunt, Limits
 from capsize.campaign.testbeds.scripts import load_scripts, trials_of
@@ -113,7 +113,7 @@ def test_a_second_shrink_continues_and_loses_nothing(path):
     assert invoke(SHRINK) == 0
     second, text = read_finding(path), path.read_text()
     assert second.tally.tries > first.tally.tries
-    assert second.scenario.trial.size == first.scenario.trial.size
+    assert second.reproducer.trial.size == first.reproducer.trial.size
     Path("primary.py").write_text(SOUND)
     assert invoke(SHRINK) == 2
     assert path.read_text() == text
@@ -145,13 +145,13 @@ def test_a_hunt_measures_the_rate_of_its_simulated_finding(path):
     hunt = hunt_with(BROKEN)
     finding = read_finding(hunt.findings[0].folder)
     assert finding.tally.came_back >= 8
-    assert finding.scenario.unshrunk.name == hunt.findings[0].first.trial.name
+    assert finding.reproducer.unshrunk.name == hunt.findings[0].first.trial.name
 
 
 def test_fresh_runs_of_a_script_differ_in_their_timing_or_their_fault():
     testbed = simulated_testbed("raft")
     plain, *_, with_fault = islice(trials_of(testbed, load_scripts("figure-8")[0]), 3)
     for trial in (plain, with_fault):
-        fresh = list(islice(fresh_trials(SimulatedScenario(trial, unshrunk=trial), testbed), 3))
+        fresh = list(islice(fresh_trials(SimulatedReproducer(trial, unshrunk=trial), testbed), 3))
         assert len({(each.timing_seed, *each.injected.items()) for each in fresh}) == 3
         assert [result.valid for result in testbed.execute_all(fresh)] == [True] * 3

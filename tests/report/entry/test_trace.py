@@ -216,13 +216,13 @@ def test_the_page_in_a_browser(width: int, scheme: Any, tmp_path: Path, browser:
 
 def test_the_command_tells_a_scenarios_story(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     page = tmp_path / "story.html"
-    assert invoke(["trace", "--scenario", "write_through_five_servers", "--html", str(page)]) == 0
+    assert invoke(["trace", "--script", "write_through_five_servers", "--html", str(page)]) == 0
     assert "Entry 2 of term 1, appended by n1: committed" in capsys.readouterr().out
     assert "<svg" in page.read_text(encoding="utf-8")
 
 
 def test_an_index_that_nobody_wrote_is_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
-    assert invoke(["trace", "--scenario", "first_election", "--index", "77"]) == 254
+    assert invoke(["trace", "--script", "first_election", "--index", "77"]) == 254
     assert "no leader appended an entry at index 77" in capsys.readouterr().err
 
 

@@ -12,7 +12,7 @@ import pytest
 from capsize.campaign.finding.confirmation import Replay
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.replay_output import sentences_of
-from capsize.campaign.finding.scenario import SimulatedScenario
+from capsize.campaign.finding.reproducer import SimulatedReproducer
 from capsize.cluster.loading.find import make
 from capsize.cluster.network import attach
 from capsize.cluster.node import Command
@@ -118,7 +118,7 @@ def test_an_unchanged_program_is_that_of_a_finding_of_release_0_7(write):
 
 
 def test_a_replay_says_that_the_fingerprint_covers_no_file(write):
-    finding = Finding("crashed", SimulatedScenario(None), Path(), fingerprint_of_command("python3 -c pass"))
+    finding = Finding("crashed", SimulatedReproducer(None), Path(), fingerprint_of_command("python3 -c pass"))
     assert "no file" in sentences_of(Replay(finding, runs=1))[1]
 
 

@@ -47,7 +47,7 @@ Release 0.8 had no scripts, and release 0.9 did not record the default value.
 
 
 @dataclass(frozen=True, slots=True)
-class RealScenario:
+class RealReproducer:
     """A run on real nodes. With `every_s`, its schedule begins again after that time."""
 
     config: RunConfig
@@ -65,8 +65,8 @@ class RealScenario:
         has_scripts = isinstance(workload, SpecWorkload) or (type(workload) is Registers and has_stale_nodes)
         return UNSTATED_AIMS if has_scripts else (NO_AIM,)
 
-    def with_aim(self, aim: str) -> RealScenario:
-        """Return the scenario with this value of --aim."""
+    def with_aim(self, aim: str) -> RealReproducer:
+        """Return the reproducer with this value of --aim."""
         return replace(self, config=replace(self.config, aim=aim), states_aim=True)
 
     @property
@@ -83,7 +83,7 @@ class RealScenario:
         """Return the workers of --workers."""
         return open_workers(spec, log, clusters=[self.config])
 
-    def split(self) -> tuple[RealScenario, Candidate]:
+    def split(self) -> tuple[RealReproducer, Candidate]:
         """Return what shrinking must keep, and what it may change. Other settings may select the program itself."""
         config, system = self.config, load(self.config.system)
         varied = {name for name, values in system.drawn.items() if len(values) > 1 and name not in config.then}
@@ -97,14 +97,14 @@ class RealScenario:
         candidate = Candidate(self.schedule, config.time_limit_s, settings, others, self.every_s)
         return replace(self, config=fixed), candidate
 
-    def shrunk_to(self, candidate: Candidate) -> RealScenario:
-        """Return the scenario that runs a candidate; the inverse of `split`."""
+    def shrunk_to(self, candidate: Candidate) -> RealReproducer:
+        """Return the reproducer that runs a candidate; the inverse of `split`."""
         options = {**candidate.settings, **self.config.options}
         config = replace(self.config, options=options, time_limit_s=candidate.time_limit_s, **candidate.others)
-        return RealScenario(config, candidate.schedule, candidate.every_s)
+        return RealReproducer(config, candidate.schedule, candidate.every_s)
 
-    def changed(self, system: str | None, options: Mapping[str, str], backend: str | None = None) -> RealScenario:
-        """Return the scenario with another system, further settings, or on another backend."""
+    def changed(self, system: str | None, options: Mapping[str, str], backend: str | None = None) -> RealReproducer:
+        """Return the reproducer with another system, further settings, or on another backend."""
         config = replace(
             self.config,
             system=system or self.config.system,
@@ -116,8 +116,8 @@ class RealScenario:
             config = replace(config, workload=next(own, config.workload))
         return replace(self, config=config)
 
-    def moved(self, old: Path, new: Path) -> RealScenario:
-        """Return the scenario in which the path of the workload's class starts at `new` instead of `old`."""
+    def moved(self, old: Path, new: Path) -> RealReproducer:
+        """Return the reproducer in which the path of the workload's class starts at `new` instead of `old`."""
         return replace(self, config=replace(self.config, workload=relocate(self.config.workload, old, new)))
 
     def has_settings(self, options: Mapping[str, str]) -> bool:
@@ -134,8 +134,8 @@ class RealScenario:
         """The values of --opt."""
         return self.config.options
 
-    def anchored(self, directory: Path) -> tuple[Path, RealScenario]:
-        """Return the folder to run in, and the scenario with paths from there. Its paths now start at `directory`.
+    def anchored(self, directory: Path) -> tuple[Path, RealReproducer]:
+        """Return the folder to run in, and the reproducer with paths from there. Its paths now start at `directory`.
 
         The folder is that of the TOML file if nothing else has a path: the user may have stood outside the checkout.
         """
@@ -148,11 +148,11 @@ class RealScenario:
         own_faults = any(not type(step.fault).__module__.startswith("capsize.") for step in self.schedule.steps)
         own_module = ":" in config.workload and file_of(config.workload) is None
         folder = directory if own_module or own_faults or config.ssh.nodes_file else path.parent
-        scenario = replace(self, config=replace(config, system=os.path.relpath(path, folder)))
-        return folder, scenario.moved(directory, folder)
+        reproducer = replace(self, config=replace(config, system=os.path.relpath(path, folder)))
+        return folder, reproducer.moved(directory, folder)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the scenario's keys of a finding's file."""
+        """Return the reproducer's keys of a finding's file."""
         config, usual = self.config.to_json(), RunConfig(seed=0).to_json()
         chosen = [name for name in config if name not in UNUSED and config[name] != usual[name]]
         data = {name: config[name] for name in (*STATED, *chosen) if name != "aim" or self.states_aim}
@@ -161,8 +161,8 @@ class RealScenario:
         return data | {"every_s": self.every_s, "faults": [step.to_json() for step in self.schedule.steps]}
 
     @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> RealScenario:
-        """Return the scenario that `to_json` wrote. Raises UsageError for a value that is out of range."""
+    def from_json(cls, data: Mapping[str, Any]) -> RealReproducer:
+        """Return the reproducer that `to_json` wrote. Raises UsageError for a value that is out of range."""
         fields = {name: value for name, value in data.items() if name not in UNUSED}
         options = {name: str(value) for name, value in data.get("options", {}).items()}
         config = RunConfig.from_json(
@@ -175,7 +175,7 @@ class RealScenario:
 
 
 @dataclass(frozen=True, slots=True)
-class SimulatedScenario:
+class SimulatedReproducer:
     """A simulated run of a `core`, or of the library of a `system` with its `options`. It repeats exactly."""
 
     trial: Trial
@@ -194,13 +194,13 @@ class SimulatedScenario:
         """Return the workers of --workers. Other machines do not have the driver."""
         return open_workers("1" if "://" in spec else spec, log)
 
-    def moved(self, old: Path, new: Path) -> SimulatedScenario:
-        """Return the scenario itself: it has no workload."""
+    def moved(self, old: Path, new: Path) -> SimulatedReproducer:
+        """Return the reproducer itself: it has no workload."""
         return self
 
     @classmethod
-    def of_command(cls, argv: Sequence[str], trial: Trial) -> SimulatedScenario:
-        """Return the scenario of a run of release 0.6 or before, which names its driver only in its command line."""
+    def of_command(cls, argv: Sequence[str], trial: Trial) -> SimulatedReproducer:
+        """Return the reproducer of a run of release 0.6 or before, which names its driver only in its command line."""
         flags = dict(pairwise(argv))
         if "--system" not in flags:
             return cls(trial, flags.get("--core", WORD))
@@ -214,8 +214,10 @@ class SimulatedScenario:
         own = {option: value for option, value in (self.options or {}).items() if option in load(self.system).options}
         return simulated_library(self.system, own)
 
-    def changed(self, system: str | None, options: Mapping[str, str], backend: str | None = None) -> SimulatedScenario:
-        """Return the scenario with the library of another system, or with further settings of system or core."""
+    def changed(
+        self, system: str | None, options: Mapping[str, str], backend: str | None = None
+    ) -> SimulatedReproducer:
+        """Return the reproducer with the library of another system, or with further settings of system or core."""
         system = system or self.system
         own = {name: value for name, value in options.items() if system is not None and name in load(system).options}
         other = replace(self, system=system, options={**(self.options or {}), **own} or None)
@@ -239,18 +241,18 @@ class SimulatedScenario:
         """The values of --opt: those of the core, and those of the system."""
         return {**self.trial.options.get("options", {}), **(self.options or {})}
 
-    def anchored(self, directory: Path) -> tuple[Path, SimulatedScenario]:
-        """Return the folder to run in, and the scenario with paths from there."""
+    def anchored(self, directory: Path) -> tuple[Path, SimulatedReproducer]:
+        """Return the folder to run in, and the reproducer with paths from there."""
         return directory, replace(self, core=_relative_command(self.core, directory))
 
     def to_json(self) -> dict[str, Any]:
-        """Return the scenario's keys of a finding's file."""
+        """Return the reproducer's keys of a finding's file."""
         tested = {"core": self.core} if self.system is None else {"system": self.system, "options": self.options}
         return {**tested, "trial": self.trial.as_file(), "unshrunk": self.unshrunk and self.unshrunk.as_file()}
 
     @classmethod
-    def from_json(cls, data: Mapping[str, Any]) -> SimulatedScenario:
-        """Return the scenario that `to_json` wrote."""
+    def from_json(cls, data: Mapping[str, Any]) -> SimulatedReproducer:
+        """Return the reproducer that `to_json` wrote."""
         check_version(data["trial"], "trial", name=TRIAL)
         return cls(
             Trial.from_json(data["trial"]),
@@ -261,7 +263,7 @@ class SimulatedScenario:
         )
 
 
-Scenario = RealScenario | SimulatedScenario
+Reproducer = RealReproducer | SimulatedReproducer
 
 
 def _relative_command(command: str, directory: Path) -> str:
