@@ -396,7 +396,7 @@ class RunConfig:
     )
     faults: tuple[str, ...] = option(
         (DEFAULT,),
-        "Comma-separated faults and scenarios from `capsize list faults`, module:Class or module:function; or none.",
+        "Comma-separated scenarios and faults from `capsize list`, module:Class or module:function; or none.",
         short="-f",
         left_out=USUAL,
     )

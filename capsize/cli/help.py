@@ -29,8 +29,8 @@ EXAMPLES: Mapping[str, Mapping[str, str]] = {
     },
     "list": {
         "": "the names that other commands accept",
-        "faults --backend local": "the faults, and which need Docker",
-        "runs": "earlier runs",
+        "scenarios": "the states that a default run arranges",
+        "faults --all --backend local": "every fault, and which need Docker",
     },
     "check": {
         "history.edn": "a history of Jepsen",
@@ -102,6 +102,16 @@ GROUPS: Mapping[str, str] = {
 COMMON: Mapping[str, str] = {
     "run": "--system --opt --seed --time-limit --stop-at-anomaly --workload --timeout --faults --nodes --backend "
     "--ignore --junit",
+    "campaign": "--system --opt --seed --runs --workload --timeout --faults --nodes --backend --workers --ignore "
+    "--junit",
+    "hunt": "--system --core --opt --for --workload --timeout --faults --backend --workers --ignore",
+    "simulate": "--core --opt --seed --runs --faults --nodes --workers --report --ignore --junit",
+    "doctor": "--system --opt --workload --timeout --nodes --backend --only --verbose",
+    "check": "--model --format --field --read --time-limit --report --junit --json",
+    "replay": "--system --opt --changed --for --backend --junit",
+    "shrink": "--out --anomaly --for --workers",
+    "mutants": "--only --runs --seed --backend --workers",
+    "cleanup": "--label --force --nodes-file",
 }
 """Command -> the options that its --help shows, if not all. Its --help-all shows the rest, too."""
 OTHER = "Options"

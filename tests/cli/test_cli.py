@@ -146,7 +146,7 @@ def test_without_words_the_help_is_shown(capsys: pytest.CaptureFixture[str]) -> 
 def test_the_lists_are_readable_by_people_and_programs(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     assert invoke(["list"]) == 0
     text = capsys.readouterr().out
-    assert all(word in text for word in ("raft", "register", "kill-leader", "pause-disk", "cas-register"))
+    assert all(word in text for word in ("raft", "register", "lost-tail", "pause-disk", "cas-register"))
     assert invoke(["list", "faults", "--json"]) == 0
     rows = json.loads(capsys.readouterr().out)
     assert {"kill-leader", "partition", "pause-disk"} <= {row["name"] for row in rows["faults"]}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
 from pathlib import Path
@@ -12,7 +13,9 @@ import pytest
 from capsize.cli import invoke
 from capsize.cli.commands import COMMANDS, command_line
 from capsize.cli.help import GROUPS, MIN_GROUPED, OTHER, examples_of, option_groups
+from capsize.nemesis.families import TYPICAL_FAULTS, family_of
 from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.scenario import SCENARIOS
 
 
 def context_of(name):
@@ -56,21 +59,53 @@ def test_an_unknown_option_gets_the_one_that_was_meant(words, meant, capsys):
     assert f"did you mean {meant}?" in capsys.readouterr().err
 
 
-def test_run_shows_a_dozen_options_and_the_rest_on_request(capsys):
-    assert invoke(["run", "--help"]) == 0
-    short = capsys.readouterr().out
-    assert (len(re.findall(r"^  -", short, re.MULTILINE)), "run --help-all" in short) == (12, True)
-    assert invoke(["run", "--help-all"]) == 0
-    shown = set(re.findall(r"^  (?:-\w, )?(--[\w-]+)", capsys.readouterr().out, re.MULTILINE))
-    assert shown == {max(option.opts, key=len) for option in context_of("run").command.params if not option.hidden}
+@pytest.mark.parametrize("name", COMMANDS)
+def test_a_command_shows_at_most_a_dozen_options_and_the_rest_on_request(name, capsys):
+    def shown(flag):
+        assert invoke([name, flag]) == 0
+        text = capsys.readouterr().out
+        flags = re.findall(r"^  (?:-\w, )?(--[\w-]+)", text, re.MULTILINE)
+        return set(flags), f"{name} --help-all" in text
+
+    (common, says_more), (every, _) = shown("--help"), shown("--help-all")
+    options = [option for option in context_of(name).command.params if isinstance(option, click.Option)]
+    assert len(every) == sum(not option.hidden for option in options)
+    assert len(common) <= 12
+    assert common <= every
+    assert says_more == (common != every)
 
 
-def test_the_list_has_every_fault_within_two_screens(capsys):
-    assert invoke(["list"]) == 0
-    text = capsys.readouterr().out
-    assert set(FAULTS) <= set(re.split(r"[,\s]+", text))
-    assert len(text.splitlines()) <= 2 * 25
-    assert max(map(len, text.splitlines())) <= 80
+def listed(words, capsys):
+    assert invoke(["list", *words.split()]) == 0
+    return capsys.readouterr().out
+
+
+def first_words(text):
+    return re.findall(r"^(\S+)  ", text, re.MULTILINE)
+
+
+def test_the_overview_has_the_scenarios_and_the_common_faults_and_every_fault_on_request(capsys):
+    short, whole = listed("", capsys), listed("--all", capsys)
+    assert {*SCENARIOS, "kill", "partition"} <= set(re.split(r"[,\s]+", short))
+    assert "swizzle" not in short
+    assert set(FAULTS) <= set(re.split(r"[,\s]+", whole))
+    assert len(short.splitlines()) <= 40
+    assert max(map(len, (short + whole).splitlines())) <= 80
+
+
+def test_the_list_of_faults_begins_with_each_family_and_has_the_rest_on_request(capsys):
+    short = listed("faults --backend local", capsys)
+    common, every = first_words(short), first_words(listed("faults --all --backend local", capsys))
+    assert {family_of(name) for name in common} == set(TYPICAL_FAULTS)
+    assert every[: len(common)] == common
+    assert sorted(every) == sorted(FAULTS)
+    assert f"--all` shows {len(every) - len(common)} more" in short
+
+
+def test_the_scenarios_are_listed_in_the_order_of_a_run(capsys):
+    assert first_words(listed("scenarios --backend local", capsys))[: len(SCENARIOS)] == list(SCENARIOS)
+    rows = json.loads(listed("scenarios --backend local --json", capsys))["scenarios"]
+    assert {row["name"]: row["needs"] for row in rows}["lost-tail"] == ["network", "processes"]
 
 
 def test_the_help_gives_the_first_step_before_the_commands_and_uses_no_term_of_its_own(capsys):

@@ -28,7 +28,7 @@ COMMAND_GROUPS = {
         "bisect": "Find the versions that introduced and fixed a bug.",
     },
     "More": {
-        "list": "List systems, workloads, faults and models.",
+        "list": "List systems, workloads, scenarios, faults and models.",
         "serve": "Show earlier runs in a browser.",
         "cleanup": "Remove leftovers of crashed runs.",
         "trace": "Trace one write through the cluster.",

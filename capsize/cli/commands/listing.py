@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 import textwrap
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -17,17 +17,22 @@ from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.history.store import runs
 from capsize.text.formatting import terminal_line
 
-SHELVES = ("systems", "workloads", "faults", "models", "mutants", "quirks", "runs")
+if TYPE_CHECKING:
+    from capsize.nemesis.fault import Fault
+
+SHELVES = ("systems", "workloads", "scenarios", "faults", "models", "mutants", "quirks", "runs")
+WITH_BACKEND = frozenset({"scenarios", "faults"})
 WIDTH = 80
 
 
 @click.command("list")
 @click.argument("shelf", metavar=f"[{'|'.join(SHELVES)}]", default="")
-@click.option("--backend", metavar="|".join(BACKENDS), help="With faults: show what only this backend lacks.")
+@click.option("--all", "shows_all", is_flag=True, help="Show every fault, not only the common ones.")
+@click.option("--backend", metavar="|".join(BACKENDS), help="With scenarios or faults: show what this backend lacks.")
 @options.store
 @options.as_json
-def listing(shelf: str, backend: str | None, store: Path, as_json: bool) -> int:
-    """List systems, workloads, faults and models.
+def listing(shelf: str, shows_all: bool, backend: str | None, store: Path, as_json: bool) -> int:
+    """List systems, workloads, scenarios, faults and models.
 
     An argument gives the details of one list, or lists mutants, quirks, or the runs in the store.
     """
@@ -36,38 +41,68 @@ def listing(shelf: str, backend: str | None, store: Path, as_json: bool) -> int:
     wanted = [shelf] if shelf else [name for name in SHELVES if name != "runs"]
     if backend is not None and backend not in BACKENDS:
         raise no_such("backend", backend, BACKENDS, flag="--backend")
-    if backend is not None and "faults" not in wanted:
-        raise UsageError(f"--backend: {shelf} do not depend on it; only `capsize list faults` takes it")
+    if backend is not None and WITH_BACKEND.isdisjoint(wanted):
+        raise UsageError(f"--backend: {shelf} do not depend on it; only `capsize list scenarios|faults` takes it")
     if as_json:
         print(json.dumps({"version": 1, "command": "list", **{name: _shelf(name, store, backend) for name in wanted}}))
         return 0
-    if shelf:
+    if shelf == "faults":
+        lines = list(_fault_details(_shelf(shelf, store, backend), shows_all=shows_all))
+    elif shelf:
         lines = list(_details(_shelf(shelf, store, backend))) or [f"no {shelf} in {store}"]
     else:
-        lines = list(_overview(backend))
+        lines = list(_overview(backend, shows_all=shows_all))
     print("\n".join(map(terminal_line, lines)))
     return 0
 
 
-def _overview(backend: str | None) -> Iterator[str]:
-    """Yield the names of systems, workloads, faults and models, and the faults that `backend` lacks."""
+def _overview(backend: str | None, *, shows_all: bool) -> Iterator[str]:
+    """Yield the names of systems, workloads, scenarios, faults and models, and what `backend` lacks."""
     from capsize.checker.models import MODELS
     from capsize.cluster.loading.find import installed_systems
     from capsize.nemesis.families import TYPICAL_FAULTS, family_of
     from capsize.nemesis.faults import FAULTS
+    from capsize.nemesis.scenario import SCENARIOS
     from capsize.workloads.registry import SYSTEM_SPECS, WORKLOADS
 
     yield from ("systems", *_wrapped("  ", installed_systems()), "")
     yield from ("workloads", *_wrapped("  ", [*WORKLOADS, *SYSTEM_SPECS]), "")
-    yield "faults"
-    width = max(map(len, TYPICAL_FAULTS))
-    for family in (*TYPICAL_FAULTS, None):
-        yield from _wrapped(f"  {family or 'others':{width}}  ", (name for name in FAULTS if family_of(name) == family))
+    yield from ("scenarios", *_wrapped("  ", SCENARIOS), "")
+    faults = list(FAULTS) if shows_all else _common_faults()
+    if shows_all:
+        yield "faults"
+        width = max(map(len, TYPICAL_FAULTS))
+        for family in (*TYPICAL_FAULTS, None):
+            yield from _wrapped(
+                f"  {family or 'others':{width}}  ", (one for one in faults if family_of(one) == family)
+            )
+    else:
+        yield from (f"common faults (--all shows all {len(FAULTS)})", *_wrapped("  ", faults))
     if backend is not None:
-        yield from (f"  {line}" for line in _impossible(_faults(backend)))
+        shown = [row for row in _faults(backend) if row["name"] in (*SCENARIOS, *faults)]
+        yield from (f"  {line}" for line in _impossible(shown))
     yield from ("", "models", *_wrapped("  ", MODELS), "")
-    yield "For details:  capsize list systems|workloads|faults|models"
+    yield "For details:  capsize list systems|workloads|scenarios|faults|models"
     yield "Other lists:  capsize list mutants|quirks|runs"
+
+
+def _common_faults() -> list[str]:
+    """Return the plainest faults of each family."""
+    from capsize.nemesis.families import TYPICAL_FAULTS
+
+    return [name for names in TYPICAL_FAULTS.values() for name in names]
+
+
+def _fault_details(rows: Sequence[dict[str, Any]], *, shows_all: bool) -> Iterator[str]:
+    """Yield the details of the common faults; with `shows_all`, those of the other faults follow."""
+    from capsize.nemesis.faults import FAULTS
+
+    by_name, common = {row["name"]: row for row in rows}, _common_faults()
+    others = [name for name in FAULTS if name not in common]
+    yield from _details([by_name[name] for name in ([*common, *others] if shows_all else common)])
+    if not shows_all:
+        yield from ("", f"`capsize list faults --all` shows {len(others)} more: variants, and faults of several steps.")
+        yield "--faults also takes the names of `capsize list scenarios`."
 
 
 def _wrapped(label: str, names: Iterable[str]) -> list[str]:
@@ -108,6 +143,8 @@ def _reasons(rows: Iterable[dict[str, Any]]) -> dict[tuple[str, str], list[str]]
 def _shelf(name: str, store: Path, backend: str | None) -> list[dict[str, Any]]:
     if name == "runs":
         return _runs(store)
+    if name == "scenarios":
+        return _scenarios(backend)
     if name == "faults":
         return _faults(backend)
     shelves = {"systems": _systems, "workloads": _workloads, "models": _models, "mutants": _mutants, "quirks": _quirks}
@@ -144,16 +181,32 @@ def _workloads() -> list[dict[str, Any]]:
     ]
 
 
+def _scenarios(backend: str | None) -> list[dict[str, Any]]:
+    """Return the scenarios, in the order of a default run."""
+    from capsize.nemesis.scenario import SCENARIOS
+
+    return _with_needs(SCENARIOS, backend)
+
+
 def _faults(backend: str | None) -> list[dict[str, Any]]:
-    """Return the faults and scenarios, each with the backends that cannot inject it here: `backend`, or all."""
-    from capsize.cluster.backends.choose import missing_here
+    """Return every name that --faults takes: the faults, the scenarios, and the old names of scenarios."""
     from capsize.nemesis.faults import FAULTS
     from capsize.nemesis.old_names import OLD_NAMES
     from capsize.nemesis.scenario import SCENARIOS
 
+    rows = {row["name"]: row for row in _with_needs({**FAULTS, **SCENARIOS}, backend)}
+    for name in SCENARIOS:
+        rows[name]["says"] = f"Scenario: {rows[name]['says']}"
+    return [*rows.values(), *(rows[name] | {"name": old, "now": name} for old, name in OLD_NAMES.items())]
+
+
+def _with_needs(kinds: Mapping[str, type[Fault]], backend: str | None) -> list[dict[str, Any]]:
+    """Return a row for each kind, with the backends that cannot inject it here: `backend`, or all."""
+    from capsize.cluster.backends.choose import missing_here
+
     backends = missing_here(backend)
     rows: list[dict[str, Any]] = []
-    for word, fault in {**FAULTS, **SCENARIOS}.items():
+    for word, fault in kinds.items():
         needs = fault.needs or {"processes"}  # every fault needs nodes
         whys = {
             backend_name: [lacks[need] for need in sorted(needs & lacks.keys())]
@@ -162,14 +215,13 @@ def _faults(backend: str | None) -> list[dict[str, Any]]:
         rows.append(
             {
                 "name": word,
-                "says": f"Scenario: {fault.says()}" if word in SCENARIOS else fault.says(),
+                "says": fault.says(),
                 "more": _needed(fault.needs, fault.hooks - {"status"}),
                 "needs": sorted(fault.needs),
                 "refused": {backend_name: why[0] for backend_name, why in whys.items() if why},
             }
         )
-    by_name = {row["name"]: row for row in rows}
-    return rows + [by_name[name] | {"name": old, "now": name} for old, name in OLD_NAMES.items()]
+    return rows
 
 
 def _needed(features: Iterable[str], hooks: Iterable[str]) -> str:
