@@ -100,6 +100,7 @@ class Ovsdb(System):
             vote=names.get(fields["Vote"]),
             leader=names.get(fields["Leader"]),
             commit_index=end - 1 - int(fields["Entries not yet committed"]),
+            applied_index=end - 1 - int(fields["Entries not yet applied"]),
             last_index=end - 1,
             base_index=first - 1,
         )

@@ -64,6 +64,7 @@ def replicated_map(config: dict[str, Any]) -> Any:
             return execute(self.data, f, key, value)
 
         def status(self) -> dict[str, Any]:
+            first = self._SyncObj__raftLog[0][1]  # a snapshot leaves its last two entries in the log
             status = self.getStatus()
             return {
                 "role": ROLES[status["state"]],
@@ -73,6 +74,7 @@ def replicated_map(config: dict[str, Any]) -> Any:
                 "commit_index": status["commit_idx"],
                 "applied_index": status["last_applied"],
                 "last_index": self._SyncObj__raftLog[-1][1],
+                "base_index": first + 1 if first > 1 else 0,
             }
 
         def replica(self) -> dict[str, Any]:

@@ -19,6 +19,7 @@ from capsize.cluster.known_bugs import KnownBug
 from capsize.cluster.node import Command, Node
 from capsize.cluster.protocols.stream import Stream
 from capsize.cluster.system import NodeStatus, System, choice, number
+from capsize.cluster.systems.logged_snapshots import LoggedSnapshots
 from capsize.cluster.systems.zookeeper_client import SetClient, ZooKeeperClient
 from capsize.config import INFREQUENT_FAULTS
 
@@ -68,6 +69,7 @@ class ZooKeeper(System):
         # An election that fails costs initLimit, 20 ticks. Two of these must fit into three election times.
         self.election_s = max(System.election_s, 16 * self.tick_ms / 1000)
         self.properties = [word for word in str(options.get("properties", "")).split(",") if word]
+        self._snapshots = LoggedSnapshots(rb"Snapshotting: 0x([0-9a-f]+) to ", rb"Snapshot taken in ", radix=16)
 
     def prepare(self) -> None:
         self.provenance = fetched(self._jars(), self.version, "Maven's org.apache.zookeeper:zookeeper")
@@ -94,6 +96,7 @@ class ZooKeeper(System):
         )
 
     def command(self, node: Node) -> Command:
+        self._snapshots.note_start(node)
         here, me = node.install_dir, self.nodes.index(node) + 1
         java = [
             f"{here}/java/bin/java",
@@ -119,6 +122,7 @@ class ZooKeeper(System):
         return SetClient(node, self.reads) if workload == "set" else None
 
     def status(self, node: Node) -> NodeStatus:
+        base_index = self._snapshots.base_index(node)  # first, or it might be newer than the applied index
         stream = Stream(node.reach("client"), 1.0)
         fields: dict[str, str] = {}
         try:
@@ -132,7 +136,9 @@ class ZooKeeper(System):
             stream.close()
         zxid = int(fields["Zxid"], 16)
         # The epoch comes from the last transaction, so a new leader may still report the old one.
-        return NodeStatus(node.name, role=fields["Mode"], term=zxid >> 32, term_lags=True, applied_index=zxid)
+        return NodeStatus(
+            node.name, role=fields["Mode"], term=zxid >> 32, term_lags=True, applied_index=zxid, base_index=base_index
+        )
 
     def replica(self, node: Node, at: int | None) -> tuple[int, str]:
         """Return the id of the last transaction, and a digest of all data."""

@@ -35,6 +35,7 @@ from capsize.cluster.systems.etcd.gateway import Gateway
 from capsize.cluster.systems.etcd.lock import EtcdLockClient
 from capsize.cluster.systems.etcd.monitors import LeaseMonitor, Monitor, WatchMonitor, list_unchecked
 from capsize.cluster.systems.etcd.spec_clients import SPEC_CLIENTS
+from capsize.cluster.systems.logged_snapshots import LoggedSnapshots
 from capsize.errors import AdapterError, DefiniteError
 
 __all__ = ["Etcd", "EtcdClient"]
@@ -43,6 +44,10 @@ REFUSED, NOT_FOUND = 400, 404
 FIRST_MEMBER_S = 3.0
 CATCH_UP_ENTRIES = 5000
 """How many log entries before a snapshot etcd keeps by default, for slow followers."""
+MAX_PADDING = 100
+"""etcd takes a Raft snapshot only after `snapshot_count` entries. Up to this many, the hook `snapshot` adds them."""
+SAVED_SNAPSHOT = rb'"msg":"(?:saved|applied) snapshot(?: to disk)?"'
+SNAPSHOT_INDEX = SAVED_SNAPSHOT + rb'.*"(?:incoming-leader-)?snapshot-index":(\d+)'
 
 
 class Etcd(System):
@@ -105,6 +110,7 @@ class Etcd(System):
         self.snapshot_count = number(options, "snapshot_count", 10_000, least=1, most=10_000_000)
         self.lock_lease_s = self.lease_s = number(options, "lease_s", 2, least=0, most=3600)
         self._gateway = Gateway()
+        self._snapshots = LoggedSnapshots(SNAPSHOT_INDEX, SAVED_SNAPSHOT)
         self._first_revisions = FirstRevisions()
         self._is_monitored = True
         self._load_checks_leases = False
@@ -190,6 +196,7 @@ class Etcd(System):
 
     def command(self, node: Node) -> Command:
         self._let_one_begin(node)
+        self._snapshots.note_start(node)
         client = _url(node.listen("client"))
         argv = [
             f"{node.install_dir}/etcd",
@@ -254,6 +261,7 @@ class Etcd(System):
         return (*MAP_WORKLOADS, "queue", "watch", "txn-append", "txn-register", "bank")
 
     def status(self, node: Node) -> NodeStatus:
+        base_index = self._base_index(node)  # first, or it might be newer than the applied index
         try:
             answer = self._gateway.post(node, "maintenance/status", {})
         except HttpStatusError as error:
@@ -271,8 +279,14 @@ class Etcd(System):
             leader=self._members.get(leader),
             commit_index=int(answer["raftIndex"]),
             applied_index=int(answer["raftAppliedIndex"]),
+            base_index=base_index,
             observations=self._poll_monitors(node),
         )
+
+    def _base_index(self, node: Node) -> int | None:
+        """Return None unless the hook `snapshot` moves this index, because the fault `snapshot` would wait for that."""
+        is_moved = self.snapshot_count <= MAX_PADDING and type(self).snapshot is Etcd.snapshot
+        return self._snapshots.base_index(node) if is_moved else None
 
     def release(self, node: Node) -> str:
         return str(self._gateway.post(node, "maintenance/status", {})["version"])
@@ -437,13 +451,18 @@ class Etcd(System):
     def snapshot(self, node: Node) -> None:
         """Compact the history of all keys, except for the newest change, and defragment the database.
 
-        `replica` still needs the newest change: etcd 3.5.1 returns no hash for the compacted revision itself. etcd
-        truncates the Raft log itself, every `snapshot_count` entries.
+        `replica` still needs the newest change: etcd 3.5.1 returns no hash for the compacted revision itself. With a
+        small `snapshot_count`, also add entries that change nothing, until etcd takes a Raft snapshot.
         """
+        before = self._base_index(node)
         revision = int(self._gateway.post(node, "maintenance/status", {})["header"]["revision"])
         with contextlib.suppress(HttpStatusError):  # already compacted, perhaps through another node
             self._gateway.post(node, "kv/compaction", {"revision": str(revision - 1), "physical": True}, timeout_s=5.0)
         self._gateway.post(node, "maintenance/defragment", {}, timeout_s=10.0)
+        for _ in range(0 if before is None else self.snapshot_count + 1):
+            if self._base_index(node) != before:
+                return
+            self._gateway.post(node, "maintenance/alarm", {"action": "GET"}, timeout_s=5.0)  # it goes through the log
 
     def replica(self, node: Node, at: int | None) -> tuple[int, str]:
         """Return revision `at` (or the newest) and etcd's hash of all keys and their history up to it (HashKV).

@@ -369,6 +369,7 @@ def test_pysyncobj_compacts_its_log_and_starts_from_a_snapshot() -> None:
             eventually("a write", lambda number=number: ask(client, "write", "x", number) is None)
         for node in cluster.nodes:  # each compacts in its own time
             eventually("a compacted log", lambda node=node: cluster.system.dump_log(node)[0]["index"] > 1)
+            assert cluster.system.status(node).base_index > 1
         for node in cluster.nodes:
             node.kill()
         for node in cluster.nodes:
@@ -458,7 +459,7 @@ def test_a_server_of_ovsdb_leaves_and_joins_anew_while_transactions_go_on() -> N
 
 
 def test_zookeeper_compares_versions_commits_transactions_and_keeps_each_element_of_a_set() -> None:
-    with running(ZooKeeper(properties="snapshotSizeFactor=-1,commitLogCount=600")) as cluster:
+    with running(ZooKeeper(properties="snapshotSizeFactor=-1,commitLogCount=600,snapCount=10")) as cluster:
         system, nodes = cluster.system, cluster.nodes
         for node in nodes:  # a server that comes late to the election may take clients only long after the others
             eventually("a session", lambda node=node: opened(system.client(node, 1))).close()
@@ -489,6 +490,12 @@ def test_zookeeper_compares_versions_commits_transactions_and_keeps_each_element
         eventually("equal replicas", lambda: len({system.replica(node, None) for node in nodes}) == 1)
         roles = ["follower", "follower", "leader"]
         eventually("one leader", lambda: sorted(str(system.status(node).role) for node in nodes) == roles)
+
+        def names_its_newest_snapshot(node: Node) -> bool:
+            zxids = re.findall(r"snapshot\.(\w+)", node.run(["ls", f"{node.data_dir}/version-2"]).out)
+            return system.status(node).base_index == max(int(zxid, 16) for zxid in zxids) > 1 << 32
+
+        eventually("base_index", lambda: all(map(names_its_newest_snapshot, nodes)))
 
 
 # --- dqlite ---------------------------------------------------------------------------------------------------------

@@ -29,6 +29,7 @@ class Place:
     """A node of which only the addresses are known."""
 
     install_dir = data_dir = "/nowhere"
+    wipes = 0
 
     def __init__(self, name: str, port: int) -> None:
         self.name, self.port = name, port

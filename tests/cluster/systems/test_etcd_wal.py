@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import struct
 from collections.abc import Sequence
 from pathlib import Path
@@ -171,6 +172,15 @@ def test_the_logs_of_real_members_are_read_and_match(version: str) -> None:
 
         eventually("60 writes", writes)
         eventually("equal replicas", lambda: len({system.replica(node, None) for node in cluster.nodes}) == 1)
+
+        def names_its_newest_snapshot(node) -> bool:
+            indexes = re.findall(r"-(\w+)\.snap", node.run(["ls", f"{node.data_dir}/etcd/member/snap"]).out)
+            return system.status(node).base_index == max(int(index, 16) for index in indexes)
+
+        eventually("base_index", lambda: all(map(names_its_newest_snapshot, cluster.nodes)))
+        before = system.status(cluster.nodes[0]).base_index
+        system.snapshot(cluster.nodes[0])
+        eventually("a Raft snapshot", lambda: system.status(cluster.nodes[0]).base_index > before)
         for node in cluster.nodes:
             node.kill()
         logs = {node.name: system.dump_log(node) for node in cluster.nodes}
