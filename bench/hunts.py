@@ -32,7 +32,7 @@ from pathlib import Path
 from typing import Any
 
 import psutil
-from own_server import NO_BUG, NOT_FOUND, PLANTED, SERVERS, Figures, default_runs
+from own_server import NO_BUG, NOT_FOUND, PLANTED, SERVERS, Figures, default_runs, planted_bugs
 
 from capsize.cluster.backends.docker_engine import RUN_LABEL, connect, engine_answers
 from capsize.cluster.backends.run_manifest import run_manifests
@@ -116,7 +116,7 @@ def chosen_bugs(only: str | None) -> Iterator[tuple[str, str]]:
     """Yield servers and bugs: the named ones, or those that three default runs missed when they were first measured."""
     for server in SERVERS:
         first = Figures(PLANTED / "figures" / f"{server}-first.jsonl", Path())
-        names = [bug["name"] for bug in json.loads((PLANTED / server / "bugs.json").read_text())]
+        names = [bug["name"] for bug in planted_bugs(server)]
         if only is None:
             yield from ((server, name) for name in names if first.cell(default_runs(server, name)) == NOT_FOUND)
         else:

@@ -5,6 +5,7 @@
     python bench/own_server.py raftkv --figures FILE --campaign      # and the rest of a default campaign
     python bench/own_server.py raftkv --figures FILE --control 6     # six default runs of the server without a bug
     python bench/own_server.py raftkv --figures FILE --table         # only print what FILE holds
+    python bench/own_server.py raftkv --figures FILE --set second    # the held-out bugs instead of the first set
     python bench/own_server.py raftkv --figures FILE --liveness-of FIRST --without election_s
 
 Each run adds a line to FILE, so the same command continues after an interruption. A bug counts as found if a run is
@@ -40,6 +41,12 @@ WITH_CLASS = ("leased", "brook")
 """These have a Spec class, and run with three nodes."""
 NO_BUG = "none"
 NOT_FOUND, NOT_MEASURED = "not found", "not measured"
+
+
+def planted_bugs(server: str, bug_set: str = "first") -> list[dict[str, str]]:
+    """Return one set of the server's bugs.json. A bug that names no set belongs to the first."""
+    bugs = json.loads((PLANTED / server / "bugs.json").read_text())
+    return [bug for bug in bugs if bug.get("set", "first") == bug_set]
 
 
 def default_runs(server: str, bug: str, seeds: Sequence[int] = SEEDS) -> list[RunConfig]:
@@ -145,6 +152,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("server", choices=(*SERVERS, *WITH_CLASS))
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
+    parser.add_argument("--set", choices=("first", "second"), default="first", help="which set of bugs to measure")
     parser.add_argument("--campaign", action="store_true")
     parser.add_argument("--control", type=int, default=0, metavar="RUNS")
     parser.add_argument("--table", action="store_true")
@@ -154,7 +162,9 @@ def main() -> int:
     parser.add_argument("--python", default=sys.executable, help="the Python that has another release of capsize")
     parser.add_argument("--seconds", type=float, default=math.inf, help="the time for each bug")
     asked = parser.parse_args()
-    bugs = json.loads((PLANTED / asked.server / "bugs.json").read_text())
+    bugs = planted_bugs(asked.server, asked.set)
+    if not bugs:
+        parser.error(f"--set: {asked.server} has no {asked.set} set of bugs")
     series = [default_runs(asked.server, bug["name"]) for bug in bugs]
     series += [campaign_runs(asked.server, bug["name"]) for bug in bugs if asked.campaign]
     if asked.control:

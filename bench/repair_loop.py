@@ -22,7 +22,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from own_server import NO_BUG, PLANTED, SERVERS, WITH_CLASS, default_runs
+from own_server import NO_BUG, SERVERS, WITH_CLASS, default_runs, planted_bugs
 
 from capsize.run.origin.provenance import commit
 
@@ -88,7 +88,7 @@ def main() -> int:
     parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     parser.add_argument("--runs", type=Path, metavar="STORE")
     asked = parser.parse_args()
-    bugs = asked.bug or [bug["name"] for bug in json.loads((PLANTED / asked.server / "bugs.json").read_text())]
+    bugs = asked.bug or [bug["name"] for bug in planted_bugs(asked.server)]
     rows = list(map(json.loads, asked.figures.read_text().splitlines())) if asked.figures.exists() else []
     with tempfile.TemporaryDirectory(prefix="capsize-repair-loop-") as folder:
         for bug in bugs:

@@ -27,6 +27,13 @@ const (
 	bugTornTailFatal       bug = "torn-tail-fatal"
 	bugSnapshotInPlace     bug = "snapshot-in-place"
 	bugStickyLeaderAddress bug = "sticky-leader-address"
+
+	// The second set has neutral names, so that a name tells nothing about its bug.
+	bugSecond1 bug = "second-1"
+	bugSecond2 bug = "second-2"
+	bugSecond3 bug = "second-3"
+	bugSecond4 bug = "second-4"
+	bugSecond5 bug = "second-5"
 )
 
 var allBugs = []bug{
@@ -45,6 +52,11 @@ var allBugs = []bug{
 	bugTornTailFatal,
 	bugSnapshotInPlace,
 	bugStickyLeaderAddress,
+	bugSecond1,
+	bugSecond2,
+	bugSecond3,
+	bugSecond4,
+	bugSecond5,
 }
 
 // A bugSet holds the bugs that are switched on. It implements flag.Value.

@@ -175,6 +175,63 @@ var scenarios = map[bug]func(c *cluster, a, b, d string) bool{
 		c.leader(b, d)
 		return c.unavailable(b) || c.unavailable(d)
 	},
+
+	bugSecond1: func(c *cluster, a, b, d string) bool {
+		c.setRule(func(m message) fate {
+			if m.from == a {
+				return replyLost
+			}
+			return delivered
+		})
+		c.call(a, "write", request{Key: "k", Value: "new"})
+		c.isolate(a)
+		first := c.read(c.leader(b, d), "k")
+		c.heal()
+		c.makeLeader(a)
+		return c.read(a, "k") != first // although nobody wrote in between
+	},
+
+	bugSecond2: func(c *cluster, a, b, d string) bool {
+		c.must(b, "snapshot", request{})
+		c.isolate(b)
+		c.write(a, "k", "new")
+		c.fill(a)
+		c.must(a, "snapshot", request{})
+		c.disks[b].stall(checkpointFile)
+		c.heal()
+		time.Sleep(5 * time.Second)
+		c.crash(b, processKill)
+		c.start(b)
+		c.makeLeader(b)
+		return c.read(b, "k") != "new"
+	},
+
+	bugSecond3: func(c *cluster, a, b, d string) bool {
+		armed.Store("before_append", "error")
+		c.call(a, "write", request{Key: "k", Value: "new"})
+		c.write(b, "k", "newer")
+		c.crash(d, processKill)
+		return c.unavailable(b)
+	},
+
+	bugSecond4: func(c *cluster, a, b, d string) bool {
+		for _, id := range []string{b, d} {
+			c.must(id, "snapshot", request{})
+			c.crash(id, powerLoss)
+			c.start(id)
+		}
+		return c.unavailable(a)
+	},
+
+	bugSecond5: func(c *cluster, a, b, d string) bool {
+		c.must(a, "remove-member", request{ID: b})
+		c.crash(b, processKill)
+		c.start(b)
+		c.must(a, "add-member", request{ID: b, Address: b})
+		time.Sleep(time.Second)
+		c.crash(d, processKill)
+		return c.unavailable(a)
+	},
 }
 
 func harms(t *testing.T, scenario, switchedOn bug) (harmed bool) {

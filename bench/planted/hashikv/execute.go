@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -50,12 +51,18 @@ func (n *node) confirmRead(ctx context.Context) error {
 }
 
 func (n *node) propose(ctx context.Context, c command) reply {
+	if n.bugs.has(bugSecond1) {
+		c.ID = rand.Text()
+	}
 	data, err := json.Marshal(c)
 	if err != nil {
 		return failure(http.StatusBadRequest, err)
 	}
 	future := n.raft.Apply(data, enqueueTimeout)
 	if err := await(ctx, future); err != nil {
+		if n.bugs.has(bugSecond1) {
+			n.fsm.abandoned.Store(c.ID, true)
+		}
 		return n.outcome(err)
 	}
 	if err := failpoint("before_reply"); err != nil {

@@ -18,6 +18,7 @@ type command struct {
 	Key    string  `json:"key"`
 	Value  string  `json:"value,omitempty"`
 	Expect *string `json:"expect,omitempty"` // for cas; nil expects no value
+	ID     string  `json:"id,omitempty"`     // only with bugSecond1
 }
 
 type fsmState struct {
@@ -30,6 +31,8 @@ type fsm struct {
 	bugs  bugSet
 	mu    sync.Mutex
 	state fsmState
+
+	abandoned sync.Map // IDs of commands that this node proposed and no longer waits for
 }
 
 func newFSM(bugs bugSet) *fsm { return &fsm{bugs: bugs, state: fsmState{Data: map[string]string{}}} }
@@ -43,6 +46,9 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.state.Index = entry.Index
+	if _, skip := f.abandoned.LoadAndDelete(c.ID); skip {
+		return replyOK
+	}
 	switch c.Op {
 	case "write":
 		f.state.Data[c.Key] = c.Value

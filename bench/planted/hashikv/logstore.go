@@ -28,6 +28,7 @@ type logStore struct {
 	file     file
 	lastSync time.Time
 	failed   error // after a failed write the file's content is unknown
+	broken   error // only with bugSecond3
 
 	mu          sync.Mutex
 	entries     map[uint64][]byte
@@ -158,12 +159,18 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 
 	s.writing.Lock()
 	defer s.writing.Unlock()
+	if s.broken != nil {
+		return s.broken
+	}
 	if s.failed != nil { // start again from what is known to be stored
 		if err := s.rewrite(s.entries); err != nil {
 			return err
 		}
 	}
 	if s.failed = s.append(record); s.failed != nil {
+		if s.bugs.has(bugSecond3) {
+			s.broken = s.failed
+		}
 		return s.failed
 	}
 	s.mu.Lock()

@@ -69,12 +69,27 @@ func startNode(cfg config) (*node, error) {
 	if err := n.leaveTermZero(); err != nil {
 		return nil, err
 	}
-	if n.raft, err = raft.NewRaft(rc, n.fsm, n.logs, n.stable, n.snapshots, cfg.transport); err != nil {
+	var machine raft.FSM = n.fsm
+	if n.bugs.has(bugSecond2) {
+		checkpoints := &checkpointFSM{fsm: n.fsm, disk: cfg.disk, writing: newIOLock()}
+		if rc.NoSnapshotRestoreOnStart, err = checkpoints.load(); err != nil {
+			return nil, err
+		}
+		machine = checkpoints
+	}
+	leaving := &leavingFSM{FSM: machine, id: rc.LocalID, member: !cfg.join, removed: make(chan struct{}, 1)}
+	if n.bugs.has(bugSecond5) {
+		machine = leaving
+	}
+	if n.raft, err = raft.NewRaft(rc, machine, n.logs, n.stable, n.snapshots, cfg.transport); err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	n.stop = stop
 	go n.watchLeadership(ctx, leadership)
+	if n.bugs.has(bugSecond5) {
+		go leaving.shutDownOnRemoval(ctx, n.raft)
+	}
 	return n, nil
 }
 

@@ -148,7 +148,12 @@ func (k *snapshotSink) save(snap *storedSnapshot) error {
 	if err != nil {
 		return err
 	}
-	if err := writeAndSync(k.file, appendRecord(nil, payload)); err != nil {
+	if record := appendRecord(nil, payload); k.store.bugs.has(bugSecond4) {
+		_, err = k.file.Write(record)
+	} else {
+		err = writeAndSync(k.file, record)
+	}
+	if err != nil {
 		return err
 	}
 	return k.store.disk.Rename(k.name, snapshotFile)

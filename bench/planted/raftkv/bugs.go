@@ -26,6 +26,13 @@ const (
 	bugBlockingSend              Bug = "blocking-send"
 	bugCommitBeforeSnapshot      Bug = "commit-before-snapshot"
 	bugSnapshotPredatesMember    Bug = "snapshot-predates-member"
+
+	// The second set has neutral names, so that a name tells nothing about its bug.
+	bugSecond1 Bug = "second-1"
+	bugSecond2 Bug = "second-2"
+	bugSecond3 Bug = "second-3"
+	bugSecond4 Bug = "second-4"
+	bugSecond5 Bug = "second-5"
 )
 
 var allBugs = []Bug{
@@ -34,6 +41,7 @@ var allBugs = []Bug{
 	bugTruncationNotDurable, bugSnapshotMerged, bugForwardReplayed,
 	bugDisplacedWriteRejected, bugSnapshotFailureUnreported, bugTransferFlagStuck,
 	bugBlockingSend, bugCommitBeforeSnapshot, bugSnapshotPredatesMember,
+	bugSecond1, bugSecond2, bugSecond3, bugSecond4, bugSecond5,
 }
 
 // A BugSet holds the bugs that are switched on. It implements flag.Value.

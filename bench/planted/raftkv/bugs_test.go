@@ -233,6 +233,73 @@ var scenarios = map[Bug]scenario{
 		time.Sleep(5 * time.Second)
 		return c.read(4)
 	}},
+
+	bugSecond1: {"unknown, then old", "ok, then old", func(c *cluster) string {
+		c.must(1, write("old"))
+		settle()
+		c.set(faults{drop: isolate(1)})
+		answer := c.begin(1, write("new"))
+		c.elect(2, faults{drop: isolate(1)})
+		c.set(faults{})
+		return (<-answer).Code + ", then " + c.read(2)
+	}},
+
+	// The answer to the first read's request is slow, and holds up the entries behind it.
+	bugSecond2: {"new", "old", func(c *cluster) string {
+		c.must(1, write("old"))
+		settle()
+		c.set(faults{drop: func(m *pb.Message) bool {
+			if m.GetType() == pb.MsgReadIndexResp {
+				time.Sleep(140 * time.Millisecond)
+			}
+			return false
+		}})
+		c.begin(3, Command{Op: "read", Key: "k"})
+		c.must(1, write("new"))
+		return c.read(3)
+	}},
+
+	// Node 3 misses that node 4 replaced node 2, and later forms a majority with node 2.
+	bugSecond3: {codeUnknown, "old", func(c *cluster) string {
+		c.set(faults{drop: isolate(3)})
+		c.start(4)
+		c.must(1, Command{Op: "add", Node: 4, Addr: addr(4)})
+		settle()
+		c.leaveBehind(Command{Op: "remove", Node: 2})
+		c.set(faults{})
+		settle()
+		c.must(1, write("old"))
+		settle()
+		c.must(3, takeSnapshot)
+		c.kill(3)
+		cutOff := func(id uint64) bool { return id == 2 || id == 3 }
+		c.set(faults{drop: func(m *pb.Message) bool { return cutOff(m.GetFrom()) != cutOff(m.GetTo()) }})
+		c.start(3)
+		c.must(1, write("new"))
+		return c.read(3)
+	}},
+
+	bugSecond4: {"old", "down", func(c *cluster) string {
+		c.must(1, write("old"))
+		c.must(1, Command{Op: "transfer", Node: 2})
+		settle()
+		c.must(2, Command{Op: "transfer", Node: 1})
+		settle()
+		return c.read(1)
+	}},
+
+	bugSecond5: {codeOK, codeRejected, func(c *cluster) string {
+		c.set(faults{drop: isolate(1)})
+		for range proposalQuota {
+			go c.do(1, write("overwritten"))
+		}
+		c.elect(2, faults{drop: isolate(1)})
+		c.set(faults{})
+		settle()
+		c.must(2, Command{Op: "transfer", Node: 1})
+		time.Sleep(30 * time.Second)
+		return c.do(2, write("new")).Code
+	}},
 }
 
 func TestSeveralBugsCanBeOn(t *testing.T) {

@@ -37,6 +37,9 @@ type Node struct {
 	writes   map[string]*pending
 	reads    map[string]*pending
 	transfer *transfer
+
+	quotaUsed int           // by proposals; only bugSecond5 limits it
+	elected   chan struct{} // only bugSecond4 closes it
 }
 
 // NewNode recovers a node from its data directory, or makes a new one.
@@ -48,6 +51,7 @@ func NewNode(cfg Config) (*Node, error) {
 	n := &Node{
 		cfg: cfg, calls: make(chan func(), 1024), log: raft.NewMemoryStorage(), disk: d,
 		store: newStore(), writes: map[string]*pending{}, reads: map[string]*pending{},
+		elected: make(chan struct{}),
 	}
 	n.ctx, n.Stop = context.WithCancel(context.Background())
 	n.net = newTransport(n)
@@ -116,6 +120,9 @@ func (n *Node) post(ctx context.Context, f func()) bool {
 }
 
 func (n *Node) handle(rd raft.Ready) error {
+	if n.cfg.Bugs.has(bugSecond4) && rd.SoftState != nil && rd.RaftState == raft.StateLeader {
+		close(n.elected)
+	}
 	if n.cfg.Bugs.has(bugAckBeforePersist) {
 		n.send(rd.Messages)
 		rd.Messages = nil
@@ -143,6 +150,11 @@ func (n *Node) handle(rd raft.Ready) error {
 	for _, state := range rd.ReadStates {
 		if r := n.reads[string(state.RequestCtx)]; r != nil && r.index == 0 {
 			r.index = state.Index
+			if n.cfg.Bugs.has(bugSecond2) {
+				for _, other := range n.readsWithoutIndex() {
+					other.index = state.Index
+				}
+			}
 		}
 	}
 	n.raft.Advance(rd)
@@ -177,13 +189,25 @@ func (n *Node) reportSent(m *pb.Message, delivered bool) {
 func (n *Node) apply(e *pb.Entry) error {
 	n.applied, n.appliedTerm = e.GetIndex(), e.GetTerm()
 	c, change, err := decodeEntry(e)
+	r := Result{Code: codeOK}
 	switch {
 	case err != nil:
 		return err
 	case change != nil:
-		n.finishWrite(c.ID, n.changeMembers(c, change))
+		r = n.changeMembers(c, change)
 	case c.Op != "":
-		n.finishWrite(c.ID, n.store.apply(c))
+		r = n.store.apply(c)
+	}
+	if n.writes[c.ID] != nil {
+		n.quotaUsed--
+	}
+	n.finishWrite(c.ID, r)
+	if n.cfg.Bugs.has(bugSecond1) {
+		for id, p := range n.writes {
+			if p.index == e.GetIndex() {
+				n.finishWrite(id, r)
+			}
+		}
 	}
 	return nil
 }
@@ -273,7 +297,12 @@ func (n *Node) install(rd raft.Ready) error {
 	}
 	n.displaceWrites(1)
 	log.Printf("installed a snapshot at index %d", rd.Snapshot.GetMetadata().GetIndex())
-	return n.restore(rd.Snapshot)
+	before := n.conf
+	err := n.restore(rd.Snapshot)
+	if n.cfg.Bugs.has(bugSecond3) {
+		n.conf = before
+	}
+	return err
 }
 
 func (n *Node) restore(snap *pb.Snapshot) error {

@@ -11,6 +11,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
+// proposalQuota is how many proposals may be under way with bugSecond5.
+const proposalQuota = 32
+
 // pending is a request that waits for Raft.
 type pending struct {
 	ctx   context.Context
@@ -34,8 +37,11 @@ func (n *Node) start(p *pending) {
 		n.snapWaiters = append(n.snapWaiters, p.done)
 	case p.cmd.Op == "read":
 		id := rand.Text()
+		joins := n.cfg.Bugs.has(bugSecond2) && len(n.readsWithoutIndex()) > 0
 		n.reads[id] = p
-		n.askReadIndex(id, p)
+		if !joins {
+			n.askReadIndex(id, p)
+		}
 	case status.RaftState != raft.StateLeader:
 		p.done <- Result{Code: codeNotLeader}
 	case n.transfer != nil:
@@ -48,6 +54,10 @@ func (n *Node) start(p *pending) {
 }
 
 func (n *Node) propose(p *pending) {
+	if n.cfg.Bugs.has(bugSecond5) && n.quotaUsed >= proposalQuota {
+		p.done <- rejected("too many proposals are under way")
+		return
+	}
 	p.cmd.ID = rand.Text()
 	var err error
 	switch data := toJSON(p.cmd); p.cmd.Op {
@@ -63,6 +73,7 @@ func (n *Node) propose(p *pending) {
 		return
 	}
 	n.writes[p.cmd.ID] = p
+	n.quotaUsed++
 }
 
 func (n *Node) finishWrite(id string, r Result) {
@@ -77,7 +88,9 @@ func (n *Node) trackWrites(entries []*pb.Entry) {
 	if len(entries) == 0 || len(n.writes) == 0 {
 		return
 	}
-	n.displaceWrites(entries[0].GetIndex())
+	if !n.cfg.Bugs.has(bugSecond1) {
+		n.displaceWrites(entries[0].GetIndex())
+	}
 	for _, e := range entries {
 		if c, _, _ := decodeEntry(e); n.writes[c.ID] != nil {
 			n.writes[c.ID].index = e.GetIndex()
@@ -108,6 +121,15 @@ func (n *Node) askReadIndex(id string, p *pending) {
 	default:
 		n.raft.ReadIndex([]byte(id))
 	}
+}
+
+func (n *Node) readsWithoutIndex() (reads []*pending) {
+	for _, p := range n.reads {
+		if p.index == 0 {
+			reads = append(reads, p)
+		}
+	}
+	return reads
 }
 
 func (n *Node) answerReads() {
