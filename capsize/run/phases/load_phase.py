@@ -7,7 +7,7 @@ from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.monitors.early_stop import EarlyStop
-from capsize.run.phases.load_time import LATE_S, OPEN_ENDED_SHARE_S, late_allowance_s
+from capsize.run.phases.load_time import LATE_S, OPEN_ENDED_SHARE_S, late_allowance_s, quiet_start_s
 from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.text.formatting import count
 from capsize.text.progress_lines import warning
@@ -77,10 +77,14 @@ class LoadPhase:
         session, config, scenarios = self._session, self._config, self._scenarios
         if not scenarios.has_scenarios:
             return True
+        while self._elapsed_s() < quiet_start_s(config):
+            if not self._goes_on(POLL_S, "the load"):
+                return False
+            session.show("load")
         if config.schedule:
             seconds = config.time_limit_s
         elif is_given(config, "time_limit_s"):
-            seconds = config.time_limit_s - session.plan.random_share_s
+            seconds = config.time_limit_s - quiet_start_s(config) - session.plan.random_share_s
         else:
             seconds = OPEN_ENDED_SCENARIOS_S
         early_stop = self._early_stop

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsize.config import MAX_DEFAULT_LOAD_S, RunConfig
+from capsize.config import MAX_DEFAULT_LOAD_S, RunConfig, SchedulePattern
 from capsize.nemesis.faults import find
 from capsize.nemesis.scenario import Scenario
 
@@ -24,10 +24,19 @@ def random_share_s(config: RunConfig, has_scenarios: bool) -> float:
     is_named = not config.schedule and not config.has_default_faults
     if is_named and all(issubclass(find(name), Scenario) for name in config.faults):
         return 0.0
+    if not config.is_open_ended:
+        limit_s -= quiet_start_s(config)
     is_timed = config.pattern.mix != "brisk" or bool(config.then)
     if config.is_open_ended:
         return min(limit_s, TIMED_S if is_timed else OPEN_ENDED_SHARE_S)
     return max(SHARE * limit_s, limit_s - SCENARIOS_S, min(TIMED_S, TIMED_SHARE * limit_s) if is_timed else 0.0)
+
+
+def quiet_start_s(config: RunConfig) -> float:
+    """Return the seconds of load before the scenarios: a quiet start that was named, or is longer than usual."""
+    pattern = config.pattern
+    is_wanted = "quiet_start" in pattern.given or pattern.quiet_start > SchedulePattern().quiet_start
+    return pattern.quiet_start if is_wanted else 0.0
 
 
 def late_allowance_s(config: RunConfig) -> float:

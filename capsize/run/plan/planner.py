@@ -201,6 +201,8 @@ def _playable(plan: RunPlan, unplayable: Mapping[str, str]) -> list[type[Scenari
 def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
     """Return why capsize does not choose one of its scenarios here; "" if it may."""
     kind, config = SCENARIOS[name], plan.config
+    if config.aim == NO_AIM:
+        return "--aim none asks for random requests only"
     return (
         scenarios.explain_no_objects(config, plan.workload)
         or scenarios.explain_impossible_scenario(kind, config, plan.system, backend)

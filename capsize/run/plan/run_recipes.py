@@ -9,7 +9,8 @@ from capsize.cluster.system import System
 from capsize.config import OUTAGE_SHARE, RunConfig, is_given
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.scenario import SCENARIOS, Scenario
-from capsize.run.phases.load_time import random_share_s
+from capsize.nemesis.schedule import Step
+from capsize.run.phases.load_time import quiet_start_s, random_share_s
 from capsize.run.plan import time_faults
 from capsize.run.plan.crash_points import default_intervals_s
 from capsize.run.plan.defaults import MIN_OUTAGE_S, profile_of
@@ -28,7 +29,14 @@ def named_recipe(config: RunConfig, system: System, kinds: Sequence[type[Fault]]
     scenarios, faults = split_kinds(kinds)
     fill_s = config.time_limit_s if not faults and is_given(config, "time_limit_s") else 0.0
     recipe = fault_recipe(config, system, faults, random_share_s(config, bool(scenarios)))
-    return replace(recipe, fixed=steps_in_rounds(scenarios, fill_s))
+    return _after_scenarios(recipe, config, steps_in_rounds(scenarios, fill_s))
+
+
+def _after_scenarios(recipe: Recipe, config: RunConfig, scenarios: tuple[Step, ...]) -> Recipe:
+    """Return the recipe with these steps before its faults. A quiet start then precedes the scenarios instead."""
+    if scenarios and quiet_start_s(config):
+        recipe = replace(recipe, pattern=replace(recipe.pattern, quiet_start=0.0))
+    return replace(recipe, fixed=scenarios)
 
 
 def scenarios_replace_faults(playable: Sequence[type[Scenario]]) -> bool:
@@ -48,9 +56,9 @@ def default_recipe(
 ) -> Recipe:
     """Return the recipe of a default run: the scenarios as far as time allows, and then the faults."""
     span_s = random_share_s(config, bool(playable))
-    max_required = None
+    quiet_s, max_required = quiet_start_s(config) if playable else 0.0, None
     if not scenarios_replace_faults(playable):
-        span_s = max(span_s, config.time_limit_s - USUAL_PLAY_S * len(playable))
+        span_s = max(span_s, config.time_limit_s - USUAL_PLAY_S * len(playable) - quiet_s)
     elif not config.is_open_ended:  # a short share would otherwise outlast the time limit by far
         max_required = max(1, int(span_s / USUAL_FAULT_S))
     recipe = fault_recipe(config, system, faults, span_s)
@@ -58,8 +66,7 @@ def default_recipe(
     if config.is_open_ended:  # the load waits for them, so they need not share their time
         outage_s *= max(1, sum(kind.is_outage for kind in faults))
     return replace(
-        recipe,
-        fixed=tuple(scenario_step(kind, optional=True) for kind in playable),
+        _after_scenarios(recipe, config, tuple(scenario_step(kind, optional=True) for kind in playable)),
         every_s={**default_intervals_s(system), **time_faults.default_interval_s(workload, span_s), **recipe.every_s},
         outage_s=outage_s,
         overlaps_members=True,

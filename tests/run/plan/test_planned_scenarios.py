@@ -20,6 +20,7 @@ from capsize.errors import Refused, UsageError
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario
 from capsize.nemesis.schedule import parse
+from capsize.run.phases.load_time import quiet_start_s
 from capsize.run.plan.planner import (
     RunPlan,
     plan_for_backend,
@@ -121,6 +122,20 @@ def test_a_scenario_that_is_not_played_has_a_reason_but_no_line(words: str, name
     assert plan.unplayable[name].startswith(reason)
     assert played(plan) == [each for each in SCENARIOS if each not in plan.unplayable]
     assert name not in plan.left_out
+
+
+def test_aim_none_leaves_the_scenarios_out_of_a_default_run() -> None:
+    plan = planned("--aim none")
+    assert not played(plan)
+    assert plan.fault_names == planned("--workload bank").fault_names
+    assert played(planned("--aim none --faults restart")) == ["restart"]
+
+
+def test_a_quiet_start_comes_before_the_scenarios_and_out_of_the_time_limit() -> None:
+    plan = planned("--time-limit 30 --quiet-start 10")
+    assert (quiet_start_s(plan.config), plan.random_share_s) == (10, 8)
+    assert min(step.at_s for step in plan.schedule.steps if not isinstance(step.fault, Scenario)) < 1
+    assert quiet_start_s(planned().config) == 0
 
 
 def test_the_backend_rules_out_scenarios() -> None:

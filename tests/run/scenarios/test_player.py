@@ -11,7 +11,7 @@ from again import expect_same_verdict
 from fake_cluster import World, cluster_of
 from retry import expect_verdict
 
-from capsize.config import RunConfig
+from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import UsageError
 from capsize.history import load_history
 from capsize.history.cluster.timeline import Timeline
@@ -53,6 +53,11 @@ def test_a_users_scenario_is_recorded_with_its_faults(tmp_path):
     assert finished.verdict.figures["scenarios"]["reached"] == [scenario.name]
     assert len(json.loads((finished.folder / "schedule.json").read_text())["steps"]) == 1
     expect_same_verdict(finished.folder)
+
+
+def test_a_scenario_waits_for_the_quiet_start(tmp_path):
+    _, (scenario,) = play(tmp_path, World(3), "pass", pattern=SchedulePattern(quiet_start=1.6))
+    assert scenario.start_ns >= 1.6e9
 
 
 def test_the_checkers_judge_the_requests_of_a_scenario(tmp_path):
