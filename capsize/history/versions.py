@@ -18,7 +18,7 @@ from capsize.history.unknown_replies import may_be_answer
 
 FIRST = 1
 """The version of a file that states none, and of every file that uses nothing below."""
-NEWEST = {"finding.json": 5, "history.jsonl": 7, "run.json": 2, "trial.json": 3}
+NEWEST = {"finding.json": 6, "history.jsonl": 7, "run.json": 2, "trial.json": 3}
 """By the name of a file, the latest version that this capsize reads, unless that is the first."""
 
 SIMULATED_RUN = 2

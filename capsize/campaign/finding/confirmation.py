@@ -11,17 +11,21 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 
 from capsize.campaign.candidate import is_scenario
-from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.outcome import Outcome
+from capsize.campaign.finding.file import UNMEASURED_FRESH_SEEDS, Finding
+from capsize.campaign.finding.outcome import Outcome, Strike
 from capsize.campaign.finding.point_evidence import MIN_FAULTS, PointEvidence, action_of
+from capsize.campaign.finding.progress import UnreachedPlay
 from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.verdict import Validity
 from capsize.nemesis.schedule import Schedule
 from capsize.text.formatting import count
+from capsize.version import __version__
 
 MAX_DOUBTFUL = 8
 """After this many runs in a row that prove nothing, more are unlikely to help."""
+MAX_UNREACHED = 2
+"""If the first runs reach the finding's scenario in none of their rounds, it cannot be reached here."""
 MIN_ANSWERS = 0.25
 """A clean run needs this share of the answers that usually preceded a failure; a fix may slow the server down."""
 UNCHANGED_FACTOR = 3
@@ -44,6 +48,8 @@ class Replay:
     """Those of earlier replays of the same program, whose time ended."""
     doubtful: int = 0
     doubtful_in_a_row: int = 0
+    unreached: int = 0
+    """The runs that reached a scenario of the finding in none of its rounds."""
     last: Outcome | None = None
     uncounted: Outcome | None = None
     """The first run that may show the bug; without one, the latest run that does not count."""
@@ -98,15 +104,23 @@ class Replay:
             return
         self.doubtful += 1
         self.doubtful_in_a_row += 1
+        self.unreached += unreached_scenario(outcome, self.finding) is not None
         if not self.is_suspect:
             self.uncounted = outcome
 
     @property
     def is_settled(self) -> bool:
         """Whether further runs are of no use."""
-        if self.anomaly is not None or self.doubtful_in_a_row >= MAX_DOUBTFUL:
+        if self.anomaly is not None or self.doubtful_in_a_row >= MAX_DOUBTFUL or self.is_unreachable:
             return True
+        if self.needed is None:  # further runs can only show the bug again
+            return self.runs >= (UNMEASURED_FRESH_SEEDS if self.finding.exact else self._wanted_factor)
         return not self.points.needs_more_runs and self._has_clean_runs(self._wanted_factor)
+
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether no run can count, because this system or adapter does not let a scenario reach its state."""
+        return self.unreached >= MAX_UNREACHED * self._wanted_factor and not self.clean
 
     @property
     def needed(self) -> int | None:
@@ -164,9 +178,39 @@ class Replay:
 
 def weigh(outcome: Outcome, finding: Finding) -> Outcome:
     """Return the outcome, with a doubt if the run did not give the bug its usual chances."""
-    if outcome.came_back or outcome.doubt is not None:
+    if outcome.came_back or (outcome.doubt is not None and not outcome.doubts_only_scenarios):
         return outcome
-    return replace(outcome, doubt=_lack_of_chances(outcome, finding))
+    if (play := unreached_scenario(outcome, finding)) is not None:
+        return replace(outcome, doubt=f"the scenario {play.kind} was not reached: {play.reason}")
+    missed = [play for play in outcome.unreached if not play.is_complete]
+    if outcome.doubt is not None and not all(_went_far_enough(play, finding) for play in missed):
+        return outcome
+    return replace(outcome, doubt=_lack_of_chances(replace(outcome, strikes=_chances(outcome, finding)), finding))
+
+
+def unreached_scenario(outcome: Outcome, finding: Finding) -> UnreachedPlay | None:
+    """Return the last round of a scenario that the finding needs, if none of its rounds gave the bug a chance."""
+    kinds, needed = {strike.kind for strike in _chances(outcome, finding)}, _needed_scenarios(finding)
+    return next((play for play in reversed(outcome.unreached) if play.kind in needed - kinds), None)
+
+
+def _needed_scenarios(finding: Finding) -> set[str]:
+    """Return the scenarios whose state the bug may need. Before random faults, that is only the one that showed it."""
+    steps = finding.reproducer.schedule.steps if isinstance(finding.reproducer, RealReproducer) else ()
+    needed = {step.kind for step in steps if not step.optional} if all(map(is_scenario, steps)) else set[str]()
+    return needed if finding.shown_in is None else {*needed, finding.shown_in}
+
+
+def _chances(outcome: Outcome, finding: Finding) -> tuple[Strike, ...]:
+    """Return the strikes that count. A scenario that was not reached counts only if the bug does not need its state."""
+    needed = _needed_scenarios(finding)
+    plays = {play.step: play for play in outcome.unreached if play.kind in needed}
+    far_enough = [Strike(play.kind, step, 0.0, 0.0) for step, play in plays.items() if _went_far_enough(play, finding)]
+    return (*(strike for strike in outcome.strikes if strike.step not in plays), *far_enough)
+
+
+def _went_far_enough(play: UnreachedPlay, finding: Finding) -> bool:
+    return play.kind == finding.shown_in and finding.steps_before is not None and play.went_past(finding.steps_before)
 
 
 def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
@@ -218,7 +262,9 @@ def _lack_of_points(outcome: Outcome, finding: Finding) -> str | None:
     for point in outcome.missed_points if finding.scenario_points else ():
         if point in finding.scenario_points:
             return f"no node crashed {point}, where one had crashed before the anomaly"
-        if point not in finding.missed_points or action_of(point) in gone:
+        # Another release of capsize may know further points in the same program.
+        is_new = point not in finding.missed_points and finding.release == __version__
+        if is_new or action_of(point) in gone:
             return f"no node crashed {point}, where the bug may be now"
     return None
 
@@ -239,8 +285,9 @@ def _lack_of_faults(outcome: Outcome, finding: Finding, schedule: Schedule) -> s
     for name, usual in finding.landed.items():
         if landed[name] < MIN_FAULTS * usual:
             return f"{name} landed {count(landed[name], 'time')}, but the anomaly usually took {usual}"
+    done = {f"{name} in {play.kind}" for play in outcome.unreached for name in play.begun if name not in play.missed}
     for fault in finding.scenario_faults:
-        if fault not in outcome.scenario_faults:
+        if fault not in outcome.scenario_faults and (finding.steps_before is None or fault not in done):
             return f"there was no {fault}, but every failure had it; the disk or the backend may not allow it here"
     if len(outcome.strikes) < MIN_FAULTS * finding.after_faults:
         faults = count(len(outcome.strikes), "fault")

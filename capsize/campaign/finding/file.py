@@ -34,6 +34,8 @@ VERSION_WITH_CONDITIONS = 5
 
 Readers of earlier versions would count runs that had another load, or other faults, crash points or scenarios.
 """
+VERSION_WITH_SYMPTOMS = 6
+"""Readers of version 5 would skip a run that may show a stall, if the finding is named after another symptom."""
 MIN_FRESH_SEEDS = 24
 """Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
 UNMEASURED_FRESH_SEEDS = 59
@@ -95,6 +97,15 @@ class Finding:
     """Whether a failure showed only in the final queries of each voter. A run must then make these queries, too."""
     unasked: tuple[str, ...] = ()
     """The voters that the final queries left out in all such failures."""
+    symptoms: tuple[str, ...] = ()
+    """The other names under which its scenario has failed. They count as the same bug."""
+    steps_before: tuple[str, ...] | None = None
+    """If every failure came before the state of `shown_in`, the faults and steps that had begun by then.
+
+    A run must then only go past these. With None, it must reach the state.
+    """
+    release: str | None = None
+    """The version of capsize that measured the rate on real nodes; None before 0.11."""
 
     @property
     def clean_runs_needed(self) -> int | None:
@@ -108,7 +119,8 @@ class Finding:
 
     def has_same_origin(self, other: Finding) -> bool:
         """Return whether both are about the same failure of one run. Without an `origin`, seed and program decide."""
-        if not are_related(self.anomaly, other.anomaly):
+        names, others = (self.anomaly, *self.symptoms), (other.anomaly, *other.symptoms)
+        if not any(are_related(name, other_name) for name in names for other_name in others):
             return False
         if self.origin is not None:
             return self.origin == other.origin
@@ -157,10 +169,13 @@ class Finding:
         directory, reproducer = self.reproducer.anchored(self.directory)
         lacks_credentials = any(is_masked(masked(str(value))) for value in reproducer.settings.values())
         version = VERSION_AFTER_0_7 if lacks_credentials or SEPARATOR in (self.fingerprint or "") else VERSION
+        if not self.exact:
+            version = VERSION_WITH_SYMPTOMS if self.symptoms else VERSION_WITH_CONDITIONS
         data = {
             "capsize": MARK,
-            "version": version if self.exact else VERSION_WITH_CONDITIONS,
+            "version": version,
             "anomaly": self.anomaly,
+            "symptoms": self.symptoms or None,
             "came_back": self.tally.came_back,
             "tries": self.tally.tries,
             "after_s": self.after_s,
@@ -173,6 +188,7 @@ class Finding:
             "landed": dict(self.landed) or None,
             "script": self.script,
             "scenario": self.shown_in,
+            "steps_before": self.steps_before,
             "scenario_points": self.scenario_points or None,
             "scenario_faults": self.scenario_faults or None,
             "missed_points": self.missed_points or None,
@@ -184,6 +200,7 @@ class Finding:
             "origin": self.origin,
             "fingerprint": self.fingerprint,
             "capsize_digest": self.capsize_digest,
+            "release": self.release,
             "directory": os.path.relpath(directory, folder.resolve()),
             **reproducer.to_json(),
         }
@@ -235,6 +252,9 @@ class Finding:
                 tuple(data.texts("missed_points")),
                 "every_node" in data,
                 tuple(data.child("every_node").texts("unasked")),
+                symptoms=tuple(data.texts("symptoms")),
+                steps_before=tuple(data.texts("steps_before")) if data.get("steps_before") is not None else None,
+                release=data.text("release") or None,
             )
         except KeyError as error:
             raise UsageError(f"{path}: the finding lacks the key {error}") from error

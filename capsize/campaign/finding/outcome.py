@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from capsize.analysis.ignoring import finding_name, former_names
+from capsize.campaign.finding.progress import UnreachedPlay, steps_before, unreached_plays
 from capsize.campaign.finding.recorded_schedule import read_timeline
 from capsize.campaign.finding.suspicion import suspicion_of
 from capsize.campaign.trial import TrialResult
@@ -159,6 +160,17 @@ class Outcome:
     """Whether the anomaly first showed at the end, while each voter led and was asked."""
     unasked: tuple[str, ...] | None = None
     """The voters that the final queries (`every-node`) left out; None if that phase failed or did not run."""
+    unreached: tuple[UnreachedPlay, ...] = ()
+    """The rounds of scenarios that were missed, or played without evidence."""
+    doubts_only_scenarios: bool = False
+    """Whether the run would be clean if it had reached these."""
+    steps_before: tuple[str, ...] | None = None
+    """What the likeliest of `scenarios` had begun, if the anomaly came before its state."""
+
+    @property
+    def scenario(self) -> str | None:
+        """The name of the scenario that most likely caused the anomaly."""
+        return next((strike.kind for strike in self.strikes if strike.step in self.scenarios[:1]), None)
 
     def differs_from(self, fingerprint: str | None) -> bool:
         """Return whether the run is known to have tested another program than the one with this stored fingerprint."""
@@ -191,20 +203,31 @@ class Outcome:
             key: tuple(value) if isinstance(value, list) else value for key, value in data.items()
         }
         values["points"] = tuple(SuspectPoint(*point) for point in data.get("points", ()))
+        values["unreached"] = tuple(
+            UnreachedPlay(kind, step, reason, tuple(begun), tuple(missed), is_complete)
+            for kind, step, reason, begun, missed, is_complete in data.get("unreached", ())
+        )
         return replace(cls(**values), strikes=tuple(Strike(*strike) for strike in data["strikes"]))
 
 
-def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
-    """Return what a result shows about `anomaly`. The folder `runs` holds its run, if it left one."""
+def observe(
+    anomaly: str, result: TrialResult, runs: Path, *, symptoms: Collection[str] = (), guilty: Collection[str] = ()
+) -> Outcome:
+    """Return what a result shows about `anomaly`. The folder `runs` holds its run, if it left one.
+
+    `symptoms` are other names under which the bug has shown. Any failure of a `guilty` scenario counts as the bug.
+    """
+    folder, steps = runs / result.evidence, result.trial.schedule.steps
+    has_history = (folder / store.HISTORY).is_file()
     related = tuple(name for name in result.names if are_related(anomaly, name) or name in result.names_for(anomaly))
+    if has_history and result.names and guilty and not related:
+        related = _failures_of(guilty, result, folder)
     unrelated = tuple(name for name in result.names if name not in related)
-    steps = result.trial.schedule.steps
     outcome = Outcome(related, unrelated, seconds=result.seconds, run=result.evidence, served=result.succeeded)
     if not related and result.valid is not True:  # another failure may have ended the run before this one could show
         doubt = f"it showed {unrelated[0]}" if unrelated else result.missing or "its verdict is unknown"
         outcome = replace(outcome, doubt=doubt)
-    folder = runs / result.evidence
-    if not (folder / store.HISTORY).is_file():
+    if not has_history:
         outcome = replace(outcome, is_suspect=result.is_undecided)
         planned = (Strike(step.kind, index, step.at_s, step.at_s + step.duration_s) for index, step in enumerate(steps))
         return replace(outcome, strikes=tuple(planned))
@@ -212,30 +235,36 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
     run, timeline = StoredRun.read(folder), read_timeline(folder / store.HISTORY)
     if unrelated and _went_its_whole_way(run.verdict):
         outcome = replace(outcome, doubt=None)
+    scheduled = {index: fault for index, fault in scheduled_faults(timeline).items() if index < len(steps)}
+    unreached = unreached_plays(timeline, scheduled)
+    if not result.names and outcome.doubt is not None and _lacks_only(unreached, run.verdict):
+        outcome = replace(outcome, doubts_only_scenarios=True)
     if not result.names and result.valid is not True and (ended := timeline.phases.get("interrupted")):
         outcome = replace(outcome, doubt=f"it was ended by {ended.value.get('by', 'a signal')}")
     if not related and (troubles := troubles_of(run.verdict)):
-        outcome = replace(outcome, doubt=troubles[0].reason)
-    if not result.names and (suspicion := suspicion_of(anomaly, run.verdict, timeline)):
-        outcome = replace(outcome, doubt=suspicion, is_suspect=True)
+        outcome = replace(outcome, doubt=troubles[0].reason, doubts_only_scenarios=False)
+    for name in () if result.names else (anomaly, *symptoms):
+        if suspicion := suspicion_of(name, run.verdict, timeline):
+            outcome = replace(outcome, doubt=suspicion, is_suspect=True, doubts_only_scenarios=False)
     shown = related_anomalies(anomaly, run.verdict) if related else []
+    shown = shown or [each for each in run.verdict.anomalies if anomaly_name(finding_name(each)) in related]
     seen_ns = _first_seen_ns(shown, run.facts.whole("origin_ns"))
     in_last_look, unasked = _last_look(timeline, seen_ns)
     # Checks after the heal may see damage of any age. But a node that crashes at its restart blames the last faults.
-    healed_ns = timeline.began_ns("final" if anomaly.startswith("crashed") else "recover")
+    has_crashed = any(name.startswith("crashed") for name in related[:1])
+    healed_ns = timeline.began_ns("final" if has_crashed else "recover")
     if seen_ns is not None and healed_ns is not None and seen_ns >= healed_ns:
         seen_ns = None
     if seen_ns is None and related and (stopped_s := run.facts.child("stopped").number("at_s")) is not None:
         seen_ns = round(stopped_s * 1e9)
-    scheduled = {index: fault for index, fault in scheduled_faults(timeline).items() if index < len(steps)}
-    scenarios = _suspect_steps(timeline, shown, scheduled)
+    scenarios = _suspect_steps(timeline, shown, scheduled) if related else ()
     strikes = [
         _strike(fault, index)
         for index, fault in scheduled.items()
         if index in scenarios or (fault.landed and (seen_ns is None or fault.start_ns <= seen_ns))
     ]
     figures, health = run.verdict.figures, HealthFigures.of(run.verdict.figures)
-    crashed = _points_of_scenarios(timeline, "points")
+    crashed = _points_of_scenarios(timeline, "points", "crashed_at")
     attempt = Attempt.from_json(JsonObject.of(figures.get(FIGURE)))
     return replace(
         outcome,
@@ -247,10 +276,12 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         points=_suspect_points(timeline, shown, {each.step: scheduled[each.step] for each in strikes}),
         scenarios=scenarios,
         scenario_points=tuple(sorted(crashed)),
-        missed_points=tuple(sorted(_points_of_scenarios(timeline, "known") - crashed)),
+        missed_points=tuple(sorted(_points_of_scenarios(timeline, "known", "crash_points") - crashed)),
         scenario_faults=_faults_within(timeline, (scheduled[each.step] for each in strikes)),
         in_last_look=in_last_look,
         unasked=unasked,
+        unreached=unreached,
+        steps_before=steps_before(timeline, scheduled[scenarios[0]], _proved_ns(shown)) if scenarios else None,
         script=_failed_script(timeline, shown),
         played=tuple(sorted({name.partition(":")[0] for name in scripted_objects(timeline).values()})),
         aim=run.facts.child("config").text("aim"),
@@ -262,6 +293,32 @@ def observe(anomaly: str, result: TrialResult, runs: Path) -> Outcome:
         fingerprint=run.facts.text("fingerprint") or None,
         legacy_fingerprint=run.facts.text("legacy_fingerprint") or None,
     )
+
+
+def _failures_of(guilty: Collection[str], result: TrialResult, folder: Path) -> tuple[str, ...]:
+    """Return the names of the run's anomalies whose likeliest cause is one of the `guilty` scenarios."""
+    anomalies, timeline = StoredRun.read(folder).verdict.anomalies, read_timeline(folder / store.HISTORY)
+    scheduled = scheduled_faults(timeline)
+
+    def is_guilty(name: str) -> bool:
+        shown = [each for each in anomalies if anomaly_name(finding_name(each)) == name]
+        return any(scheduled[index].name in guilty for index in _suspect_steps(timeline, shown, scheduled)[:1])
+
+    return tuple(filter(is_guilty, result.names))
+
+
+def _lacks_only(unreached: Sequence[UnreachedPlay], verdict: Verdict) -> bool:
+    """Return whether these scenarios are all that keeps the run from being valid."""
+    names = tuple(f"{play.kind} " for play in unreached)
+    reasons = [reason for reason, _ in verdict.reasons(Axis.COVERAGE)]
+    is_rest_valid = all(finding.valid is True for axis, finding in verdict.axes.items() if axis is not Axis.COVERAGE)
+    return is_rest_valid and bool(reasons) and all(reason.startswith(names) for reason in reasons)
+
+
+def _proved_ns(anomalies: Sequence[Anomaly]) -> int | None:
+    """Return when the first anomaly was a fact; None if that is not known. A stall may begin before its cause."""
+    times = [None if "stall" in each.details else shown_ns(each) for each in anomalies]
+    return min((time_ns for time_ns in times if time_ns is not None), default=None)
 
 
 def _strike(fault: RecordedFault, step: int) -> Strike:
@@ -281,8 +338,9 @@ def _last_look(timeline: Timeline, seen_ns: int | None) -> tuple[bool, tuple[str
     return has_shown, tuple(sorted(JsonObject(look.detail("probe")).child("unasked"))) if look.landed else None
 
 
-def _points_of_scenarios(timeline: Timeline, key: str) -> set[str]:
-    return {point for each in begun_scenarios(timeline) for point in JsonObject(each.detail("inject")).texts(key)}
+def _points_of_scenarios(timeline: Timeline, *keys: str) -> set[str]:
+    details = [JsonObject(each.detail(phase)) for each in begun_scenarios(timeline) for phase in ("inject", "probe")]
+    return {point for detail in details for key in keys for point in detail.texts(key)}
 
 
 def _faults_within(timeline: Timeline, scenarios: Iterable[RecordedFault]) -> tuple[str, ...]:
@@ -299,14 +357,25 @@ def _faults_within(timeline: Timeline, scenarios: Iterable[RecordedFault]) -> tu
 def _suspect_steps(
     timeline: Timeline, anomalies: Sequence[Anomaly], scheduled: Mapping[int, RecordedFault]
 ) -> tuple[int, ...]:
-    """Return the indexes of the scenarios that may have caused the earliest of the anomalies."""
+    """Return the indexes of the scenarios that may have caused the earliest of the anomalies.
+
+    If nothing points to one, and the run had no other faults, each is a suspect in its last round.
+    """
     first = min(
         (each for each in anomalies if shown_ns(each) is not None), key=lambda a: shown_ns(a) or 0, default=None
     )
-    if first is None:
+    suspects = [] if first is None else suspect_scenarios(timeline, first, AnsweringNodes(timeline).of_anomaly(first))
+    if suspects:
+        return tuple(index for each in suspects for index, fault in scheduled.items() if fault is each.scenario)
+    until_ns = None if first is None else shown_ns(first)
+    begun = {
+        index: fault
+        for index, fault in sorted(scheduled.items())
+        if "intend" in fault.last and (until_ns is None or fault.start_ns <= until_ns)
+    }
+    if any(fault.step != SCENARIO for fault in begun.values()):
         return ()
-    suspects = suspect_scenarios(timeline, first, AnsweringNodes(timeline).of_anomaly(first))
-    return tuple(index for each in suspects for index, fault in scheduled.items() if fault is each.scenario)
+    return tuple(sorted({fault.name: index for index, fault in begun.items()}.values(), reverse=True))
 
 
 def _suspect_points(

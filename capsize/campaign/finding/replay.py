@@ -5,11 +5,12 @@ from __future__ import annotations
 import contextlib
 import itertools
 import time
-from collections.abc import Callable, Generator, Iterable, Mapping
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
+from capsize.campaign.finding.changed_scenarios import for_this_release
 from capsize.campaign.finding.confirmation import Replay, weigh
 from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.fresh_seeds import GROUP_SIZE, run_fresh_seeds
@@ -86,7 +87,7 @@ def replay_finding(
     ):
         has_changed = changed or not with_old_settings.reproducer.has_settings(options or {})
         aims = finding.reproducer.possible_aims() if isinstance(finding.reproducer, RealReproducer) else ()
-        replay = Replay(finding, has_changed=has_changed, aims=aims)
+        replay = Replay(for_this_release(finding), has_changed=has_changed, aims=aims)
         session = _Session(replay, root, shown_runs, pool, interruption, log, trusts_fingerprint=not changed)
         with contextlib.suppress(EndedEarly):
             if isinstance(finding.reproducer, RealReproducer):
@@ -116,7 +117,8 @@ class _Session:
     def run_real(self) -> None:
         replay = self.replay
         reproducers = (replay.next_reproducer() for _ in itertools.count())
-        outcomes = repeat(replay.finding, reproducers, self.root, RUNS, self.workers, self.interruption)
+        guilty = () if replay.finding.shown_in is None else (replay.finding.shown_in,)
+        outcomes = repeat(replay.finding, reproducers, self.root, RUNS, self.workers, self.interruption, guilty=guilty)
         with contextlib.closing(outcomes):
             for outcome in outcomes:
                 self._recall(outcome.fingerprint)
@@ -189,10 +191,13 @@ def repeat(
     name: str,
     workers: Workers,
     interruption: Interruption,
+    *,
+    guilty: Collection[str] = (),
 ) -> Generator[Outcome, None, None]:
     """Yield the outcomes of runs on real nodes, in the order of their starts.
 
-    `reproducers` may differ from the finding's own in their faults, their length and their `aim`.
+    `reproducers` may differ from the finding's own in their faults, their length and their `aim`. Any failure of a
+    `guilty` scenario counts as the finding's bug.
     After the interruption, yield those of the runs that it has cut short, and then raise EndedEarly.
     """
     reproducer = finding.reproducer
@@ -204,5 +209,6 @@ def repeat(
     )
     with contextlib.closing(in_order(workers, testbed, trials)) as futures:
         for _, future in futures:
-            yield weigh(observe(finding.anomaly, future.result(), root / name), finding)
+            outcome = observe(finding.anomaly, future.result(), root / name, symptoms=finding.symptoms, guilty=guilty)
+            yield weigh(outcome, finding)
     raise EndedEarly(f"interrupted by {interruption.by}")

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.finding.confirmation import Replay
+from capsize.campaign.finding.outcome import are_related
 from capsize.campaign.finding.rate import LUCK
 from capsize.campaign.finding.replay import RUNS
 from capsize.campaign.finding.text import cost_sentence
@@ -21,6 +22,8 @@ from capsize.text.formatting import count, terminal_line
 def sentences_of(replay: Replay) -> list[str]:
     """Return the answer, and then what it rests on or lacks."""
     finding = replay.finding
+    if replay.came_back and not _is_known(replay):
+        return [f"the scenario {finding.shown_in} still fails: run {replay.runs} showed {replay.anomaly}"]
     if replay.came_back:
         under_name = "" if replay.anomaly == finding.anomaly else f", as {replay.anomaly}"
         cost = cost_sentence(finding, len(replay.aims) or 1)
@@ -44,6 +47,12 @@ def sentences_of(replay: Replay) -> list[str]:
     return sentences
 
 
+def _is_known(replay: Replay) -> bool:
+    """Return whether the failure has the finding's name, or one under which its bug is known to show."""
+    finding, name = replay.finding, replay.anomaly or ""
+    return finding.shown_in is None or any(are_related(name, known) for known in (finding.anomaly, *finding.symptoms))
+
+
 def _strength(replay: Replay) -> str:
     finding = replay.finding
     if replay.valid is True and not finding.tally.tries:
@@ -54,6 +63,8 @@ def _strength(replay: Replay) -> str:
         return f"one run may show the bug: {replay.uncounted.doubt}"
     if replay.needed is None:
         return "the finding has no rate, so clean runs prove nothing; run `capsize shrink` on the program with the bug"
+    if replay.is_unreachable:
+        return "no run can confirm a fix until it reaches the finding's scenario, so the replay has stopped"
     if replay.runs and not replay.may_be_fixed:
         reason = "program and settings seem unchanged"
         if replay.has_changed:
@@ -82,7 +93,7 @@ def replay_as_text(replay: Replay, root: Path, path: Path | None = None) -> str:
         lines.append(f"  finding {path}")
     if (run := failed_run(replay, root)) is not None:
         lines.append(f"  report  {run / store.REPORT}")
-        if not replay.came_back:
+        if not replay.came_back or not _is_known(replay):
             lines.append(f"  next    capsize shrink {shlex.quote(str(run))}")
     elif replay.valid is not True and replay.uncounted is not None and replay.uncounted.run:
         lines.append(f"  report  {root / RUNS / replay.uncounted.run / store.REPORT}")

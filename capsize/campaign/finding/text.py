@@ -61,6 +61,8 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
         kind = built_in_scenario(finding.shown_in)
         what = f" · {kind.says()}" if kind else ""
         lines.insert(0, ("scenario", f"{finding.shown_in}{what}"))
+    if finding.symptoms:
+        lines.append(("or", f"the scenario also failed as {', '.join(finding.symptoms)}; that counts as the same bug"))
     if config.skip_operations:
         lines.append(("load", f"leaves out these operations: {config.skip_operations.replace(',', ', ')}"))
     if config.aim not in ("", NO_AIM):

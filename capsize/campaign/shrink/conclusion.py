@@ -10,11 +10,13 @@ from statistics import median, median_low, mode
 
 from capsize.campaign.candidate import Candidate
 from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.outcome import Outcome
+from capsize.campaign.finding.outcome import Outcome, are_related
+from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.shrink.search import Search, controls_of
-from capsize.campaign.shrink.tries import Try, tally_of
+from capsize.campaign.shrink.tries import Purpose, Try, tally_of
 from capsize.checker.assumptions.fit import family_of
+from capsize.version import __version__
 
 MIN_HISTORIES = 3
 """Fewer failing histories leave too many assumptions that fit by chance."""
@@ -30,12 +32,23 @@ def conclude(search: Search, anomaly: str, fixed: RealReproducer, directory: Pat
     point = _majority(outcome.points[0].point if outcome.points else None for outcome in failures)
     crashes = [sum(strike.point == point for strike in outcome.strikes) for outcome in failures]
     counted = _with_counted_rounds(best, failures) if search.rate_of(best).came_back else best
+    name = anomaly if 2 * names[anomaly] >= len(failures) else names.most_common(1)[0][0]
+    shown_in = _majority(outcome.scenario for outcome in failures) if best.kinds else None
+    steps_before = _steps_before(failures, shown_in)
+    faults = _common([outcome.scenario_faults for outcome in failures])
+    rate = search.rate_of(best)
+    if steps_before is not None:
+        later = {fault for fault in faults if fault.endswith(f" in {shown_in}")}
+        later -= {f"{step} in {shown_in}" for step in steps_before}
+        faults = tuple(fault for fault in faults if fault not in later)
+        # A replay may count runs that did not reach the scenario, so the rate must count them, too.
+        rate += Tally(0, sum(each.outcome.doubts_only_scenarios for each in search.log.of(best, Purpose.MEASURE)))
     return Finding(
-        anomaly if 2 * names[anomaly] >= len(failures) else names.most_common(1)[0][0],
+        name,
         fixed.shrunk_to(counted),
         directory,
         failures[-1].fingerprint,
-        search.rate_of(best),
+        rate,
         round(median(times_s), 1) if 2 * len(times_s) > len(failures) else None,
         median_low(len(outcome.strikes) for outcome in failures),
         median_low(outcome.answers for outcome in failures),
@@ -50,12 +63,15 @@ def conclude(search: Search, anomaly: str, fixed: RealReproducer, directory: Pat
         point=point,
         after_crashes=0 if point is None else median_low(crashes),
         file_operations=tuple(sorted({name for each in search.log.tries for name in each.outcome.file_operations})),
-        shown_in=_majority(map(_suspect_scenario, failures)) if best.kinds else None,
+        shown_in=shown_in,
         scenario_points=_common([outcome.scenario_points for outcome in failures]),
-        scenario_faults=_common([outcome.scenario_faults for outcome in failures]),
+        scenario_faults=faults,
         missed_points=tuple(sorted({point for outcome in failures for point in outcome.missed_points})),
         in_last_look=any(outcome.in_last_look for outcome in failures),
         unasked=_common([outcome.unasked or () for outcome in failures if outcome.in_last_look]),
+        symptoms=tuple(other for other in dict.fromkeys((anomaly, *names)) if not are_related(name, other)),
+        steps_before=steps_before,
+        release=__version__,
     )
 
 
@@ -88,8 +104,11 @@ def _common(lists: Sequence[Sequence[str]]) -> tuple[str, ...]:
     return tuple(name for first in lists[:1] for name in first if all(name in other for other in lists))
 
 
-def _suspect_scenario(outcome: Outcome) -> str | None:
-    return next((strike.kind for strike in outcome.strikes if strike.step in outcome.scenarios[:1]), None)
+def _steps_before(failures: Sequence[Outcome], scenario: str | None) -> tuple[str, ...] | None:
+    """Return what the scenario had begun in any of the failures; None unless all came before its state."""
+    if scenario is None or any(each.scenario != scenario or each.steps_before is None for each in failures):
+        return None
+    return tuple(dict.fromkeys(name for each in failures for name in each.steps_before or ()))
 
 
 def _majority(values: Iterable[str | None]) -> str | None:

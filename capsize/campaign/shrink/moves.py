@@ -74,7 +74,8 @@ def single_scenarios(base: Candidate, failure: Try) -> Iterator[Candidate]:
     A scenario needs only three nodes, and finds most bugs in its first rounds. So each suspect first gets a short loop
     on a small cluster. Next, the likeliest suspect gets the run's number of nodes and more rounds, each with different
     requests. Last, it is looped together with the scenario that preceded it, because it may depend on the state that
-    this one left. The same is done for each suspect that targeted the node of the preceding scenario.
+    this one left. The same is done for each suspect that targeted the node of the preceding scenario. Further suspects
+    follow, each alone: that is still far quicker than the whole run.
     """
     steps, suspects = failure.candidate.unrolled.steps, failure.outcome.scenarios[:MAX_SCENARIOS]
     base = replace(base, schedule=replace(base.schedule, crash_points=None))
@@ -86,6 +87,8 @@ def single_scenarios(base: Candidate, failure: Try) -> Iterator[Candidate]:
     for index in suspects:
         if index and (index == suspects[0] or steps[index].fault.target == "recovered"):
             yield loop(base, [_on_any_node(steps[index - 1]), steps[index]])
+    for index in failure.outcome.scenarios[MAX_SCENARIOS : 3 * MAX_SCENARIOS]:
+        yield loop(small, [_on_any_node(steps[index])])
 
 
 def _on_any_node(step: Step) -> Step:

@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from capsize.campaign.candidate import Candidate
-from capsize.campaign.finding.outcome import Outcome
+from capsize.campaign.finding.outcome import Outcome, are_related
 from capsize.campaign.finding.rate import ENOUGH_FAILURES, Tally
 from capsize.campaign.shrink.standing import RELIABLE, Standing, simplest_of_the_fastest
 from capsize.campaign.shrink.strategies import Strategies
@@ -71,10 +71,30 @@ class Search:
         """Save a try. Return True if the tested program has changed, so that the search begins again."""
         self._is_checked = True
         has_changed = self.log.add(Try(planned.candidate, planned.purpose, outcome))
+        self._tell_bugs_apart()
         fresh = self.log.of(planned.candidate, Purpose.MEASURE)
         if has_changed or (len(fresh) == self._fresh_tries and _is_disappointing(fresh)):
             self._winner = None
         return has_changed
+
+    @property
+    def guilty_scenarios(self) -> set[str]:
+        """The scenarios that have failed with the bug. Their other failures count as the same bug."""
+        failures = [each.outcome for each in (self.first, *self.log.tries) if each.outcome.came_back]
+        return {outcome.scenario for outcome in failures if outcome.scenario is not None}
+
+    def _tell_bugs_apart(self) -> None:
+        """Take back the failures under another name, once that name has also shown without a guilty scenario."""
+        own = self.first.outcome.related
+        others = {name for each in self.log.tries if not each.outcome.came_back for name in each.outcome.unrelated}
+
+        def is_other(name: str) -> bool:
+            return any(are_related(name, each) for each in others) and not any(are_related(name, each) for each in own)
+
+        for index, each in enumerate(self.log.tries):
+            if (names := each.outcome.related) and all(map(is_other, names)):
+                outcome = replace(each.outcome, related=(), unrelated=names, doubt=f"it showed {names[0]}")
+                self.log.replace(index, replace(each, outcome=outcome))
 
     def next_try(self, left_s: float, total_s: float, running: Sequence[PlannedTry] = ()) -> PlannedTry | None:
         """Return the next try; None if the search is over, or must wait for the `running` ones."""

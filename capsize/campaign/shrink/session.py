@@ -110,7 +110,8 @@ class Shrinking:
                     planned = running.pop(future)
                     if interruption.by:  # counting only the failures among the runs that were cut would raise the rate
                         continue
-                    self._record(search, planned, observe(anomaly, future.result(), self._runs / "runs"), end_s)
+                    outcome = observe(anomaly, future.result(), self._runs / "runs", guilty=search.guilty_scenarios)
+                    self._record(search, planned, outcome, end_s)
                     self._save(search, anomaly, fixed)
             self.ended_by = interruption.by or None
 

@@ -93,9 +93,17 @@ class TryLog:
         if is_outdated:
             self.tries = []
         self.tries.append(new)
+        self._write()
+        return is_outdated
+
+    def replace(self, index: int, corrected: Try) -> None:
+        """Save a try in place of an earlier one."""
+        self.tries[index] = corrected
+        self._write()
+
+    def _write(self) -> None:
         if self._path is not None:
             store.write_text(self._path, json.dumps(self._to_json()) + "\n")
-        return is_outdated
 
     def _to_json(self) -> dict[str, Any]:
         candidates = {each.candidate.digest: each.candidate for each in self.tries}

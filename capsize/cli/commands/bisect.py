@@ -16,6 +16,7 @@ from typing import Any
 import click
 
 from capsize.campaign.bisect import Bisected, Bisection
+from capsize.campaign.finding.changed_scenarios import for_this_release
 from capsize.campaign.finding.confirmation import MAX_DOUBTFUL
 from capsize.campaign.finding.replay import repeat as repeat_finding
 from capsize.campaign.finding.reproducer import RealReproducer
@@ -79,7 +80,7 @@ def bisect(
             raise UsageError(f"--option: {config.system} has no option {option!r}; its options: {known_ones}")
         system = make(config.system, config.options)
         known = config.options.get(option) or option_value(system, option) or str(getattr(system, option, ""))
-        aims = reproducer.possible_aims()
+        aims, finding = reproducer.possible_aims(), for_this_release(finding)
 
         def attempts(version: str) -> Generator[bool, None, None]:
             """Yield the version's tries. Earlier ones count once a run has shown that its program is the same."""

@@ -59,8 +59,10 @@ def test_without_a_known_change_there_is_no_fix(before, now):
     assert replayed(outcomes, finding, has_changed=True).exit_code == 0
 
 
-def test_a_finding_without_a_rate_confirms_nothing():
-    assert replayed(repeat(CLEAN, 100), replace(FINDING, tally=Tally(0, 10))).exit_code == 2
+@pytest.mark.parametrize(("fingerprint", "runs"), [("new", 1), ("old", 3)])
+def test_a_finding_without_a_rate_confirms_nothing_and_stops_soon(fingerprint, runs):
+    replay = replayed(repeat(Outcome(fingerprint=fingerprint), 100), replace(FINDING, tally=Tally(0, 10)))
+    assert (replay.exit_code, replay.runs) == (2, runs)
 
 
 def test_runs_that_prove_nothing_do_not_count():
@@ -193,7 +195,7 @@ def test_a_run_that_skipped_the_step_which_changed_the_state_does_not_count():
 
 
 def test_a_finding_without_a_rate_can_still_fail_under_its_own_name():
-    outcomes = [*repeat(CLEAN, 50), Outcome(related=("lost-write", "stale-read"))]
+    outcomes = [*repeat(Outcome(), 2), Outcome(related=("lost-write", "stale-read"))]
     assert replayed(outcomes, replace(FINDING, tally=Tally())).anomaly == "stale-read"
 
 
