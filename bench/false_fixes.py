@@ -24,6 +24,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from other_load import OtherLoad, add_row
 from planted_cores import plant
 from planted_servers import HERE
 
@@ -194,10 +195,10 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="capsize-false-fixes-") as folder:
         for name, bug in bugs:
             done = {row["edit"] for row in rows if (row["driver"], row["bug"]) == (name, bug)}
-            for row in measure(name, bug, Path(asked.work or folder).resolve(), done):
-                rows.append(row)
-                with asked.figures.open("a") as lines:
-                    lines.write(json.dumps(row) + "\n")
+            with OtherLoad() as load:
+                for row in measure(name, bug, Path(asked.work or folder).resolve(), done):
+                    rows.append(load.stamp(row))
+                    add_row(asked.figures, rows[-1])
     print("\n".join(table(rows)))
     return 0
 

@@ -43,6 +43,8 @@ from functools import partial
 from importlib import import_module
 from pathlib import Path
 
+from other_load import OtherLoad
+
 HERE = Path(__file__).resolve().parent
 CAPSIZE = (sys.executable, "-m", "capsize")
 CHECKED = (
@@ -710,6 +712,14 @@ def main() -> int:
     asked = parser.parse_args()
     if asked.part in ("versions", "events", "duration") and not asked.against:
         parser.error(f"{asked.part} needs --against PYTHON")
+    with OtherLoad() as others:
+        code = measure_part(asked)
+        print(f"other work used {others.require_idle('the figures above')} cores")
+    return code
+
+
+def measure_part(asked: argparse.Namespace) -> int:
+    """Print the table of one part, and return the exit code."""
     if asked.part == "core":
         return core(asked.core)
     with tempfile.TemporaryDirectory(prefix="capsize-measure-") as folder:

@@ -31,6 +31,7 @@ from pathlib import Path
 from typing import Any
 
 from default_runs import SEEDS, NoVerdict, campaign_of, make_run
+from other_load import OtherLoad, add_row
 
 from capsize.cluster.loading.find import load
 from capsize.config import RunConfig
@@ -91,15 +92,15 @@ class Figures:
         if known := self.of(config):
             return known
         bug = config.options["bug"]
-        began = time.monotonic()
-        try:
-            result = make_run(config, bug, self.store, self.python)
-        except NoVerdict:
-            result = {"faults": config.faults[0], "seed": config.seed, "valid": "no verdict"}
-        run = {"bug": bug, **result, "seconds": round(time.monotonic() - began, 1)}
+        with OtherLoad() as others:
+            began = time.monotonic()
+            try:
+                result = make_run(config, bug, self.store, self.python)
+            except NoVerdict:
+                result = {"faults": config.faults[0], "seed": config.seed, "valid": "no verdict"}
+            run = others.stamp({"bug": bug, **result, "seconds": round(time.monotonic() - began, 1)})
         self.runs.append(run)
-        with self.path.open("a") as lines:
-            lines.write(json.dumps(run) + "\n")
+        add_row(self.path, run)
         print(json.dumps(run), file=sys.stderr)
         return run
 

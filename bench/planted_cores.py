@@ -41,6 +41,7 @@ from pathlib import Path
 from typing import Any
 
 import psutil
+from other_load import OtherLoad
 from planted_servers import HERE, PlantedBug
 from rediscoveries import ROOT
 
@@ -72,6 +73,7 @@ class Measurement:
     found: str | None = None
     by: str | None = None
     because: str | None = None
+    other_load: float | None = None
 
 
 def plant(library: Recipe, mistake: Recipe | None, work: Path) -> Path:
@@ -214,9 +216,10 @@ def measure(core: str, control: str, known: list[str], state: Measurement, path:
     latest = state
     try:
         testbed = simulated_testbed(core)
-        for latest in search(testbed, replace(testbed, core=control), known, state):
-            if latest.series:
-                record(latest, path)
+        with OtherLoad() as load:
+            for latest in search(testbed, replace(testbed, core=control), known, state):
+                if latest.series:
+                    record(replace(latest, other_load=load.require_idle(latest)), path)
     finally:
         close(core)
     return latest

@@ -12,8 +12,8 @@ server's own) and its replacement: `find` is the whole line without its indentat
 more often, `after` is a unique line above it. `replace` may have several lines, or none. `known` lists anomalies
 that the unchanged server has shown in campaigns outside this program; a campaign's later runs never count them.
 
-The figures are written after each bug to bench/planted/figures/, or to the file of `--figures`. Only this program
-writes those files. `make pages` copies them to bench/planted/README.md.
+The figures are written after each bug to bench/planted/figures/, or to the file of `--figures`. Measure
+`--control` first: the anomalies of the unchanged server do not count.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from other_load import OtherLoad
 from rediscoveries import ROOT, ask, findings
 
 from capsize.campaign.matrix import matrix
@@ -300,7 +301,8 @@ def main() -> int:
             answer = smoke(server, program, name, chosen.store)
             return f"{name}: {json.dumps(answer)}", answer.get("verdict") == "valid"
         control = None if mistake is None else recorded().get(f"{server.system}-released", {})
-        row = measure(server, program, name, chosen.store, campaign=chosen.campaign, control=control)
+        with OtherLoad() as others:
+            row = others.stamp(measure(server, program, name, chosen.store, campaign=chosen.campaign, control=control))
         record.keep(server, name, row)
         return f"{name}: {json.dumps(row)}", True
 

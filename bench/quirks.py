@@ -22,6 +22,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from other_load import OtherLoad, add_row
+
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.checker.liveness.stall import STALLS
 from capsize.history.verdict import validity_name
@@ -155,13 +157,14 @@ def main() -> int:
             if (name, where, mutant) in read_series(asked.figures, asked.series):
                 continue
             row: Row = {"series": asked.series, "quirk": name, "where": where, "mutant": mutant, "commit": commit()}
-            if where == SIMULATED:
-                row |= simulate(name, mutant)
-            else:
-                row |= run_real(name, mutant, backend=asked.backend, store=store, through=shlex.split(asked.through))
-            asked.figures.parent.mkdir(parents=True, exist_ok=True)
-            with asked.figures.open("a") as lines:
-                lines.write(json.dumps(row) + "\n")
+            with OtherLoad() as load:
+                if where == SIMULATED:
+                    row |= simulate(name, mutant)
+                else:
+                    row |= run_real(
+                        name, mutant, backend=asked.backend, store=store, through=shlex.split(asked.through)
+                    )
+                add_row(asked.figures, load.stamp(row))
             print(json.dumps(row), file=sys.stderr)
     print("\n".join(table(read_series(asked.figures, asked.series), chosen)))
     return 0

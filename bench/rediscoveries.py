@@ -23,6 +23,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from other_load import OtherLoad
+
 ROOT = Path(__file__).resolve().parents[1]
 HERE = ROOT / "findings"
 FIGURES = HERE / "figures.json"
@@ -137,12 +139,15 @@ def main() -> None:
             if not install(item):
                 print(f"{item['name']} skipped: {item['folder']}/{item['needs']} is missing; see system.toml there")
                 break
-            measured = measure(item, side, chosen.runs or 1, chosen.store)
-            print(item["name"], side, json.dumps(measured), flush=True)
-            if chosen.runs:
-                figures = json.loads(FIGURES.read_text(encoding="utf-8"))
-                figures.setdefault(item["name"], {})[side] = measured
-                FIGURES.write_text(json.dumps(figures, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
+            with OtherLoad() as others:
+                measured = measure(item, side, chosen.runs or 1, chosen.store)
+                print(item["name"], side, json.dumps(measured), flush=True)
+                if not chosen.runs:
+                    continue
+                measured = others.stamp(measured)
+            figures = json.loads(FIGURES.read_text(encoding="utf-8"))
+            figures.setdefault(item["name"], {})[side] = measured
+            FIGURES.write_text(json.dumps(figures, indent=1, ensure_ascii=False) + "\n", encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -22,6 +22,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from other_load import add_row, on_idle_machine
 from own_server import NO_BUG, SERVERS, WITH_CLASS, default_runs, planted_bugs
 
 from capsize.run.origin.provenance import commit
@@ -95,9 +96,9 @@ def main() -> int:
             if not asked.table and all(
                 (row.get("server", asked.server), row["bug"]) != (asked.server, bug) for row in rows
             ):
-                rows.append(measure(asked.server, bug, asked.backend, asked.store or Path(folder), asked.runs))
-                with asked.figures.open("a") as lines:
-                    lines.write(json.dumps(rows[-1]) + "\n")
+                store = asked.store or Path(folder)
+                rows.append(on_idle_machine(measure, asked.server, bug, asked.backend, store, asked.runs))
+                add_row(asked.figures, rows[-1])
     print("\n".join(table(rows)))
     return 0
 

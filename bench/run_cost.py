@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 import psutil
+from other_load import OtherLoad, add_row
 from own_server import NO_BUG, WITH_CLASS, default_runs
 
 from capsize.run.origin.provenance import commit
@@ -95,14 +96,12 @@ def main() -> int:
         commands = [command_of(python, asked.server, Path(folder, name)) for name, python in pythons.items()]
         for argv in commands:  # a first run also builds the server, and compiles capsize
             subprocess.run([*argv, "--faults=none", "--time-limit=1"], capture_output=True, check=False)
-        with ThreadPoolExecutor() as threads:
+        with OtherLoad() as load, ThreadPoolExecutor() as threads:
             other, this = threads.map(measure, commands)
-    ratio = round(this["ms_per_operation"] / other["ms_per_operation"], 2)
-    figures = {"server": asked.server, "other": other, "this": this, "ratio": ratio}
-    line = json.dumps({**figures, "load": round(os.getloadavg()[1], 1), "commit": commit()})
-    with asked.figures.open("a") as lines:
-        lines.write(line + "\n")
-    print(line)
+            ratio = round(this["ms_per_operation"] / other["ms_per_operation"], 2)
+            row = load.stamp({"server": asked.server, "other": other, "this": this, "ratio": ratio, "commit": commit()})
+    add_row(asked.figures, row)
+    print(json.dumps(row))
     return 0
 
 

@@ -18,6 +18,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from other_load import add_row, on_idle_machine
 from own_server import default_runs
 
 from capsize.config import RunConfig
@@ -104,23 +105,25 @@ def main() -> int:
     parser.add_argument("--backend", default="local")
     asked = parser.parse_args()
 
+    def measure_lead(store: Path) -> dict[str, Any]:
+        seconds = elections(asked.system, asked.nodes, asked.backend, asked.tries or 20, store)
+        won = [each for each in seconds if each is not None]
+        where = {"system": asked.system, "nodes": asked.nodes, "backend": asked.backend}
+        return {**where, "won": len(won), "tries": len(seconds), "median_s": round(statistics.median(won or [0]), 2)}
+
+    def measure_scenario(scenario: str, store: Path) -> dict[str, Any]:
+        found = [finds_its_bug(scenario, seed, store) for seed in range(1, (asked.tries or 5) + 1)]
+        return {"scenario": scenario, "bug": PLANTED[scenario], "found": sum(found), "tries": len(found)}
+
     def record(row: dict[str, Any]) -> None:
-        line = json.dumps({**row, "commit": commit()})
-        with asked.figures.open("a") as lines:
-            lines.write(line + "\n")
-        print(line, flush=True)
+        add_row(asked.figures, {**row, "commit": commit()})
+        print(json.dumps(row), flush=True)
 
     with tempfile.TemporaryDirectory(prefix="capsize-scenarios-") as folder:
         if asked.what == "lead":
-            seconds = elections(asked.system, asked.nodes, asked.backend, asked.tries or 20, Path(folder))
-            won = [each for each in seconds if each is not None]
-            where = {"system": asked.system, "nodes": asked.nodes, "backend": asked.backend}
-            record(
-                {**where, "won": len(won), "tries": len(seconds), "median_s": round(statistics.median(won or [0]), 2)}
-            )
+            record(on_idle_machine(measure_lead, Path(folder)))
         for scenario in asked.only if asked.what == "bugs" else ():
-            found = [finds_its_bug(scenario, seed, Path(folder)) for seed in range(1, (asked.tries or 5) + 1)]
-            record({"scenario": scenario, "bug": PLANTED[scenario], "found": sum(found), "tries": len(found)})
+            record(on_idle_machine(measure_scenario, scenario, Path(folder)))
     return 0
 
 

@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any
 
 from default_runs import NoVerdict, make_run
+from other_load import OtherLoad, add_row
 from own_server import NO_BUG, SERVERS, WITH_CLASS, default_runs
 
 from capsize.cluster.loading.find import make
@@ -67,12 +68,12 @@ def measure(path: Path, store: Path, names: Sequence[str], seeds: Sequence[int])
         config = SYSTEMS[name]
         make(config.system, config.options).prepare()
         for seed in (seed for seed in seeds if (name, seed) not in done):
-            began = time.monotonic()
-            run = make_run(replace(config, seed=seed), name, store)
-            line = json.dumps({"system": name, **run, "seconds": round(time.monotonic() - began, 1)})
-            with path.open("a") as lines:
-                lines.write(line + "\n")
-            print(line, file=sys.stderr)
+            with OtherLoad() as load:
+                began = time.monotonic()
+                run = make_run(replace(config, seed=seed), name, store)
+                row = load.stamp({"system": name, **run, "seconds": round(time.monotonic() - began, 1)})
+            add_row(path, row)
+            print(json.dumps(row), file=sys.stderr)
 
 
 def compare(other: Path, store: Path, name: str, seeds: Sequence[int]) -> Iterator[str]:

@@ -27,6 +27,7 @@ from pathlib import Path
 from typing import Any
 
 from default_runs import SEEDS, NoVerdict, campaign_of, make_run, record_of
+from other_load import OtherLoad
 
 from capsize.config import RunConfig
 
@@ -65,14 +66,15 @@ def measure(server: str, path: Path, store: Path, limit: int | None) -> None:
     for config in [config for config in configs if not recorded(read(path), [config])][:limit]:
         with LOCK.open("a") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            began = time.monotonic()
-            try:
-                run = make_run(config, server, store)
-            except NoVerdict as failure:
-                if "was not ready" not in failure.reason or not read(path)["runs"]:
-                    raise
-                run = {**record_of(config, None), "error": failure.reason}
-            run["seconds"] = round(time.monotonic() - began)
+            with OtherLoad() as others:
+                began = time.monotonic()
+                try:
+                    run = make_run(config, server, store)
+                except NoVerdict as failure:
+                    if "was not ready" not in failure.reason or not read(path)["runs"]:
+                        raise
+                    run = {**record_of(config, None), "error": failure.reason}
+                run = others.stamp({**run, "seconds": round(time.monotonic() - began)})
         figures = read(path)
         figures["runs"].append(run)
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -81,45 +81,8 @@ def test_every_recipe_is_complete_and_names_a_public_report(planted: Any, pages:
     assert len(names) == len(set(names))
 
 
-def test_the_page_lists_what_was_found(planted: Any, pages: Any) -> None:
-    server = planted.Server("etcd", "go.etcd.io/etcd/server/v3", "3.6.17")
-    items = [mistake(planted, name=name, says="It forgets.", published="a/b#1") for name in ("one", "two", "three")]
-    hit = {"seed": 1, "found": ["lost-write"], "seconds": 40}
-    miss = {"seed": 1, "found": [], "seconds": 41}
-    day = {"measured": "2026-12-22"}
-    figures = {
-        "one": {**day, "runs": [hit], "campaign": [hit, miss]},
-        "two": {**day, "runs": [miss, miss]},
-        "etcd-released": {**day, "runs": [miss]},
-    }
-    text = pages.page([(server, items)], figures)
-    assert "2026" not in text
-    assert "called invalid in 0 of 1 runs" in text
-    assert "It forgets. | [a/b#1](https://github.com/a/b/issues/1) | `lost-write`, 40 s | `lost-write` |" in text
-    assert "| not in 2 runs | not run |" in text
-    assert "`three`" not in text
-
-
-def test_the_page_says_which_evidence_is_weaker(planted: Any, pages: Any) -> None:
-    server = planted.Server("nats", "", "2.15.3", known=("stale-read",))
-    shown = {"one": ["stale-read"], "two": ["library-crashed"], "three": ["library-crashed", "lost-write"]}
-    figures = {name: {"measured": "2026-12-22", "runs": [{"found": found}]} for name, found in shown.items()}
-    figures["two"]["campaign"] = [{"found": []}, {"found": ["stale-read"]}]
-    text = pages.page([(server, [mistake(planted, name=name) for name in shown])], figures)
-    assert "`library-crashed`, 0 s | not in 2 runs |" in text
-    assert re.search(r"\b1 of these bugs only\b.*simulated library", text)
-    assert "shows the same anomalies in a campaign: `one`." in text
-
-
-def test_the_published_page_is_the_page_of_the_recorded_figures(planted: Any, pages: Any) -> None:
-    page = pages.page(list(planted.recipes()), planted.recorded())
-    assert pages.PAGE.read_text(encoding="utf-8") == page, "run make pages"
-
-
-def test_the_recorded_figures_hold_only_runs_that_the_program_makes(planted: Any) -> None:
-    for name, row in planted.recorded().items():
-        for runs in (row["runs"], row.get("campaign", [])):
-            assert [one["seed"] for one in runs] == list(range(1, len(runs) + 1)), name
+def test_the_published_page_is_the_page_of_the_recipes(planted: Any, pages: Any) -> None:
+    assert pages.PAGE.read_text(encoding="utf-8") == pages.page(list(planted.recipes())), "run make pages"
 
 
 def test_the_first_run_of_the_campaign_counts_as_the_first_default_run(

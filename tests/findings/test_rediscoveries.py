@@ -52,6 +52,12 @@ INSTALLABLE = [
 """The bugs of real servers, without those whose server the user must supply."""
 
 
+def load_installer() -> Any:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(SCRIPT.parent)
+        return runpy.run_path(str(SCRIPT))["install"]
+
+
 def execute(item: dict[str, Any], side: str, seed: int, store: Path, *more: str) -> dict[str, Any]:
     words = [str(word).replace("{here}", str(HERE)) for word in (*item["command"], *item[side], *more)]
     argv = [sys.executable, "-m", "capsize", "run", *words, "--seed", str(seed), "--store", str(store / side), "--json"]
@@ -197,7 +203,7 @@ def test_watches_of_etcd_are_whole_under_kills_partitions_and_compactions(tmp_pa
 @pytest.mark.parametrize("name", INSTALLABLE)
 @pytest.mark.realtime
 def test_the_documented_command_finds_it_and_the_sound_side_stays_green(name: str, tmp_path: Path) -> None:
-    assert runpy.run_path(str(SCRIPT))["install"](COMMANDS[name])
+    assert load_installer()(COMMANDS[name])
     check_pair(name, tmp_path)
 
 
@@ -279,7 +285,7 @@ def test_a_bug_is_repeated_by_its_name_and_the_plain_commands_are_printed() -> N
 
 
 def test_a_missing_server_is_built_once_if_it_has_a_build_command(tmp_path: Path) -> None:
-    install = runpy.run_path(str(SCRIPT))["install"]
+    install = load_installer()
     item = {"folder": str(tmp_path), "needs": "server", "build": "echo built >> server"}
     assert install(item)
     assert install(item)
@@ -290,6 +296,7 @@ def test_a_bug_is_skipped_if_its_server_is_missing_and_has_no_build_command(tmp_
     for folder in ("bench", "findings"):
         (tmp_path / folder).mkdir()
     script = shutil.copy(SCRIPT, tmp_path / "bench")
+    shutil.copy(SCRIPT.with_name("other_load.py"), tmp_path / "bench")
     shutil.copy(HERE / "commands.json", tmp_path / "findings")
     argv = [sys.executable, script, "--runs", "1", "--only", "uhaha-forgets-term"]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=True)

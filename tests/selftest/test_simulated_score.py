@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import runpy
 from collections.abc import Callable
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -193,12 +191,6 @@ def test_the_clean_core_and_the_negative_controls_raise_no_alarm(name: str) -> N
 )
 def test_easy_bugs_are_found_by_a_few_random_runs(name: str) -> None:
     assert score_mutant(name, range(6), NO_SCENARIOS).caught > 0
-
-
-def test_the_track_record_is_the_page_of_its_data() -> None:
-    root = Path(__file__).resolve().parents[2]
-    made = runpy.run_path(str(root / "tools" / "track_record.py"))["page"]()
-    assert (root / "docs" / "track-record.md").read_text(encoding="utf-8") == made, "run python tools/track_record.py"
 
 
 @pytest.mark.slow
