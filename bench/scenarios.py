@@ -35,6 +35,7 @@ PLANTED = {
     "old-leader:paused": ("hashikv", "unconfirmed-read"),
     "installed-snapshot": ("brook", "restore-merges"),
     "restart:snapshot": ("brook", "late-snapshot"),
+    "resent-commands": ("raft", "dedup.not_in_snapshot"),
     "second-term": ("brook", "stale-cache"),
     "old-leader:cut-off": ("hashikv", "stale-entry-cache"),
     "lost-tail": ("raftkv", "truncation-not-durable"),

@@ -22,7 +22,7 @@ from capsize.cluster.roles import Role
 from capsize.cluster.system import GroupStatus, Library, NodeStatus, RareState, System, choice, number
 from capsize.config import FaultProfile, SchedulePattern
 from capsize.errors import AdapterError, DefiniteError, NotLeader
-from capsize.history.operation import Invocation, Reply, Value, freeze
+from capsize.history.operation import Invocation, Reply, RequestId, Value, freeze
 
 __all__ = [
     "AdapterError",
@@ -44,6 +44,7 @@ __all__ = [
     "ProgramClient",
     "RareState",
     "Reply",
+    "RequestId",
     "Role",
     "SchedulePattern",
     "Stream",

@@ -172,6 +172,11 @@ class System(ABC):
     """
     durable: bool = False
     """Whether an acknowledged write is on the disks of a majority, by its own promise (docs/explanation/disks.md)."""
+    deduplicates_requests: bool = False
+    """Whether it applies a command only once, if that arrives several times with the same `request_id`.
+
+    Commands then carry an id, and capsize sends some of them again (docs/how-to/test-your-server.md).
+    """
     restores_online: bool = False
     """Whether `restore` needs a running cluster. capsize then starts an empty one, and calls it for its leader only."""
     downgrades: str = ""

@@ -36,6 +36,8 @@ class Scenario(Fault):
     """The size of the smallest cluster in which it can be played."""
     snapshots: ClassVar[bool | None] = None
     """True if it needs snapshots, False if they can hide what it looks for, and None if they do not matter."""
+    request_ids: ClassVar[bool] = False
+    """Whether it needs a server that recognises request ids."""
     function: ClassVar[Callable[..., object] | None] = None
     """For a user's own scenario, the function of the session."""
 
@@ -79,9 +81,10 @@ def _scenario(
     hooks: Collection[str] = ("status",),
     nodes: int = MIN_VOTERS,
     snapshots: bool | None = None,
+    request_ids: bool = False,
 ) -> tuple[str, type[Scenario]]:
     facts = {"needs": frozenset(needs), "hooks": frozenset(hooks), "nodes": nodes, "snapshots": snapshots}
-    return name, _kind(name, description, **facts)
+    return name, _kind(name, description, request_ids=request_ids, **facts)
 
 
 SCENARIOS: Mapping[str, type[Scenario]] = dict(
@@ -101,6 +104,14 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "processes",
             nodes=1,
             snapshots=True,
+        ),
+        _scenario(
+            "resent-commands",
+            "Send commands again with their ids: to a new leader, and after a snapshot and a restart",
+            "network",
+            "processes",
+            snapshots=True,
+            request_ids=True,
         ),
         _scenario("second-term", "Let a former leader follow while objects change, and lead again", snapshots=False),
         _scenario("old-leader:cut-off", "Cut a leader off; its last entries never commit", "network", snapshots=False),

@@ -33,6 +33,7 @@ RELEASED = {
     """,
     System: """
         add_member alarms arm backup capabilities client client_routes command container default_faults direct_ports
+        deduplicates_requests
         downgrades drawn dump_log durable election_log election_s failpoints first_node force_alone forgets group_of
         has has_own_client if_ended image install isolation known_bugs lacks learners left_out library lock_lease_s
         main_group members moments moves_votes name node_count node_names nodes one_founder only_on options

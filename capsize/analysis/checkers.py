@@ -32,6 +32,7 @@ from capsize.checker.cluster.members import check_members
 from capsize.checker.cluster.observations import check_observations
 from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.cluster.readmission import check_readmission
+from capsize.checker.cluster.repeated_answers import check_repeated_answers
 from capsize.checker.cluster.replaced_leaders import was_asked
 from capsize.checker.cluster.replica_digests import ReplicaDigests
 from capsize.checker.cluster.self_reports import check_self_reports
@@ -221,6 +222,7 @@ CHECKERS: Mapping[str, Row] = {
     "durability": Row(_check_durability),
     "adapter": Row(_list_skipped_by_adapter),
     "synced-files": Row(_check_synced_files),
+    "repeated-answers": Row(lambda evidence: check_repeated_answers(evidence.history)),
     "revisions": Row(_check_revisions),
     "alarms": Row(_check_alarms),
     "library": Row(lambda evidence: [library_verdict.check_library(evidence.folder)]),

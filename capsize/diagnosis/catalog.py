@@ -47,6 +47,7 @@ ROWS = (
         meaning="An increment was acknowledged, but the counter does not include it."),
     Row("double-increment", "", "The counter exceeds the sum of all increments that may have happened.", severity=9),
     Row("duplicate-element", "", "A client added an element once, but it is there twice.", severity=10),
+    Row("answer-changed", TWICE, "A command was sent again with the same request id, and got another answer."),
     Row("duplicate-id", "", "Two requests for a unique id got the same id."),
     Row("reused-offset", "", "Two different messages were read at the same offset of a log."),
     Row("wrong-total", "", "In a read, the sum of all accounts had changed, although transfers only move money."),

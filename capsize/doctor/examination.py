@@ -24,7 +24,7 @@ from capsize.doctor import (
 )
 from capsize.doctor.check_result import CheckResult, bad, good, note, skipped
 from capsize.doctor.coverage import Coverage, coverage
-from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster
+from capsize.doctor.examined_cluster import FIXED_KEY, ExaminedCluster, with_identified_commands
 from capsize.doctor.gains import gains
 from capsize.doctor.keys import mixed_up_keys
 from capsize.doctor.reading import COMPARE, misread
@@ -129,7 +129,7 @@ def examine(
 
     def make_cluster(backend: Backend) -> ExaminedCluster:
         if make_workload is None:
-            return ExaminedCluster(make_system, backend, nodes, timeout_s=timeout_s)
+            return ExaminedCluster(lambda: with_identified_commands(make_system()), backend, nodes, timeout_s=timeout_s)
         return WorkloadCluster(make_system, backend, nodes, timeout_s=timeout_s, make_workload=make_workload)
 
     with interruptible() as interruption:

@@ -15,6 +15,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.failed_start import FailedTries, examine_start
 from capsize.cluster.node import Node
+from capsize.cluster.request_ids import IdentifyingClient, deduplicates, with_request_ids
 from capsize.cluster.system import System
 from capsize.errors import AdapterError, Declined, in_words
 from capsize.history.operation import Invocation, Reply, Value
@@ -29,6 +30,7 @@ READY_S = 60.0
 LONGER_READ = "if it needs longer, set rejoin_s"
 OBJECTS = {"queue": ("enqueue", "dequeue"), "set": ("add", "read")}
 """Workload -> its operations to write and to read, for systems without a register."""
+READS = ("read", "get")
 TRIES = 3
 """How often a step is tried that an election or a busy machine can spoil. A mistake of the adapter spoils every try."""
 
@@ -43,6 +45,14 @@ def tried(step: Callable[[], T]) -> T:
         except Exception:  # a client may raise anything
             continue
     return step()
+
+
+def with_identified_commands(system: System) -> System:
+    """Return `system` with clients that give request ids to the commands, as `Workload.fit` does in a run."""
+    if deduplicates(system):
+        make = system.client
+        system.client = lambda node, process: IdentifyingClient(make(node, process), READS)  # type: ignore[method-assign]
+    return system
 
 
 class ExaminedCluster(Cluster):
@@ -200,7 +210,7 @@ class ExaminedCluster(Cluster):
 
         def make(_: str, process: int) -> Client:
             own = self.system.own_client(self.workload, node, process) if self.workload else None
-            return own or self.system.client(node, process)
+            return with_request_ids(self.system, own, READS) if own else self.system.client(node, process)
 
         return Worker.bounded(node.name, make, timeout_s or self.timeout_s, self._process_ids)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from operator import itemgetter
-from typing import Any, Literal, Union
+from typing import Any, Literal, NamedTuple, Union, cast
 
 Scalar = None | bool | int | float | str
 Value = Union[Scalar, tuple["Value", ...]]  # noqa: UP007 (a name in quotes cannot be joined with |)
@@ -27,6 +27,13 @@ _SCALARS = frozenset({type(None), bool, int, float, str})
 _first = itemgetter(0)
 
 
+class RequestId(NamedTuple):
+    """The id of a command: a number for its client, and its number among that client's commands, from 1 on."""
+
+    client: int
+    seq: int
+
+
 @dataclass(frozen=True, slots=True)
 class Invocation:
     """A request: operation `f` on `key` with argument `value`.
@@ -37,6 +44,8 @@ class Invocation:
     f: str
     key: Value = None
     value: Value = None
+    request_id = cast("RequestId | None", None)  # not annotated, so that it is no field
+    """The id of a command, if the adapter declares `deduplicates_requests`."""
 
 
 def keys_of(op: Invocation) -> tuple[Value, ...]:

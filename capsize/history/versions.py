@@ -11,6 +11,7 @@ from typing import Any
 
 from capsize.errors import StoreError
 from capsize.history.cluster.fault_table import faults_where
+from capsize.history.cluster.sent_again import SENT_AGAIN, has_other_result
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import NEMESIS, freeze
 from capsize.history.previous import CHANGES, previous_of
@@ -18,7 +19,7 @@ from capsize.history.unknown_replies import may_be_answer
 
 FIRST = 1
 """The version of a file that states none, and of every file that uses nothing below."""
-NEWEST = {"finding.json": 6, "history.jsonl": 7, "run.json": 2, "trial.json": 3}
+NEWEST = {"finding.json": 6, "history.jsonl": 8, "run.json": 2, "trial.json": 3}
 """By the name of a file, the latest version that this capsize reads, unless that is the first."""
 
 SIMULATED_RUN = 2
@@ -61,6 +62,8 @@ REFUSED_CALLS = 7
 """Of a history with a crash after a call that capsize's disk refused. Earlier readers blame the server."""
 SCENARIOS = 7
 """Of a history with a scenario or one of its steps. Earlier readers take them for faults that excuse any stall."""
+CHANGED_ANSWERS = 8
+"""Of a history in which a command that was sent again got another answer. Earlier readers call it valid."""
 TRIAL_OPTIONS = {
     "waits_for_checks": 2,
     "exact_faults": 2,
@@ -104,6 +107,8 @@ def version_of_event(event: Mapping[str, Any], model: str | None = None) -> int:
         return OWN_LIMITS
     if event.get("f") == "crash" and value.get("refused_calls"):
         return REFUSED_CALLS
+    if event.get("f") == SENT_AGAIN and has_other_result(value):
+        return CHANGED_ANSWERS
     if value.get("moves_votes") is True:
         return MOVING_VOTES
     names = str(event.get("f")), value.child("fault").text("fault")  # a schedule may rename a fault

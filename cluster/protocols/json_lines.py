@@ -28,7 +28,7 @@ from capsize.cluster.client import Client
 from capsize.cluster.protocols.process_tree import kill_tree
 from capsize.cluster.protocols.stream import Stream
 from capsize.errors import AdapterError, DefiniteError, NotLeader
-from capsize.history.operation import Invocation, Reply, freeze
+from capsize.history.operation import Invocation, Reply, RequestId, freeze
 from capsize.history.unknown_replies import UnknownReply
 from capsize.trace.logs.last_error import last_error
 
@@ -64,7 +64,10 @@ def request_line(number: int, op: Invocation) -> bytes:
     >>> request_line(1, Invocation("cas", "x", (1, 2)))
     b'{"id": 1, "f": "cas", "key": "x", "value": [1, 2]}\\n'
     """
-    return json.dumps({"id": number, "f": op.f, "key": op.key, "value": op.value}).encode() + b"\n"
+    request: dict[str, Any] = {"id": number, "f": op.f, "key": op.key, "value": op.value}
+    if isinstance(op.request_id, RequestId):
+        request["request_id"] = op.request_id._asdict()
+    return json.dumps(request).encode() + b"\n"
 
 
 def parse_answer(line: bytes, number: int) -> Reply | None:

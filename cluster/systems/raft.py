@@ -103,6 +103,7 @@ class ReferenceRaft(System):
 
     name = "raft"
     durable = True
+    deduplicates_requests = True
     downgrades = "always"
     isolation = "strict-serializable"
     options = {  # noqa: RUF012
@@ -137,6 +138,14 @@ class ReferenceRaft(System):
         "no follower installed a snapshot": RareState('"snapshot_installed"', {"snapshot_every": "20"}, ("kill",)),
         "no log was compacted": RareState('"snapshot_taken"', {"snapshot_every": "20"}),
     }
+
+    def __init_subclass__(cls, **arguments: Any) -> None:
+        """Take the declaration back if a subclass has clients of its own: they may not pass on the request ids."""
+        super().__init_subclass__(**arguments)
+        parent = next(base for base in cls.__bases__ if issubclass(base, ReferenceRaft))
+        has_own_clients = cls.client is not parent.client or cls.own_client is not parent.own_client
+        if has_own_clients and "deduplicates_requests" not in vars(cls):
+            cls.deduplicates_requests = False
 
     def __init__(self, **options: Any) -> None:
         super().__init__(**options)
@@ -361,7 +370,7 @@ def _find_quirks(names: str) -> list[quirks.Quirk]:
 
 
 class ReferenceClient(Client):
-    """One logical process, with its own session and connection to one node.
+    """One logical process, with a connection to one node. A request without an id gets one of its own session.
 
     With `--opt retries`, a write without an answer is sent again to `others`, each once, with the same request number:
     the session table prevents that it is applied twice (paper §8). All tries share the client's timeout.
@@ -371,7 +380,8 @@ class ReferenceClient(Client):
 
     def __init__(self, node: Node, process: int, others: Sequence[tuple[str, int]] = ()) -> None:
         self.name = f"p{process}.{next(self._opened)}"  # a new session each time: request numbers restart
-        self.others = others
+        self.process, self.others = process, others
+        self._count = 0
         self.client = RaftClient(node.reach("raft"), client_id=self.name)
 
     def open(self) -> None:
@@ -383,23 +393,28 @@ class ReferenceClient(Client):
 
     def invoke(self, op: Invocation) -> Reply:
         self.client.timeout_s = self.timeout_s / (1 + len(self.others))
+        if op.request_id is None:
+            self._count += 1
+            self.client.client_id, seq = self.name, self._count
+        else:
+            self.client.client_id, seq = f"p{self.process}.{op.request_id.client:x}", op.request_id.seq
         try:
-            result, meta = self.client.invoke(op.f, op.key, op.value)
+            result, meta = self.client.invoke(op.f, op.key, op.value, seq=seq)
         except NotDone as error:
             raise DefiniteError(str(error)) from error
         except (Unknown, OSError) as error:  # a timeout is an OSError, too
             if op.f in READS:
                 raise
-            result, meta = self._retry(op, error)
+            result, meta = self._retry(op, seq, error)
             meta = {**meta, "sent_again": True}
         return Reply(freeze(result), {name: freeze(value) for name, value in meta.items()})
 
-    def _retry(self, op: Invocation, error: Exception) -> tuple[Any, dict[str, Any]]:
+    def _retry(self, op: Invocation, seq: int, error: Exception) -> tuple[Any, dict[str, Any]]:
         """Send the write to the other nodes; if one rejects it, the first try may still have succeeded."""
         for address in self.others:
-            client = RaftClient(address, client_id=self.name, timeout_s=self.client.timeout_s)
+            client = RaftClient(address, client_id=self.client.client_id, timeout_s=self.client.timeout_s)
             try:
-                return client.invoke(op.f, op.key, op.value, seq=self.client.seq)
+                return client.invoke(op.f, op.key, op.value, seq=seq)
             except (NotDone, Unknown, OSError):
                 continue
             finally:

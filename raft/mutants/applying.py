@@ -136,3 +136,18 @@ class DedupEvictEarly(StateMachine):
     def remember(self, client: str, session: Session) -> None:
         self.sessions_max = 2
         super().remember(client, session)
+
+
+@mutant(
+    "dedup.not_in_snapshot",
+    "request ids are no part of the state: neither snapshots nor the state hash have them",
+    "I20",
+    "exactly once",
+)
+class DedupNotInSnapshot(StateMachine):
+    @property
+    def state_hash(self) -> str:
+        return hex(sum(self._value_digests.values()) % (1 << 64))
+
+    def dump(self) -> dict[str, Any]:
+        return {**super().dump(), "sessions": []}

@@ -97,7 +97,7 @@ def test_a_trial_has_version_2_only_with_an_option_that_needs_it(options: dict, 
 
 def test_a_history_of_a_later_version_is_refused(tmp_path: Path) -> None:
     (tmp_path / "mine.jsonl").write_text('{"capsize":"history","version":9}\n')
-    with pytest.raises(HistoryError, match=r"version 9 is newer than this capsize reads \(7\)"):
+    with pytest.raises(HistoryError, match=r"version 9 is newer than this capsize reads \(8\)"):
         load_history(tmp_path / "mine.jsonl")
 
 

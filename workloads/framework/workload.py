@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from capsize.checker.checker import Checker, as_checker, takes_rollbacks
 from capsize.cluster.client import Client, GuardedClient
+from capsize.cluster.request_ids import with_request_ids
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, Outcome, Value
 from capsize.seed import stream
@@ -210,10 +211,11 @@ class Workload(ABC):
             finally:
                 asked.discard(process)
             if own:
-                return own
+                return with_request_ids(system, own, self.reads)
             if lacking := sorted(self.needs & self.lacks):
                 raise Refused(f"--workload: {self.name} needs {', '.join(lacking)}, which {system.name} lacks")
-            of_map = client_of_map(node, process)
+            reads = ("read",) if self.built_on_map else self.reads
+            of_map = with_request_ids(system, client_of_map(node, process), reads)
             return OnMap(self, GuardedClient(of_map), process) if self.built_on_map else of_map
 
         system.client = client  # type: ignore[method-assign]

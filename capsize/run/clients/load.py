@@ -39,6 +39,8 @@ PASSING_S = 0.04
 """The pause between the requests that a paused load lets pass."""
 LEADER_SILENT_NS = 120_000_000
 """After this time without an answer, any node may be the next leader."""
+REPEAT_EVERY = 3
+"""If the server recognises request ids, one in this many requests is sent again after an unknown outcome."""
 GroupOf = Callable[[Value], str | None]
 
 
@@ -59,6 +61,7 @@ class Load:
     `election_s`: how much longer than `timeout_s` the workload's patient clients wait for an answer.
     `group_of` returns the Raft group of a key, if that is known; None for a system with one group.
     `aimed` has the scripts, which run beside these threads.
+    `may_repeat` returns whether a command may be sent again now; None if the server knows no request ids.
     """
 
     def __init__(
@@ -77,7 +80,9 @@ class Load:
         group_of: GroupOf | None = None,
         waiter: Waiter | None = None,
         aimed: AimedLoad | None = None,
+        may_repeat: Callable[[], bool] | None = None,
     ) -> None:
+        self._may_repeat = may_repeat
         self.aimed = aimed
         self._served_ns = 0
         """When a node last answered a kind of request that another node has refused as a follower."""
@@ -248,9 +253,13 @@ class Load:
             return self.aimed.is_serving(node)
         return self._clock.now_ns() - self._served_ns > LEADER_SILENT_NS
 
+    def _repeats_now(self) -> bool:
+        is_running = self._passing is None and not self._waiter.is_cancelled
+        return is_running and self._may_repeat is not None and self._may_repeat()
+
     def _ask(self, number: int, epoch: int) -> None:
         worker, requests = self._workers[number], self._requests[number]
-        failures = 0
+        failures, turns = 0, itertools.cycle(range(REPEAT_EVERY))
         while worker.epoch == epoch:
             if failures >= FAILING_FROM and isinstance(worker.raised, NotLeader) and self._group_of is None:
                 self._waiter.until(lambda: self._may_lead(worker.node), FOLLOWER_PAUSE_S, IDLE)
@@ -281,8 +290,9 @@ class Load:
             route, call_ns = self._route(worker, request), self._clock.now_ns()
             if route is not None and not self._silent[worker.node].admit(number, route):
                 continue
+            is_repeatable = self._may_repeat is not None and next(turns) == 0
             try:
-                outcome = worker.perform(request, epoch=epoch)
+                outcome = worker.perform(request, epoch=epoch, may_repeat=self._repeats_now if is_repeatable else None)
             except StoreError:  # the recorder keeps it, and the runner ends the run
                 return
             if route is not None:

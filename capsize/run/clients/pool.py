@@ -5,16 +5,18 @@ from __future__ import annotations
 import contextlib
 import itertools
 import threading
-from functools import cached_property
+from functools import cached_property, partial
 
 from capsize.cluster.client import BoundedClient, Client, GuardedClient
 from capsize.cluster.cluster import Cluster
+from capsize.cluster.request_ids import deduplicates
 from capsize.errors import DefiniteError, StoreError
 from capsize.history.clock import MonotonicClock
 from capsize.history.operation import Invocation, Reply, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.clients.lanes import Lanes
 from capsize.run.clients.load import GroupOf, Load
+from capsize.run.clients.repeatable import RepeatableCommand, may_send_again
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.clients.routing import Routing, operations_of
 from capsize.run.clients.sender import Sender
@@ -107,6 +109,7 @@ class ClientPool:
             election_s=plan.system.election_s,
             group_of=self.group_of if self._cluster.groups.are_named else None,
             waiter=self._waiter,
+            may_repeat=partial(may_send_again, self._recorder) if deduplicates(plan.system) else None,
         )
         self.loads.append(load)
         return load
@@ -116,6 +119,11 @@ class ClientPool:
         worker = self._new_worker(node, self.connect, self._plan.config.timeout_s)
         self._workers.append(worker)
         return worker
+
+    def new_repeatable(self, op: Invocation) -> RepeatableCommand:
+        """Return a command that can be sent several times, as one operation."""
+        timeout_s = self._plan.config.timeout_s
+        return RepeatableCommand(op, next(self._processes), self.workload, self._recorder, self.connect, timeout_s)
 
     def new_probe_client(self, node: str, timeout_s: float, make: MakeClient) -> Worker:
         """Return a client for `perform_probe`. The caller closes it."""

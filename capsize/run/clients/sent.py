@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from capsize.errors import DefiniteError, NotLeader
@@ -54,6 +54,18 @@ class Sent:
         if not isinstance(self.raised, DefiniteError) or self.asked_ns is None or never_arrived(self.raised):
             return False
         return not self.is_not_leader and self.unknown_reply is None
+
+    def followed_by(self, again: Sent) -> Sent:
+        """Return the outcome of a command whose own is unknown, after it was sent again with its request id.
+
+        Only a success decides anything: after a refusal, the first send may still take effect.
+        """
+        if again.outcome != "ok":
+            return self
+        meta = {**(again.meta or {}), "sent_again": True}
+        if again.node != self.node:
+            meta.setdefault("served_by", again.node)
+        return replace(again, meta=meta)
 
     def reply_or_raise(self) -> Reply:
         """Return the client's reply; without one, raise what the client raised."""

@@ -15,6 +15,7 @@ from typing import Any
 from capsize.cluster.client import GRACE_S, BoundedClient, Client
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.protocols.json_lines import NotKnown, is_answer
+from capsize.cluster.request_ids import Transcript
 from capsize.errors import AdapterError, DefiniteError, NotLeader, in_words
 from capsize.history.clock import Clock, MonotonicClock
 from capsize.history.operation import Invocation, Outcome, Reply, freeze
@@ -173,10 +174,12 @@ class Worker:
         epoch: int | None = None,
         record: bool = True,
         is_last: bool = False,
+        may_repeat: Callable[[], bool] | None = None,
     ) -> Outcome | None:
         """Run `op` and record its outcome; return it, or None if this thread was abandoned meanwhile.
 
-        A thread that passes the `epoch` in which it got the worker sends nothing after `take_back`.
+        A thread that passes the `epoch` in which it got the worker sends nothing after `take_back`. If the outcome of a
+        command with a request id is unknown and `may_repeat()` holds, the command is sent to the node once more.
         """
         with self._lock:
             if self._is_retired or epoch not in (None, self._epoch):
@@ -187,7 +190,10 @@ class Worker:
                 self._recorder.invoke(process, op, self.node, final=final)
             self._current, self._is_recorded, self._busy_since_ns = op, record, self._clock.now_ns()
             self.last = None
-        sent, client = self._ask(client, process, op, final=final)
+        if may_repeat is None:
+            sent, client = self._ask(client, process, op, final=final)
+        else:
+            sent, client = self._ask_twice(client, process, op, epoch, may_repeat)
         is_over = sent.asked_ns is not None and (sent.is_definite or sent.unknown_reply is not None)
         is_kept = sent.outcome == "ok" or is_last or (is_over and self._stays_connected)
         with self._lock:
@@ -243,6 +249,25 @@ class Worker:
                 meta = {"refused": True}
         took_s = 0.0 if asked_ns is None else (self._clock.now_ns() - asked_ns) / 1e9
         return Sent(op, self.node, outcome, result, reply, error, raised, asked_ns, meta, took_s), client
+
+    def _ask_twice(
+        self, client: Client | None, process: int, op: Invocation, epoch: int, may_repeat: Callable[[], bool]
+    ) -> tuple[Sent, Client | None]:
+        """Like `_ask`, but after an unknown outcome send the command again, through a new client."""
+        transcript = Transcript()
+        with transcript.sending():
+            first, client = self._ask(client, process, op, final=False)
+        is_unknown = first.outcome == "info" and isinstance(first.raised, Exception)  # and not a signal
+        if not is_unknown or transcript.command is None or not may_repeat():
+            return first, client
+        with self._lock:
+            if self._epoch != epoch:
+                return first, client
+            self._busy_since_ns = self._clock.now_ns()
+        _close(client)
+        with transcript.sending():
+            second, client = self._ask(None, process, op, final=False)
+        return first.followed_by(second), client
 
     def _complete(self, sent: Sent) -> None:
         self._current, self.last = None, sent

@@ -8,6 +8,7 @@ from dataclasses import replace
 from random import Random
 
 from capsize.cluster.backends.backend import Backend
+from capsize.cluster.request_ids import NEEDS_REQUEST_IDS, deduplicates
 from capsize.cluster.system import OPTIONAL, System
 from capsize.config import RunConfig
 from capsize.errors import Refused
@@ -31,6 +32,7 @@ RESTS_ON = {
     "restart:power": ("power-loss", "power-loss:all", "power-loss:renames"),
     "old-leader:paused": ("pause-process", "pause-process:isolated"),
     "restart:snapshot": ("kill",),
+    "resent-commands": ("kill",),
     "lost-tail": ("kill",),
     "forwarding-follower": ("lose-replies",),
     "snapshot-crash": ("kill", "crash-point"),
@@ -82,6 +84,8 @@ def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system:
     """
     if kind.nodes > config.nodes:
         return f"needs {kind.nodes} nodes or more; --nodes is {config.nodes}"
+    if kind.request_ids and not deduplicates(system):
+        return NEEDS_REQUEST_IDS
     if missing := [hook for hook in OPTIONAL if hook in kind.hooks - system.capabilities()]:
         return f"needs {', '.join(missing)}, which the adapter of {config.system} does not have"
     try:

@@ -9,7 +9,9 @@ from functools import partial
 
 from capsize.cluster.client import in_background
 from capsize.cluster.node import Node
-from capsize.history.operation import Invocation
+from capsize.cluster.request_ids import NEEDS_REQUEST_IDS, deduplicates
+from capsize.errors import Refused
+from capsize.history.operation import Invocation, thaw
 from capsize.run.clients.lanes import Answer
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
 from capsize.run.scenarios.control import ClusterControl
@@ -78,6 +80,37 @@ class Objects:
         """Send one command to each object at the same time, and return without waiting for the answers."""
         commands = [op for key in self.keys if (op := self._source.command(key)) is not None]
         return [self._session.beside(partial(self._send, op, via)) for op in commands]
+
+    def send_repeatable(self, via: Via = None) -> Callable[[Via], int]:
+        """Send one command to each object; return a function that sends these commands again, with their request ids.
+
+        All sends of a command are one operation. The function takes `via`, and returns how many sends succeeded.
+        """
+        session = self._session
+        if not deduplicates(session.run.plan.system):
+            raise Refused(f"send_repeatable {NEEDS_REQUEST_IDS}")
+        ops = [op for key in self.keys if (op := self._source.command(key)) is not None]
+        commands = [session.run.clients.new_repeatable(op) for op in ops]
+        node = self._receiver(via)
+        for sending in [session.beside(partial(command.send, node)) for command in commands]:
+            sent = sending.result()
+            self._source.note(sent.op, sent.outcome, thaw(sent.result))
+
+        def send_again(via: Via = None) -> int:
+            node = self._receiver(via)
+            sends = [session.beside(partial(command.send_again, node)) for command in commands]
+            return sum(send.result() for send in sends)
+
+        return send_again
+
+    def _receiver(self, via: Via) -> str:
+        """Return the name of `via`, by default of the leader; of a node that serves if that one takes no clients."""
+        session = self._session
+        session.require(not session.waiter.is_cancelled, "the run ended first")
+        node = session.node(via) if via is not None else session.leader() if session.has("status") else None
+        if node is not None and node in session.run.cluster.client_nodes:
+            return node.name
+        return (session.sender.routing.serving() or session.sender.routing.nodes)[0]
 
     def collide(self) -> None:
         """Send two commands to each object at the same instant, and then query it."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from capsize.run.scenarios.builtin import crashes, joins, leaders, no_fault, restarts, snapshots, tails
+from capsize.run.scenarios.builtin import crashes, joins, leaders, no_fault, resends, restarts, snapshots, tails
 from capsize.run.scenarios.session import Session
 
 FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
@@ -25,5 +25,6 @@ FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
     "broken-transfer": snapshots.broken_transfer,
     "snapshot-crash": crashes.crash_in_own_snapshot,
     "snapshot-crash:received": crashes.crash_in_received_snapshot,
+    "resent-commands": resends.resent_commands,
     "join": joins.join,
 }
