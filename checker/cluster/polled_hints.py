@@ -27,7 +27,7 @@ from capsize.history.cluster.roster import Roster
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import OK, History
 from capsize.history.json_object import JsonObject
-from capsize.text.formatting import seconds
+from capsize.text.formatting import count, seconds
 from capsize.text.joining import joined
 
 CONFIRMED = 2
@@ -37,14 +37,16 @@ UNREPEATED = "unconfirmed (the node did not serve and then say the same again)"
 
 @dataclass(frozen=True, slots=True)
 class Hint:
-    """Answers that contradict an invariant. Without a `doubt`, they are an anomaly."""
+    """Answers that contradict an invariant. They are an anomaly, unless they have a `doubt` or are only a note."""
 
     name: str
     subject: str
     """The node or the term; each has one anomaly of a name."""
     because: tuple[str, ...]
     answers: tuple[Status, ...]
-    doubt: str | None
+    doubt: str | None = None
+    is_note: bool = False
+    """Whether a sound server might give these answers, too. They then leave the verdict as it is."""
 
 
 class Era:
@@ -52,39 +54,41 @@ class Era:
 
     def __init__(self, history: History, answers: Sequence[Status]) -> None:
         self._history = history
-        self._roster = Roster(Timeline.of(history))
-        self._answers = answers
+        self.timeline = Timeline.of(history)
+        self.roster = Roster(self.timeline)
+        self.answers = answers
         self.leaders = [status for status in answers if _leads(status)]
-        self._memories: list[list[Status]] = []
+        self.memories: list[list[Status]] = []
         """The answers of each node, split wherever capsize may have taken its data."""
         current: dict[str, list[Status]] = {}
         for status in answers:
             mine = current.get(status.node)
-            if not mine or self._roster.may_have_forgotten(
-                status.node, mine[-1].call_ns, status.time_ns, declared=True
-            ):
+            if not mine or self.roster.may_have_forgotten(status.node, mine[-1].call_ns, status.time_ns, declared=True):
                 mine = current[status.node] = []
-                self._memories.append(mine)
+                self.memories.append(mine)
             mine.append(status)
 
     def hints(self) -> Iterator[Hint]:
         """Yield all hints, confirmed or not."""
         yield from self._leaders_of_one_term()
-        for answers in self._memories:
+        for answers in self.memories:
             yield from self._leaders_of_the_past(answers)
-            yield from self._forgotten_terms(answers)
+            forgotten = list(self._forgotten_terms(answers))
+            yield from forgotten
+            if all(hint.doubt is not None for hint in forgotten):
+                yield from self._falling_terms(answers)
             for index in ("commit_index", "applied_index"):
                 yield from self._lower_indexes(answers, index)
 
     def count_lower_terms(self) -> int:
         """Return how often a node named a lower term than in its answer before."""
-        pairs = ((_term(a), _term(b)) for answers in self._memories for a, b in pairwise(answers))
+        pairs = ((_term(a), _term(b)) for answers in self.memories for a, b in pairwise(answers))
         return sum(before is not None and after is not None and after < before for before, after in pairs)
 
     # -- what confirms an answer -------------------------------------------------------------------------------------
     @cached_property
     def _roles(self) -> dict[str, list[Role]]:
-        return proven_roles(self._answers)
+        return proven_roles(self.answers)
 
     def _served(self, node: str, start_ns: int, end_ns: int, *, writes_only: bool = False) -> bool:
         """Return whether a request to the node was called and succeeded within a time."""
@@ -106,11 +110,11 @@ class Era:
         ]
         if idle:
             return f"according to status() alone (no write on {joined(idle)} succeeded while it reported to lead)"
-        return UNDECLARED if self._roster.ever("damages", leaders[-1].time_ns) else None
+        return UNDECLARED if self.roster.ever("damages", leaders[-1].time_ns) else None
 
     # -- leaders -----------------------------------------------------------------------------------------------------
     def _may_vote_twice(self, status: Status) -> bool:
-        return bool(self._roster.ever("damages", status.time_ns, declared=True))
+        return bool(self.roster.ever("damages", status.time_ns, declared=True))
 
     def _leaders_of_one_term(self) -> Iterator[Hint]:
         first: dict[int | None, Status] = {}
@@ -176,7 +180,7 @@ class Era:
             doubt = UNREPEATED
         elif not any(map(self._takes_part, stated)) and not self._served(led.node, first.time_ns, until_ns):
             doubt = "unless the node was replaying its log (it neither served nor took part in that term)"
-        elif self._roster.may_have_forgotten(led.node, led.call_ns, first.time_ns):
+        elif self.roster.may_have_forgotten(led.node, led.call_ns, first.time_ns):
             doubt = UNDECLARED
         because = (
             f"{_report(led)}; {_report(first)}.",
@@ -185,6 +189,46 @@ class Era:
             f"It was not just loading: {_report(last)}.",
         )
         return Hint("term-forgotten", led.node, because, (led, first, last), doubt)
+
+    def _falling_terms(self, answers: Sequence[Status]) -> Iterator[Hint]:
+        """Yield the answers in which a running process is below a term that it had reported.
+
+        They are an anomaly if it had led or followed in the higher term, and reports a lower one twice. A candidate may
+        report the term that it only asks for (pre-vote), and term 0 may mean that the node is loading.
+        """
+        highest: Status | None = None
+        settled: Status | None = None  # the last answer in whose term the node led or followed a leader
+        falls: list[tuple[Status, Status]] = []
+        notes: list[tuple[Status, Status]] = []
+        for status in answers:
+            if (term := _term(status)) is None:
+                continue
+            if highest is not None and term < _led_term(highest):
+                if not self._ran_on(highest, status):
+                    highest = settled = None
+                elif highest.role in ("leader", "follower"):
+                    notes.append((highest, status))
+                if term and settled is not None and term < _led_term(settled) and self._ran_on(settled, status):
+                    falls.append((settled, status))
+            if highest is None or term >= _led_term(highest):
+                highest = status
+            has_leader = status.role == "leader" or (status.role == "follower" and status.line.get("leader"))
+            if has_leader and status.seen >= CONFIRMED and (settled is None or term >= _led_term(settled)):
+                settled = status
+        if seen := falls or notes:
+            (higher, first), (_, last) = seen[0], seen[-1]
+            because = (
+                f"{first.node}'s term fell from {higher.term} to {first.term} at {seconds(first.time_ns)}, although "
+                "its process kept running.",
+                f"{count(len(seen), 'answer')} had a lower term than an earlier one. A term only grows (Raft paper, "
+                "Figure 2: currentTerm); otherwise a node may vote twice, or follow a replaced leader.",
+            )
+            yield Hint("term-went-back", first.node, because, (higher, first, last), is_note=len(falls) < CONFIRMED)
+
+    def _ran_on(self, earlier: Status, later: Status) -> bool:
+        """Return whether one process certainly gave these two answers, in this order."""
+        is_later = earlier.time_ns <= later.call_ns
+        return is_later and not self.roster.may_have_restarted(later.node, earlier.call_ns, later.time_ns)
 
     def _takes_part(self, status: Status) -> bool:
         """Return whether the node stands for election or leads, or its term has a leader at that time."""
@@ -195,10 +239,9 @@ class Era:
 
     def _is_last(self, status: Status) -> bool:
         """Return whether the node never answered again, although capsize took neither its data nor its cluster."""
-        timeline = Timeline.of(self._history)
-        later = any(each.node == status.node and each.time_ns > status.time_ns for each in timeline.statuses)
+        later = any(each.node == status.node and each.time_ns > status.time_ns for each in self.timeline.statuses)
         end_ns = self._history.last_ns
-        return not later and not self._roster.may_have_forgotten(status.node, status.call_ns, end_ns, declared=True)
+        return not later and not self.roster.may_have_forgotten(status.node, status.call_ns, end_ns, declared=True)
 
     def _lower_indexes(self, answers: Sequence[Status], index: str) -> Iterator[Hint]:
         """Yield each decrease of an index in a running process, with the answer that shows it again."""
@@ -224,14 +267,14 @@ class Era:
                 if self._is_lower_again(status, again, index, before) and not _may_follow_snapshot(
                     earlier, again, index
                 ):
-                    restarted = self._roster.may_have_restarted(node, since_ns, status.time_ns)
+                    restarted = self.roster.may_have_restarted(node, since_ns, status.time_ns)
                     more = f"It then served clients, and reported a decrease again at {seconds(again.time_ns)}."
                     hint = replace(hint, because=(*because, more), doubt=UNDECLARED if restarted else None)
                     break
             yield hint
 
     def _kept_running(self, node: str, start_ns: int, end_ns: int) -> bool:
-        return not self._roster.may_have_restarted(node, start_ns, end_ns, declared=True)
+        return not self.roster.may_have_restarted(node, start_ns, end_ns, declared=True)
 
     def _is_lower_again(self, first: Status, again: Status, index: str, before: int) -> bool:
         """Return whether the node served after `first`, and its index then stayed below `before` or fell again."""
@@ -249,6 +292,7 @@ def _may_follow_snapshot(last: Status, status: Status, index: str) -> bool:
     """Return whether an applied index may be low because the node has installed a snapshot since its `last` answer.
 
     A leader may send one that is older than the node's state. The node then applies the later entries again.
+    `polled_positions.py` checks an index below the snapshot's.
     """
     applied, base = integer(status.line.get(index)), integer(status.line.get("base_index"))
     if index != "applied_index" or not applied or not base:

@@ -1,12 +1,17 @@
 """Check the status that nodes reported when they were polled against Raft's invariants (evidence level L1).
 
-    two-leaders-in-a-term   two nodes led the same term (election safety, Raft paper §5.2)
-    leader-of-the-past      a node became leader of an earlier term than one that already had a leader
-    term-forgotten          a node led a term and was later in an earlier one, although a leader has its term and its
-                            vote on stable storage (Figure 2: currentTerm, votedFor)
-    commit-went-back        commit or applied index decreased although the process kept running (§5.3)
+    two-leaders-in-a-term       two nodes led the same term (election safety, Raft paper §5.2)
+    leader-of-the-past          a node became leader of an earlier term than one that already had a leader
+    term-forgotten              a node led a term and was later in an earlier one, although a leader has its term and
+                                its vote on stable storage (Figure 2: currentTerm, votedFor)
+    term-went-back              the term decreased although the process kept running
+    commit-went-back            commit or applied index decreased although the process kept running (§5.3)
+    applied-below-snapshot      the applied index fell below the node's own snapshot
+    apply-stalled               the applied index stayed behind entries that the node knew to be committed
+    committed-entries-dropped   a restart took committed entries from the node's log
 
-One answer is only a hint; `polled_hints.py` says what confirms it. A hint that stays open makes the verdict unknown.
+One answer is only a hint; `polled_hints.py` and `polled_positions.py` say what confirms it. A hint that stays open
+makes the verdict unknown. One that a sound server might cause, too, is only listed in the figure `notes`.
 """
 
 from __future__ import annotations
@@ -18,6 +23,7 @@ from typing import Any
 from capsize.checker.budget import Budget
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.polled_hints import Era, Hint
+from capsize.checker.cluster.polled_positions import Positions
 from capsize.history.cluster.active_faults import faults_between
 from capsize.history.cluster.by_group import by_group, in_group
 from capsize.history.cluster.node_status import Status
@@ -48,11 +54,15 @@ class PolledState:
         eras = [Era(part, answers) for part in parts for answers in _split_at_rollbacks(Timeline.of(part))]
         anomalies: dict[tuple[str, str], Anomaly] = {}
         doubts: dict[tuple[str, str], str] = {}
-        for hint in sorted((hint for era in eras for hint in era.hints()), key=lambda hint: hint.answers[-1].time_ns):
+        notes: dict[tuple[str, str], str] = {}
+        hints = (hint for era in eras for hint in (*era.hints(), *Positions(era).hints()))
+        for hint in sorted(hints, key=lambda hint: hint.answers[-1].time_ns):
             group = hint.answers[0].line.get("group")
             where = "" if group is None else f" in group {group}"
             subject = hint.name, hint.subject + where
-            if hint.doubt is not None:
+            if hint.is_note:
+                notes.setdefault(subject, f"{hint.because[0].rstrip('.')}{where}")
+            elif hint.doubt is not None:
                 doubts.setdefault(subject, f"{hint.name}{where}, {hint.doubt}: {hint.because[0]}")
             elif subject not in anomalies:
                 anomalies[subject] = in_group(_describe(hint, timeline), group)
@@ -60,12 +70,14 @@ class PolledState:
             if status.line.get("wrong") and not is_recovering(timeline, status.time_ns):
                 anomaly = in_group(_reported_by_adapter(status), status.line.get("group"))
                 anomalies.setdefault((anomaly.name, status.node), anomaly)
-        figures = {
+        figures: dict[str, Any] = {
             "polls": len(polls),
             "terms_led": sum(len({status.term for status in era.leaders}) for era in eras),
             "highest_term": max((status.term for status in polls if status.term is not None), default=None),
             "terms_lower_after_restart": sum(era.count_lower_terms() for era in eras),
         }
+        if noted := [note for subject, note in notes.items() if subject not in anomalies]:
+            figures["notes"] = noted
         if doubts and not anomalies:
             return Verdict(NAME, {Axis.SAFETY: Finding("unknown", tuple(doubts.values()))}, figures=figures)
         return safety_verdict(NAME, tuple(anomalies.values()), figures)

@@ -67,10 +67,13 @@ class Roster:
 
     def may_have_forgotten(self, node: str, start_ns: int, end_ns: int, *, declared: bool = False) -> bool:
         """Return whether the node may have lost synced data in the closed interval: wiped, restored or damaged."""
-        if self._may_be_new_replica(node, start_ns, end_ns):
-            return True
-        harms: tuple[Harm, ...] = ("forgets", "damages")
-        return any(self.may_have(harm, node, start_ns, end_ns, declared=declared) for harm in harms)
+        is_damaged = self.may_have("damages", node, start_ns, end_ns, declared=declared)
+        return is_damaged or self.may_be_emptied(node, start_ns, end_ns, declared=declared)
+
+    def may_be_emptied(self, node: str, start_ns: int, end_ns: int, *, declared: bool = False) -> bool:
+        """Return whether the node may have been wiped or restored in the closed interval."""
+        is_new = self._may_be_new_replica(node, start_ns, end_ns)
+        return is_new or self.may_have("forgets", node, start_ns, end_ns, declared=declared)
 
     def _may_be_new_replica(self, node: str, start_ns: int, end_ns: int) -> bool:
         """Return whether the timeline's group may have moved off the node, and back to it without the old data."""

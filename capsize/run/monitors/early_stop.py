@@ -72,7 +72,7 @@ class FirstAnomaly:
 class EarlyStop:
     """A thread that watches one file. Call `start`, watch `anomaly`, then call `stop` and `warning`.
 
-    It checks linearizability, crashes and polled terms. For other checkers, later operations may explain an answer.
+    It checks linearizability, crashes and polls. For other checkers, later operations may explain an answer.
     """
 
     def __init__(self, live: LiveView, checkers: Sequence[Checker]) -> None:
@@ -85,8 +85,8 @@ class EarlyStop:
         ]
         self._began_s = 0.0
         self._broke = ""
-        self._led_terms: dict[tuple[str | None, str], int] = {}
-        """By group and node, the highest term in which it led."""
+        self._terms: dict[tuple[str | None, str], int] = {}
+        """By group and node, the highest term in which it led or followed."""
         self.is_deferred = False
         """Whether checks are left to `catch_up`. Each check of a key begins at its first operation."""
         self._checked_s = time.monotonic()
@@ -138,7 +138,7 @@ class EarlyStop:
                 self._offset += sum(len(line) + 1 for line in lines)
                 events = [json.loads(line) for line in lines]
                 self._check_crashes(events)
-                self._check_terms(events)
+                self._check_polls(events)
                 self._take(events)
                 if checks:
                     self._check(rest)
@@ -158,18 +158,19 @@ class EarlyStop:
         if ended:
             self._ask(check_crashes, ended[0])
 
-    def _check_terms(self, events: Sequence[Mapping[str, Any]]) -> None:
-        """Ask the checker of polls when a node is below a term that it led: it may have been wiped, or be loading."""
+    def _check_polls(self, events: Sequence[Mapping[str, Any]]) -> None:
+        """Ask the checker of polls when a node is below an earlier term, or below its snapshot: it may be loading."""
         fallen: list[Mapping[str, Any]] = []
         for event in events:
-            if event.get("process") != NEMESIS or event.get("f") != "status" or not event["value"].get("term"):
+            if event.get("process") != NEMESIS or event.get("f") != "status":
                 continue
             status = event["value"]
             replica = status.get("group"), status["node"]
-            if status["term"] < self._led_terms.get(replica, 0):
+            term, highest = status.get("term", 0), self._terms.get(replica, 0)
+            if 0 < term < highest or 0 < status.get("applied_index", 0) < status.get("base_index", 0):
                 fallen.append(event)
-            elif status.get("role") == "leader":
-                self._led_terms[replica] = status["term"]
+            elif status.get("role") in ("leader", "follower"):
+                self._terms[replica] = max(term, highest)
         if fallen:
             self._ask(lambda history: PolledState().check(history, BUDGET), fallen[0])
             self._rest()

@@ -3,7 +3,8 @@
 A `leader` line names the current leader. A `status` line has the answer of one node. The first two equal answers are
 recorded: a node may read its role and its term at two different moments, but two equal answers prove that both were
 true together. `checker/cluster/polled_status.py` checks them. A status with new `observations` is always recorded, with
-only those. A `crash` line reports a process that ended without a fault.
+only those. While a node's indexes move, or its state is behind its log, about one answer a second is recorded, too. A
+`crash` line reports a process that ended without a fault.
 
 With several Raft groups, each has its own `leader` and `status` lines, and a `groups` line has the changes of voters.
 One request to each node still serves all groups.
@@ -44,6 +45,9 @@ STOP_TIMEOUT_S = 5.0
 RECORDED = tuple(name for name in NodeStatus.__dataclass_fields__ if name not in ("observations", "groups"))
 MAX_SEEN = 2
 """How often an unchanged answer of a node is recorded."""
+INDEXES_EVERY_NS = 900_000_000
+GROUPS_PER_INTERVAL = 4
+"""A node with more groups has the indexes of each recorded less often."""
 
 
 class StatusPoller:
@@ -63,6 +67,7 @@ class StatusPoller:
         """For each node, the voters and needs of its groups."""
         self._last: dict[Replica, Poll] = {}
         self._times: dict[Replica, int] = {}
+        self._recorded: dict[Replica, Poll] = {}
         self._crashed: set[tuple[str, int | None]] = set()
         self._waiter = Waiter()
         self._answers: dict[str, NodeStatus] = {}
@@ -199,7 +204,7 @@ class StatusPoller:
         }
 
     def _note(self, replica: Replica, poll: Poll) -> None:
-        """Record the answer of a node, unless the last two were equal and its indexes only grew."""
+        """Record the answer of a node, unless the last two were equal, and its indexes only grew and are not due."""
         before = self._last.get(replica)
         self._last[replica] = poll
         shrank = {} if before is None else _find_shrunk_indexes(before.status, poll.status)
@@ -207,7 +212,7 @@ class StatusPoller:
         self._times[replica] = self._times.get(replica, 0) + 1 if again else 1
         known = () if before is None else before.status.observations
         observations = [dict(observation) for observation in poll.status.observations if observation not in known]
-        if self._times[replica] <= MAX_SEEN or poll.status.wrong or observations:
+        if self._times[replica] <= MAX_SEEN or poll.status.wrong or observations or self._is_due(replica, poll):
             more: dict[str, Any] = {"before": shrank} if shrank else {}
             if before is not None:
                 more["last_call_ns"] = before.call_ns - self._origin_ns
@@ -215,7 +220,17 @@ class StatusPoller:
                 more["observations"] = observations
             self._record(replica, poll, more)
 
+    def _is_due(self, replica: Replica, poll: Poll) -> bool:
+        """Return whether the checker needs the indexes of an answer that is like the last ones."""
+        recorded, status = self._recorded[replica], poll.status
+        intervals = max(1, len(self._layouts.get(replica[0], ())) // GROUPS_PER_INTERVAL)
+        if poll.call_ns - recorded.call_ns < intervals * INDEXES_EVERY_NS:
+            return False
+        is_behind = 0 < (status.applied_index or 0) < max(status.commit_index or 0, status.base_index or 0)
+        return is_behind or _indexes(status) != _indexes(recorded.status)
+
     def _record(self, replica: Replica, poll: Poll, more: Mapping[str, Any]) -> None:
+        self._recorded[replica] = poll
         fields = {name: getattr(poll.status, name) for name in RECORDED} | {"wrong": poll.status.wrong or None}
         known = {name: value for name, value in fields.items() if value is not None and value is not False}
         times = {"call_ns": poll.call_ns - self._origin_ns, "return_ns": poll.return_ns - self._origin_ns}
@@ -232,6 +247,10 @@ def _tag(group: str | None) -> dict[str, str]:
 
 def _same_state(before: NodeStatus, after: NodeStatus) -> bool:
     return (before.role, before.term, before.vote, before.leader) == (after.role, after.term, after.vote, after.leader)
+
+
+def _indexes(status: NodeStatus) -> tuple[int | None, ...]:
+    return status.commit_index, status.applied_index, status.last_index
 
 
 def _find_shrunk_indexes(before: NodeStatus, after: NodeStatus) -> dict[str, int]:

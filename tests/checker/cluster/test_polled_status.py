@@ -363,7 +363,7 @@ def test_what_confirms_or_excuses_a_forgotten_term(after, valid):
 
 
 def test_a_leader_of_long_ago_does_not_confirm_a_lower_term():
-    assert judged(*leads("n2", 2), *leads("n1", 5), *twice("n1", "follower", 2)).valid == "unknown"
+    assert judged(*leads("n2", 2), *RESTARTED_LEADER, *twice("n1", "follower", 2)).valid == "unknown"
     assert "loading" in judged(*leads("n1", 5), ZERO).axes[Axis.SAFETY].because[0]
 
 

@@ -144,3 +144,21 @@ def test_a_crash_is_recorded_if_the_node_has_a_plain_disk(monkeypatch: pytest.Mo
     active = ActiveFaults(cluster.nodes, cluster.restart)
     StatusPoller(cluster, active, cast(Recorder, recorder), origin_ns=0).detect_crashes()
     assert [value["node"] for _, value in recorder.lines] == ["n1"]
+
+
+@pytest.mark.parametrize(
+    ("indexes", "recorded"),
+    [
+        pytest.param(lambda number: {"commit_index": number}, [1, 2, 6, 10], id="they move"),
+        pytest.param(lambda number: {"commit_index": 9, "applied_index": 5}, [1, 2, 6, 10], id="behind the log"),
+        pytest.param(lambda number: {"base_index": 9, "applied_index": 5}, [1, 2, 6, 10], id="behind the snapshot"),
+        pytest.param(lambda number: {"commit_index": 9, "applied_index": 9}, [1, 2], id="idle"),
+    ],
+)
+def test_indexes_that_move_or_lag_are_recorded_once_a_second(indexes, recorded):
+    recorder = Lines()
+    poller = StatusPoller(None, None, recorder, origin_ns=0)
+    for number in range(12):
+        at_ns = number * 250_000_000
+        poller.hear({"n1": Poll(NodeStatus("n1", "follower", 2, **indexes(number)), at_ns, at_ns)})
+    assert [value["seen"] for _, value in recorder.lines] == recorded
