@@ -216,7 +216,9 @@ class ReplicaDeterminism(Invariant):
             kind = "replay-state-differs"
         elif alike and agreed_before and index - 1 <= self.agreed.get(other, 0):
             kind = "nondeterministic-apply"
-            if before in (event.h, known.hash):
+            if before in (event.h, known.hash) and self._is_repeated(entry):
+                at_fault, kind = known.event if before == event.h else event, AGAIN
+            elif before in (event.h, known.hash):
                 at_fault, kind = event if before == event.h else known.event, "command-ignored"
         elif since and not known.since:
             at_fault, kind = event, since
@@ -239,6 +241,13 @@ class ReplicaDeterminism(Invariant):
             mutual=at_fault is None,
             changed_in_two_ways=same_input and before not in (None, event.h, known.hash),
         )
+
+    def _is_repeated(self, entry: Entry | None) -> bool:
+        """Return whether an earlier entry had the same request, so that a node is right to ignore this one."""
+        if entry is None or entry.session is None:
+            return False
+        earlier = (known.entry for index, known in self.hashes.items() if index < entry.index)
+        return any(each is not None and each.session == entry.session for each in earlier)
 
     def on_apply(self, event: TraceEvent, replica: Replica) -> None:
         if event.e:

@@ -89,15 +89,23 @@ class _Applications:
     def everywhere(self) -> list[Applied]:
         return [entry for node in self.traces.files for entry in self.of(node)]
 
+    @cached_property
+    def first_at(self) -> dict[Request | None, int]:
+        """For each request, the first index at which it changed the data of a node."""
+        backwards = sorted((entry for entry in self.everywhere if entry.changed), key=lambda entry: -entry.index)
+        return {entry.request: entry.index for entry in backwards}
+
+    def is_repeat(self, entry: Applied) -> bool:
+        """Return whether the entry's request had taken effect before, so that a node is right to skip it."""
+        return entry.request is not None and self.first_at.get(entry.request, entry.index) < entry.index
+
 
 def _repeats(node: str, applications: _Applications) -> str:
     """Return the entries that changed a node's data although an earlier entry with the same request had."""
-    backwards = sorted((entry for entry in applications.everywhere if entry.changed), key=lambda entry: -entry.index)
-    first_at = {entry.request: entry.index for entry in backwards}
     repeats = {
-        entry.index: first_at[entry.request]
+        entry.index: applications.first_at[entry.request]
         for entry in applications.of(node)
-        if entry.request and entry.changed and first_at[entry.request] < entry.index
+        if entry.changed and applications.is_repeat(entry)
     }
     if not repeats:
         return ""
@@ -121,7 +129,7 @@ def _skipped(applications: _Applications) -> str:
         (node, entry)
         for node in applications.traces.files
         for entry in applications.of(node)
-        if entry.changed is False and entry.application in effective
+        if entry.changed is False and entry.application in effective and not applications.is_repeat(entry)
     ]
     if not skips:
         return ""

@@ -8,11 +8,13 @@ from collections.abc import Mapping, Sequence
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.loading.declarative import DescribedSystem, WithOwnClients
+from capsize.cluster.request_ids import NEEDS_REQUEST_IDS, deduplicates
 from capsize.cluster.system import LIBFAKETIME, OPTIONAL, System, why_without
 from capsize.config import RunConfig, SchedulePattern, is_given
 from capsize.errors import BackendError, Refused, UsageError, no_such
 from capsize.history.cluster import rollbacks
 from capsize.nemesis.fault import Fault
+from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Schedule
 from capsize.nemesis.target import asks_for_status
 from capsize.nemesis.trigger import POINT_SYNTAX, Failpoint
@@ -91,6 +93,8 @@ def check_hooks(config: RunConfig, system: System, schedule: Schedule) -> None:
         if "status" not in hooks and any(asks_for_status(each) for each in targets):
             why = why_without(system, ["status"]) or f"the adapter of {config.system} has no status()"
             raise Refused(f"{flag}: {step.kind} hits the leader, but {why}")
+        if isinstance(step.fault, Scenario) and step.fault.request_ids and not deduplicates(system):
+            raise Refused(f"{flag}: {step.kind} {NEEDS_REQUEST_IDS}")
         needed = step.fault.hooks.union(*(trigger.needed_hooks for trigger in step.triggers))
         missing = [hook for hook in OPTIONAL if hook in needed and hook not in hooks]
         if isinstance(when, Failpoint) and " " in when.place and "failpoints" in missing:

@@ -124,6 +124,13 @@ def test_a_scenario_that_is_not_played_has_a_reason_but_no_line(words: str, name
     assert name not in plan.left_out
 
 
+def test_commands_are_sent_again_only_to_a_server_that_recognises_ids(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(load("raft"), "deduplicates_requests", False)
+    assert "deduplicates_requests" in planned().unplayable["resent-commands"]
+    with pytest.raises(Refused, match="deduplicates_requests"):
+        planned("--faults resent-commands")
+
+
 def test_aim_none_leaves_the_scenarios_out_of_a_default_run() -> None:
     plan = planned("--aim none")
     assert not played(plan)
