@@ -37,6 +37,7 @@ PLANTED = {
     "restart:snapshot": ("brook", "late-snapshot"),
     "resent-commands": ("raft", "dedup.not_in_snapshot"),
     "second-term": ("brook", "stale-cache"),
+    "lagging-follower": ("raft", "read.follower_local"),
     "old-leader:cut-off": ("hashikv", "stale-entry-cache"),
     "lost-tail": ("raftkv", "truncation-not-durable"),
     "forwarding-follower": ("hashikv", "forward-replay"),

@@ -404,8 +404,7 @@ class RunConfig:
     skip_operations: str = option("", "Comma-separated operations that clients do not send.", metavar="NAMES")
     aim: str = option(
         "",
-        "Comma-separated scripts of a Spec class or of registers, such as collision or restart:renew#2; or none.",
-        left_out="all of a class; for registers, those for stale nodes",
+        "First play the scenarios of these events, such as collision or restart:renew#2; none skips all scenarios.",
         metavar="NAMES",
     )
     seed: int = field(

@@ -114,6 +114,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             request_ids=True,
         ),
         _scenario("second-term", "Let a former leader follow while objects change, and lead again", snapshots=False),
+        _scenario("lagging-follower", "Ask a follower about changes that it has missed", "network"),
         _scenario("old-leader:cut-off", "Cut a leader off; its last entries never commit", "network", snapshots=False),
         _scenario(
             "lost-tail",

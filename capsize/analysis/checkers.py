@@ -20,9 +20,6 @@ from capsize.analysis.simulation.core_rules import check_core_rules
 from capsize.analysis.simulation.evidence import SimulatedEvidence
 from capsize.analysis.simulation.health import check_health as check_simulated_health
 from capsize.analysis.upgrades import describe_upgrade
-from capsize.checker.cases.coverage import FIGURE as CASES
-from capsize.checker.cases.coverage import count_combinations
-from capsize.checker.cases.script import Event
 from capsize.checker.checker import broken, checked
 from capsize.checker.cluster.alarms import check_alarms
 from capsize.checker.cluster.crashed import check_crashes
@@ -50,7 +47,6 @@ from capsize.history.edits import with_cells
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict, merge
 from capsize.trace.logs.self_reports import find_reports, find_uncaught
-from capsize.workloads.framework.spec_workload import SpecWorkload
 
 WORKLOAD = "workload"
 
@@ -124,17 +120,6 @@ def _check_workload(evidence: Evidence) -> list[Verdict]:
         verdicts.append(Verdict("operations", {}, figures={"unchecked": unsent}))
     verdicts += [lack for verdict in verdicts if (lack := lack_of_timers(verdict, evidence.timeline)) is not None]
     return verdicts
-
-
-def _count_cases(evidence: Evidence) -> list[Verdict]:
-    """Return a verdict with figures only: which cases of the class have met which events."""
-    workload, model, config = evidence.workload, evidence.model, evidence.config
-    if not isinstance(workload, SpecWorkload) or "aim" not in evidence.run.get("config", ()):  # or an earlier release
-        return []
-    if not workload.has_scripts or not isinstance(model, SpecModel):
-        return [Verdict(CASES, {}, figures={"has_scripts": False})]
-    events = [event for event in Event if event.is_possible(len(evidence.nodes), upgrades=bool(config.then))]
-    return [Verdict(CASES, {}, figures=count_combinations(evidence.history, model, workload.exploration, events))]
 
 
 def _check_simulated_operations(evidence: SimulatedEvidence) -> list[Verdict]:
@@ -228,7 +213,6 @@ CHECKERS: Mapping[str, Row] = {
     "library": Row(lambda evidence: [library_verdict.check_library(evidence.folder)]),
     "upgrade": Row(lambda evidence: describe_upgrade(evidence.run, evidence.timeline, evidence.nodes)),
     scenario_checklist.FIGURE: Row(lambda evidence: scenario_checklist.list_scenarios(evidence.timeline, evidence.run)),
-    CASES: Row(_count_cases),
     "untested": Row(_list_untested),
     "simulated-health": Row(simulated=check_simulated_health),
     "applied-checks": Row(simulated=list_checks),

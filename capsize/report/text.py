@@ -12,7 +12,6 @@ from capsize.diagnosis.known_bugs import matches
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, validity_name
-from capsize.report.cases import case_notes
 from capsize.report.checked import checked
 from capsize.report.checklist import checklist_lines, has_played
 from capsize.report.client_text import client_lines
@@ -141,7 +140,6 @@ def render(
     lines += checked_lines(verdict)
     lines += checklist_lines(verdict)
     if not has_played(verdict):  # otherwise only the report has them
-        lines += [line for note in case_notes(verdict) for line in wrapped("  cases   ", note)]
         lines += [line for note in survival_notes(verdict) for line in wrapped("  state   ", note)]
     lines += [line for note in timer_notes(verdict) for line in wrapped("  time    ", note)]
     if verdict.valid is True and report is not None:

@@ -301,7 +301,6 @@ class ClusterRun:
         self.interruption.set()
 
     def _prepare_survival(self) -> None:
-        assert self.clients.player is not None
         self.survival = SurvivalExperiment(
             self.plan,
             self.cluster,
@@ -310,7 +309,6 @@ class ClusterRun:
             waiter=self.waiter,
             show=self.show_only,
             has_crash=self.poller.detect_crashes,
-            player=self.clients.player,
         )
         self.survival.ask_empty_cluster()
 

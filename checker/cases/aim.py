@@ -1,4 +1,4 @@
-"""The value of --aim: which scripts a load plays."""
+"""The value of --aim: the events that a run arranges, and the scripts that meet them."""
 
 from __future__ import annotations
 
@@ -32,9 +32,15 @@ class Aim:
             targets.append((Event(event), name))
         return cls(tuple(targets))
 
-    def has(self, event: Event) -> bool:
-        """Return whether any script of an event is played."""
-        return self.targets is None or any(each is event for each, _ in self.targets)
+    @property
+    def events(self) -> list[Event]:
+        """The events that it names, in their order."""
+        return list(dict.fromkeys(event for event, _ in self.targets or ()))
+
+    def methods_of(self, event: Event) -> set[str]:
+        """Return the methods that it names for an event; none if it stands for all."""
+        named = {name.partition("#")[0] for each, name in self.targets or () if each is event}
+        return set() if "" in named else named
 
     def scripts(self, exploration: Exploration, event: Event) -> dict[str, Script]:
         """Return the scripts of an event, by their full names.

@@ -10,8 +10,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
-from capsize.checker.cases.events import spanned_events
-from capsize.checker.cases.script import Event
 from capsize.checker.checker import safety_verdict
 from capsize.checker.cluster.trouble import trouble_after_heal
 from capsize.checker.spec.model import SpecModel
@@ -22,6 +20,7 @@ from capsize.checker.survival.by_model import ModelOfRun, Role
 from capsize.checker.survival.comparison import Assessment, Comparison, Guess, Result
 from capsize.checker.survival.control import Cause, Causes
 from capsize.checker.survival.observations import Mismatch, Observations
+from capsize.checker.survival.own_snapshots import nodes_with_snapshot
 from capsize.checker.survival.rules import QueryRule, Why
 from capsize.checker.survival.stages import (
     SETTINGS,
@@ -294,8 +293,7 @@ class _Judgement:
         has_snapshot = any(each.step is SurvivalStep.SNAPSHOT for each in self._seen.stages)
         if restart is None or has_snapshot or _subject_of(SurvivalStep.SNAPSHOT) not in self._unchecked:
             return []
-        events = (each for each in spanned_events(Timeline.of(self._history)) if each.end_ns == restart.time_ns)
-        restored = {node for each in events if each.event is Event.SNAPSHOT_RESTART for node in each.nodes}
+        restored = nodes_with_snapshot(Timeline.of(self._history), restart.time_ns)
         return [node in restored for node in restart.facts.texts("nodes")]
 
 

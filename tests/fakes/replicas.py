@@ -8,7 +8,6 @@ from types import SimpleNamespace
 from unittest.mock import patch
 
 from fake_cluster import FakeSystem, World, cluster_of
-from scripted import player_of
 
 from capsize.checker.budget import Budget
 from capsize.checker.linearizability import check_linearizable
@@ -243,7 +242,6 @@ def _at_once(name, call):
 
 
 @patch("capsize.run.survival.observer.MIN_PAUSE_S", 0.65)
-@patch("capsize.run.survival.scripted.COLLISIONS", 0)
 @patch("capsize.run.survival.commands.FURTHER_COMMANDS", 12)
 @patch("capsize.run.survival.asking.in_background", _at_once)
 @patch("capsize.run.clients.worker.BoundedClient", lambda client, timeout_s: client)
@@ -258,12 +256,7 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
     recorder = Recorder(folder / "history.jsonl", replicas)
     plan = SimpleNamespace(workload=workload, system=replicas, config=config)
     waiter = ReplicasWaiter(replicas)
-    player = player_of(
-        workload, NODES, lambda node, process: replicas.client(cluster.node(node), process), recorder, replicas, waiter
-    )
-    experiment = SurvivalExperiment(
-        plan, cluster, recorder, replicas, waiter=waiter, show=str, has_crash=bool, player=player
-    )
+    experiment = SurvivalExperiment(plan, cluster, recorder, replicas, waiter=waiter, show=str, has_crash=bool)
     experiment.ask_empty_cluster()
     _load(replicas, recorder, requests)
     for node in replicas.upgraded_first:

@@ -11,6 +11,7 @@ from typing import Any
 
 from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import Event, Script, Send
+from capsize.history.cluster.script_lines import UNSCRIPTED
 from capsize.history.operation import Invocation, Outcome
 from capsize.seed import stream
 from capsize.workloads.framework.spec_objects import MAX_UNKNOWN, ServerObject
@@ -63,6 +64,9 @@ class ClassObjects:
             self._objects.setdefault(target.key, _Object(target, stream(self._workload.seed, "objects", target.key)))
         return [target.key for target in targets]
 
+    def script_of(self, key: int) -> str:
+        return UNSCRIPTED
+
     def filling(self, key: int) -> Iterator[Invocation]:
         each, growing = self._objects[key], self._workload.growing_commands
         weights = {name: weight * (GROWTH if name in growing else 1) for name, weight in self._weights.items()}
@@ -108,7 +112,7 @@ class ClassObjects:
         second = self._workload.recordable_repetition(first) if is_same else self.command(key)
         return None if second is None else (first, second)
 
-    def queries(self, key: int) -> list[Invocation]:
+    def queries(self, key: int) -> Iterable[Invocation]:
         return self._workload.final_reads([key])
 
     def draining(self, key: int) -> Iterator[Invocation]:

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import copy
 import itertools
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from random import Random
 from typing import Any
 
+from capsize.history.cluster.script_lines import UNSCRIPTED
 from capsize.history.operation import Invocation, Outcome, Value
 from capsize.seed import stream
 from capsize.workloads.framework.workload import Workload
@@ -39,6 +41,9 @@ cas is preferred because its answer shows what the key held, and whether the cas
 class _Key:
     commands: list[str]
     rng: Random
+    event: str | None = None
+    method: str | None = None
+    """For --aim: the event that the key is to meet, and the kind of request with which it does."""
     value: Value = None
     """The register's value after the last successful command."""
 
@@ -53,6 +58,20 @@ class KeyObjects:
         self._keys: dict[Any, _Key] = {}
         self._numbers = itertools.count(FIRST_VALUE)
         self._lock = threading.Lock()
+        self._aims: list[tuple[str | None, str | None]] = [(None, None)]
+
+    def aimed_at(self, events: Sequence[tuple[str, Collection[str]]]) -> KeyObjects:
+        """Return a source whose keys meet these events, each with some methods or else with all.
+
+        It shares its keys and values with this one, so none is used twice.
+        """
+        aimed = copy.copy(self)
+        aimed._aims = [
+            (event, method)
+            for event, named in events
+            for method in [f for f in self.methods if f in named] or self.methods
+        ]
+        return aimed
 
     @property
     def methods(self) -> list[str]:
@@ -71,8 +90,13 @@ class KeyObjects:
         with self._lock:
             keys = list(range(FIRST_KEY + len(self._keys), FIRST_KEY + len(self._keys) + count))
             for key in keys:
-                self._keys[key] = _Key(kinds[key % len(kinds)], stream(workload.seed, "objects", key))
+                aim = self._aims[key % len(self._aims)]
+                self._keys[key] = _Key(kinds[key % len(kinds)], stream(workload.seed, "objects", key), *aim)
         return keys
+
+    def script_of(self, key: int) -> str:
+        each = self._keys[key]
+        return UNSCRIPTED if each.event is None else f"{each.event}:{each.method}"
 
     def filling(self, key: int) -> Iterator[Invocation]:
         for _ in range(FILL - 1):
@@ -80,9 +104,11 @@ class KeyObjects:
         yield from self._one(key, next(iter(self._keys[key].commands), None))
 
     def command(self, key: int) -> Invocation | None:
-        return next(self._one(key, self._choose(key, without="delete")), None)
+        each = self._keys[key]
+        f = each.method if each.method in each.commands else self._choose(key, without="delete")
+        return next(self._one(key, f), None)
 
-    def request(self, key: int, f: str) -> Invocation | None:
+    def _request(self, key: int, f: str) -> Invocation | None:
         """Return a request of one of the `methods`."""
         return next(iter(self.queries(key)) if f in self._workload.reads else self._one(key, f), None)
 
@@ -109,7 +135,8 @@ class KeyObjects:
 
     def rivals(self, key: int) -> tuple[Invocation, Invocation] | None:
         f = "cas" if "cas" in self._keys[key].commands else self._choose(key)
-        first, second = next(self._one(key, f), None), next(self._one(key, f), None)
+        first, method = next(self._one(key, f), None), self._keys[key].method
+        second = next(self._one(key, f), None) if method is None else self._request(key, method)
         return None if first is None or second is None else (first, second)
 
     def queries(self, key: int) -> list[Invocation]:
@@ -119,7 +146,7 @@ class KeyObjects:
         if "dequeue" in self._keys[key].commands:
             yield from [Invocation("dequeue", key)] * DRAIN
         else:
-            yield from self._one(key, self._choose(key, without="delete"))
+            yield from filter(None, [self.command(key)])
 
     def note(self, op: Invocation, outcome: Outcome, result: Any) -> None:
         if outcome != "ok":

@@ -27,6 +27,10 @@ class ObjectSource(Protocol):
         """Return consecutive keys that no request has used."""
         ...
 
+    def script_of(self, key: int) -> str:
+        """Return the name under which the history lists the object."""
+        ...
+
     def filling(self, key: int) -> Iterable[Invocation]:
         """Yield at least 5 varied commands."""
         ...

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Collection, Generator, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from functools import cached_property
 from random import Random
@@ -21,9 +20,6 @@ from capsize.workloads.framework.spec_requests import SpecRequests
 
 MAX_OBSERVATIONS = 3
 """Of more kinds of queries, a script sends a sample."""
-SAME_COMMAND_SHARE = 0.5
-BORROWER = -2
-"""The thread under which a script's commands to a shared object count as open."""
 
 
 class SpecScripts(SpecRequests):
@@ -108,29 +104,6 @@ class SpecScripts(SpecRequests):
             methods = [method for method in self._load_queries if method.has_body] or self._load_queries
             chosen = rng.sample(methods, min(MAX_OBSERVATIONS, len(methods)))
             return [op for method in chosen if (op := self._generate([method], target, rng, like=target.recent))]
-
-    @contextlib.contextmanager
-    def rival_commands(self, rng: Random) -> Generator[tuple[ServerObject, Invocation, Invocation] | None]:
-        """Lend an object of the random load, with two commands that share their arguments; None if it can take none.
-
-        This serves classes without scripts. The limits of the random load apply, so the history stays decidable.
-        """
-        with self._lock:
-            target, has_model = rng.choice(self._live), self.definition.has_model
-            first = second = None
-            if not has_model or (not target.open and rng.random() < target.command_share(is_troubled=False)):
-                first = self._generate(self._commands, target, rng, target.accumulating_weight())
-            if first is not None:
-                target.open[BORROWER] = target.open[BORROWER - 1] = first.f in self._rehearsal.accumulating
-                methods = [self.definition.methods[first.f]] if rng.random() < SAME_COMMAND_SHARE else self._commands
-                arguments: Any = first.value
-                second = self._generate(methods, target, rng, target.accumulating_weight(), list(arguments.values()))
-        try:
-            yield None if first is None or second is None else (target, first, second)
-        finally:
-            with self._lock:
-                for thread in () if first is None else (BORROWER, BORROWER - 1):
-                    target.open.pop(thread, None)
 
     def _rng_of(self, target: ServerObject) -> Random:
         target.draws += 1

@@ -226,7 +226,7 @@ def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
     config = finding.reproducer.config
     script = finding.script or _event_of_only_script(config.aim)
     if script not in (None, *outcome.played):
-        return f"the load had no script for the event {script}, which showed the anomaly"
+        return f"no script met the event {script}, which showed the anomaly"
     usual = min(finding.after_answers, round(config.rate * config.time_limit_s))  # a stall prolongs the load
     if outcome.answers < MIN_ANSWERS * usual:
         return f"only {count(outcome.answers, 'operation')} succeeded, but the anomaly usually took {usual:,}"

@@ -29,13 +29,12 @@ VERSION = 2
 """Readers of version 1 compute another fingerprint, and let one simulated run confirm a fix."""
 VERSION_AFTER_0_7 = 3
 """With a masked option, or a fingerprint of other files. Readers of version 2 would take the program for changed."""
-VERSION_WITH_CONDITIONS = 5
+VERSION_WITH_CONDITIONS = 6
 """The file version of a finding from real nodes.
 
 Readers of earlier versions would count runs that had another load, or other faults, crash points or scenarios.
+They would also skip a run that may show a stall, if the finding is named after another symptom.
 """
-VERSION_WITH_SYMPTOMS = 6
-"""Readers of version 5 would skip a run that may show a stall, if the finding is named after another symptom."""
 MIN_FRESH_SEEDS = 24
 """Simulated runs are cheap, so even a frequent bug gets this many. A change of timing may have made it rarer."""
 UNMEASURED_FRESH_SEEDS = 59
@@ -170,7 +169,7 @@ class Finding:
         lacks_credentials = any(is_masked(masked(str(value))) for value in reproducer.settings.values())
         version = VERSION_AFTER_0_7 if lacks_credentials or SEPARATOR in (self.fingerprint or "") else VERSION
         if not self.exact:
-            version = VERSION_WITH_SYMPTOMS if self.symptoms else VERSION_WITH_CONDITIONS
+            version = VERSION_WITH_CONDITIONS
         data = {
             "capsize": MARK,
             "version": version,

@@ -12,18 +12,19 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.candidate import Candidate
+from capsize.campaign.candidate import Candidate, is_scenario
 from capsize.campaign.testbeds.library import simulated_library
 from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
 from capsize.campaign.trial import TRIAL, Trial
 from capsize.campaign.workers import Workers, open_workers
 from capsize.checker.cases.aim import NO_AIM
+from capsize.checker.cases.script import STALE, Event
 from capsize.class_loader import file_of, relocate, same_class
 from capsize.cluster.loading.find import load, make
 from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between
 from capsize.credentials import is_stored_as
-from capsize.history.versions import check_version
+from capsize.history.versions import FIRST, check_version
 from capsize.nemesis.schedule import DAY_S, Schedule, parse
 from capsize.run.plan.planner import plan_run
 from capsize.run.plan.upgrade import option_value
@@ -39,11 +40,8 @@ STATED = (
 UNUSED = ("name", "faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
 LOAD_FIELDS = ("workload", "skip_operations", "concurrency", "rate", "timeout_s")
 MIN_EVERY_S = 0.1
-UNSTATED_AIMS = (NO_AIM, "")
-"""The possible values of --aim for a finding that does not record `aim`.
-
-Release 0.8 had no scripts, and release 0.9 did not record the default value.
-"""
+VERSION_WITH_AIMED_SCENARIOS = 6
+"""In a finding of an earlier version, a load without scenarios had scripts that waited for its faults."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,16 +52,25 @@ class RealReproducer:
     schedule: Schedule
     every_s: float | None = None
     states_aim: bool = True
-    """False if it comes from a file that does not say whether the load had scripts."""
+    """False if it comes from a file that does not say which scripts the load had."""
 
     def possible_aims(self) -> tuple[str, ...]:
-        """Return the values of --aim under which its rate may have been measured. Raises as `plan_run`."""
+        """Return the values of --aim that stand for the loads under which its rate may have been measured.
+
+        Release 0.8 had no scripts. Later ones played them unasked: a class for all events, and registers for stale
+        nodes. Raises as `plan_run`.
+        """
         if self.states_aim:
             return (self.config.aim,)
-        workload = plan_run(replace(self.config, faults=(), then={})).workload
-        has_stale_nodes = self.config.nodes > 1 and bool(self.schedule.steps)
-        has_scripts = isinstance(workload, SpecWorkload) or (type(workload) is Registers and has_stale_nodes)
-        return UNSTATED_AIMS if has_scripts else (NO_AIM,)
+        config = self.config
+        workload = plan_run(replace(config, faults=(), then={})).workload
+        events: Sequence[Event] = ()
+        if isinstance(workload, SpecWorkload):
+            events = list(Event)
+        elif type(workload) is Registers and self.schedule.steps:
+            events = STALE
+        aim = ",".join(event for event in events if event.is_possible(config.nodes, upgrades=bool(config.then)))
+        return (NO_AIM, aim) if aim else (NO_AIM,)
 
     def with_aim(self, aim: str) -> RealReproducer:
         """Return the reproducer with this value of --aim."""
@@ -171,7 +178,19 @@ class RealReproducer:
         steps = {"seed": data.get("schedule_seed", config.seed), "steps": data["faults"]}
         if (every_s := data.get("every_s")) is not None:
             check_between("every_s", every_s, MIN_EVERY_S, DAY_S, "seconds")
-        return cls(config, parse(json.dumps(steps), where="faults"), every_s, "aim" in data)
+        reproducer = cls(config, parse(json.dumps(steps), where="faults"), every_s, "aim" in data)
+        is_earlier = data.get("version", FIRST) < VERSION_WITH_AIMED_SCENARIOS
+        if is_earlier and data.get("aim") == "" and not any(map(is_scenario, reproducer.schedule.steps)):
+            return reproducer._with_former_scripts(data)
+        return reproducer
+
+    def _with_former_scripts(self, data: Mapping[str, Any]) -> RealReproducer:
+        """Return the reproducer of a finding of release 0.10, whose load played scripts without any --aim."""
+        if script := data.get("script"):
+            return self.with_aim(str(script))
+        if self.config.workload == Registers.name and data.get("operations"):  # it showed on keys of the random load
+            return self
+        return replace(self, states_aim=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,11 +12,12 @@ from typing import Any
 from capsize.analysis import library_verdict
 from capsize.analysis.ignoring import finding_name, first_ignored, names_of
 from capsize.analysis.simulation.evidence import is_simulated
+from capsize.campaign.candidate import is_scenario
 from capsize.campaign.finding.file import FILE, MARK, Finding
-from capsize.campaign.finding.outcome import related_anomalies, witness_of
+from capsize.campaign.finding.outcome import played_events, related_anomalies, witness_of
 from capsize.campaign.finding.project_folder import in_project
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.recorded_schedule import only_struck
+from capsize.campaign.finding.recorded_schedule import only_struck, read_timeline
 from capsize.campaign.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.trial import TRIAL, Trial, read_trial
@@ -147,7 +148,10 @@ def finding_of_run(folder: Path, anomaly: str) -> Finding:
         return with_first_trial(finding, trial)
     with contextlib.chdir(directory):
         schedule = only_struck(schedule_of(folder), folder / store.HISTORY)
-    reproducer = RealReproducer(config_of(run), schedule)
+    config = config_of(run)
+    if not config.aim and not any(map(is_scenario, schedule.steps)):  # earlier releases then played scripts unasked
+        config = replace(config, aim=",".join(played_events(read_timeline(folder / store.HISTORY))))
+    reproducer = RealReproducer(config, schedule)
     return Finding(anomaly, reproducer, directory, run.text("fingerprint") or None, origin=folder.name)
 
 

@@ -146,9 +146,6 @@ class Focus:
         else:
             position -= crash_runs + 1 if has_crashes and rest else 0  # no card is lost to a run at crash points
             kinds, rhythm = _deal_faults(names, position, seed), deal(RHYTHMS, position, seed, "rhythm")
-        gap_run = None if base.aim or rest != 1 else tried.cases.next_run(workloads, names)
-        if gap_run is not None:
-            kinds, workloads = list(choose(gap_run.faults)) if gap_run.faults else kinds, (gap_run.workload,)
         if any(map(_rolls_back, kinds)):
             if fitting := tuple(name for name in workloads if takes_rollbacks(replace(base, workload=name))):
                 workloads = fitting
@@ -159,8 +156,6 @@ class Focus:
         if SkipTime.word in faults and SkipTime not in kinds and _has_timers(base, *dealt["workload"], kinds):
             kinds.append(SkipTime)
         options = replace(nodes, choices={**nodes.choices, **dealt}).sample_options(trial.seed)
-        if gap_run is not None:
-            options["aim"] = gap_run.aim
         settings = {**options.get("options", {}), **base.options}
         system = make(base.system, settings)
         if "time_limit_s" in options:

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 from capsize.campaign.finding.recorded_schedule import read_timeline
-from capsize.campaign.hunt.gaps import Gaps
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.cluster.scenarios import EVERY_NODE
@@ -51,7 +50,6 @@ class Tried:
     unhealed_runs: Counter[str] = field(default_factory=Counter[str])
     """By fault, the runs in which its heal failed."""
     crash_points: KnownPoints = field(default_factory=KnownPoints, kw_only=True)
-    cases: Gaps = field(default_factory=Gaps, kw_only=True)
     unplayed: set[str] = field(default_factory=set[str], kw_only=True)
     """The scenarios that did not begin in the last run that had them. Only campaigns use this, so it is not stored."""
 
@@ -61,8 +59,6 @@ class Tried:
         health = HealthFigures.of(verdict.child("figures"))
         self.unknown_runs += verdict.get("valid") == "unknown"
         self.operations += health.operations or 0
-        if cases := verdict.child("figures").child("cases"):
-            self.cases.add(workload, cases, JsonObject.of(store.read_json(run / store.RUN)).child("config").text("aim"))
         return [*self._add_workload(workload, health.outcomes), *self.add_faults(run)]
 
     def _add_workload(self, workload: str, outcomes: Mapping[str, Any]) -> list[str]:
@@ -126,8 +122,6 @@ class Tried:
         if families:
             kinds = count(len(self.landed), "kind")
             rows.append(("faults", f"{families.total():,} landed, of {kinds}: {_list_counts(families)}"))
-        if self.cases.tested:
-            rows.append(("cases", str(self.cases)))
         if self.crash_points.seen:
             rows.append(("points", str(self.crash_points)))
         if left_out := [*self.left_out_workloads, *self.left_out_faults]:
@@ -147,7 +141,6 @@ class Tried:
             "left_out_workloads": dict(self.left_out_workloads),
             "healed": sorted(self.healed),
             "unhealed_runs": dict(self.unhealed_runs),
-            "cases": self.cases.to_json(),
             "crash_points": self.crash_points.to_json(),
         }
 
@@ -165,7 +158,6 @@ class Tried:
             dict(data["left_out_workloads"]),
             set(data.get("healed", ())),
             Counter(data.get("unhealed_runs", {})),
-            cases=Gaps.from_json(JsonObject.of(data.get("cases"))),
             crash_points=KnownPoints.from_json(data.get("crash_points")),
         )
 

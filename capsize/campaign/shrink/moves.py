@@ -10,10 +10,7 @@ from capsize.campaign.candidate import Candidate, is_scenario
 from capsize.campaign.finding.outcome import Outcome, SuspectPoint
 from capsize.campaign.shrink.suspects import MAX_KINDS, Suspects
 from capsize.campaign.shrink.tries import Try
-from capsize.checker.cases.events import can_cause
-from capsize.checker.cases.script import STALE, Event
 from capsize.history.cluster.crash_points import DEPOSED, RECOVERING
-from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis import brisk
 from capsize.nemesis.crash_points.steps import at_point, chooses_point
@@ -124,19 +121,9 @@ def _leading_to(suspect: SuspectPoint, steps: Sequence[Step]) -> list[Step]:
 
 
 def one_script(failure: Try) -> Candidate:
-    """Return the script that failed, alone and on many objects, under a loop of the fault that was its event."""
-    outcome, steps = failure.outcome, failure.candidate.unrolled.steps
-    assert outcome.script is not None
-    base, event = failure.candidate.with_options(aim=outcome.script), Event(outcome.script.partition(":")[0])
-    struck = [steps[strike.step] for strike in outcome.strikes if not is_scenario(steps[strike.step])]
-    causes = [step for step in struck if can_cause(fault_facts(step.fault.word), event)][-1:]
-    if event in STALE and not causes:  # no node was stale, so any request could have failed
-        return without_faults(failure.candidate)
-    if outcome.seen_s is None or not causes:  # the steps after the load come without any fault
-        return replace(without_faults(base), time_limit_s=MIN_LOAD_S if outcome.seen_s is None else LOOP_S)
-    if event in (Event.SNAPSHOT_RESTART, Event.INSTALLED_SNAPSHOT):
-        causes = [step for step in struck if fault_facts(step.fault.word).is_harmless][-1:] + causes
-    return loop(base, causes)
+    """Return the script that failed, alone and on many objects. The scenario of its event takes the place of faults."""
+    assert failure.outcome.script is not None
+    return replace(without_faults(failure.candidate.with_options(aim=failure.outcome.script)), time_limit_s=LOOP_S)
 
 
 def last_steps(failure: Try) -> Candidate:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from capsize.history.cluster.scenarios import EVERY_NODE
+from capsize.history.cluster.scenarios import AIMED_AT, EVERY_NODE
 from capsize.history.cluster.timeline import SCENARIO, STEP_OF_SCENARIO, RecordedFault, Timeline
 
 
@@ -23,7 +23,8 @@ def scheduled_faults(timeline: Timeline) -> dict[int, RecordedFault]:
 
 def _is_inner(fault: RecordedFault) -> bool:
     is_last_act = fault.step == SCENARIO and fault.name == EVERY_NODE
-    return is_last_act or fault.within is not None or fault.step == STEP_OF_SCENARIO
+    is_aimed = AIMED_AT in fault.lines[0].value
+    return is_last_act or is_aimed or fault.within is not None or fault.step == STEP_OF_SCENARIO
 
 
 def begun_scenarios(timeline: Timeline) -> list[RecordedFault]:

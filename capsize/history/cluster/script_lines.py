@@ -7,6 +7,8 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value
 
 SCRIPTS = "scripts"
+UNSCRIPTED = "objects"
+"""The name for the objects of a scenario that follow no script."""
 
 
 def scripted_objects(timeline: Timeline) -> dict[Value, str]:

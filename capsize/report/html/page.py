@@ -34,7 +34,6 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE, STACKS
 from capsize.history.verdict import Anomaly
-from capsize.report.cases import case_table
 from capsize.report.checklist import checklist
 from capsize.report.client_text import unknown_reply_notes
 from capsize.report.crash_points import point_table
@@ -178,7 +177,6 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         summary=summary,
         known_bugs=matches(order),
         diagnosis=[(visible(label, 80), shown(text)) for label, text in clues if text],
-        cases=case_table(verdict),
         unchecked=[
             *(f"{label}: {text}" for label, text in checklist([verdict])),
             *survival_notes(verdict),

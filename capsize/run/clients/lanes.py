@@ -46,23 +46,12 @@ class Lanes:
         self._idle: dict[str, list[_Lane]] = {node: [] for node in nodes}
         self._busy: dict[str, set[_Lane]] = {node: set() for node in nodes}
         self._queues: dict[str, dict[Waiter, float]] = {node: {} for node in nodes}
-        """The threads that wait for a client, each with its rank."""
+        """The threads that wait for a client, each with the time at which it began."""
         self._lock = threading.Lock()
 
-    def perform(
-        self,
-        op: Invocation,
-        node: str,
-        waiter: Waiter,
-        together: threading.Barrier | None = None,
-        *,
-        ahead_s: float = 0,
-    ) -> Answer:
-        """Send one request when a client is free. It overtakes those that have waited for less than `ahead_s`.
-
-        With `together`, it leaves at the same instant as another request.
-        """
-        if (lane := self._borrow(node, waiter, ahead_s)) is None:
+    def perform(self, op: Invocation, node: str, waiter: Waiter, together: threading.Barrier | None = None) -> Answer:
+        """Send one request when a client is free. With `together`, it leaves at the same instant as another one."""
+        if (lane := self._borrow(node, waiter)) is None:
             return NOT_SENT
         try:
             lane.together, worker = together, lane.worker
@@ -86,11 +75,6 @@ class Lanes:
                     self._idle[node].append(lane)
                 self._wake_next(node)
 
-    @property
-    def has_queue(self) -> bool:
-        """Whether requests wait for a free client."""
-        return any(self._queues.values())
-
     def disconnect(self) -> None:
         """Close the idle clients, as after a restart. New ones connect when they are needed."""
         with self._lock:
@@ -108,7 +92,7 @@ class Lanes:
                     self._idle[node].append(lane)
         self.disconnect()
 
-    def _borrow(self, node: str, waiter: Waiter, ahead_s: float) -> _Lane | None:
+    def _borrow(self, node: str, waiter: Waiter) -> _Lane | None:
         own, queue, idle = waiter.child(), self._queues[node], self._idle[node]
         borrowed: list[_Lane] = []
 
@@ -121,7 +105,7 @@ class Lanes:
             return bool(borrowed)
 
         with self._lock:
-            queue[own] = own.now_s() - ahead_s
+            queue[own] = own.now_s()
         try:
             return borrowed[0] if own.until(take, math.inf, IDLE) else None
         finally:

@@ -21,7 +21,6 @@ from capsize.run.clients.final_reads import FinalReads
 from capsize.run.clients.pace import Pace
 from capsize.run.clients.silent_groups import SilentGroups
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
-from capsize.run.scripts.aimed_load import AimedLoad
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import IDLE, Waiter
 from capsize.workloads import Workload
@@ -33,8 +32,6 @@ FAILING_FROM = 2
 """A client counts as without service after this many requests in a row that did not succeed."""
 FOLLOWER_PAUSE_S = 0.6
 """A client whose node only says `not_leader` pauses this long, while another node serves."""
-GIVE_WAY_S = 0.2
-"""The pause between a client's requests while the scripts cannot get their share of the rate."""
 PASSING_S = 0.04
 """The pause between the requests that a paused load lets pass."""
 LEADER_SILENT_NS = 120_000_000
@@ -60,7 +57,6 @@ class Load:
     `requests` are each thread's iterators of an earlier load, to continue them: no value is written twice.
     `election_s`: how much longer than `timeout_s` the workload's patient clients wait for an answer.
     `group_of` returns the Raft group of a key, if that is known; None for a system with one group.
-    `aimed` has the scripts, which run beside these threads.
     `may_repeat` returns whether a command may be sent again now; None if the server knows no request ids.
     """
 
@@ -79,11 +75,9 @@ class Load:
         election_s: float = 0.0,
         group_of: GroupOf | None = None,
         waiter: Waiter | None = None,
-        aimed: AimedLoad | None = None,
         may_repeat: Callable[[], bool] | None = None,
     ) -> None:
         self._may_repeat = may_repeat
-        self.aimed = aimed
         self._served_ns = 0
         """When a node last answered a kind of request that another node has refused as a follower."""
         self._leaders_kinds: set[str] = set()
@@ -129,8 +123,6 @@ class Load:
         for thread in range(len(self._workers)):
             self._launch(thread)
         SupervisedThread("load", self._replace_stuck).start()
-        if self.aimed is not None:
-            self.aimed.start()
 
     @property
     def workers(self) -> Sequence[Worker]:
@@ -157,14 +149,10 @@ class Load:
     def end(self) -> None:
         """Start no more operations; returns at once."""
         self._waiter.cancel()
-        if self.aimed is not None:
-            self.aimed.end()
 
     def stop(self) -> None:
         """Start no more operations, and wait until each is completed or abandoned."""
         self.end()
-        if self.aimed is not None:
-            self.aimed.stop()
         waiter, running, join_s = self._waiter.detached(), dict(self._running), self._join_s
         waiter.join(running.values(), self._timeout_s, "open requests")
         for number, worker in enumerate(self._workers):
@@ -248,9 +236,7 @@ class Load:
         """Whether each node has only one client."""
         return self.workload.clients_per_node == 1
 
-    def _may_lead(self, node: str) -> bool:
-        if self.aimed is not None and self.aimed.finds_leader:
-            return self.aimed.is_serving(node)
+    def _is_leader_silent(self) -> bool:
         return self._clock.now_ns() - self._served_ns > LEADER_SILENT_NS
 
     def _repeats_now(self) -> bool:
@@ -262,9 +248,7 @@ class Load:
         failures, turns = 0, itertools.cycle(range(REPEAT_EVERY))
         while worker.epoch == epoch:
             if failures >= FAILING_FROM and isinstance(worker.raised, NotLeader) and self._group_of is None:
-                self._waiter.until(lambda: self._may_lead(worker.node), FOLLOWER_PAUSE_S, IDLE)
-            elif self.aimed is not None and self.aimed.is_short_of_clients:
-                self._waiter.sleep(GIVE_WAY_S, IDLE)
+                self._waiter.until(self._is_leader_silent, FOLLOWER_PAUSE_S, IDLE)
             if self._passing is not None:
                 is_watcher = bool(self._passing) and (self.workload.only_reads(number) or self._is_alone)
                 self._waiter.until(

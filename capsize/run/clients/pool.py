@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import threading
-from functools import cached_property, partial
+from functools import partial
 
 from capsize.cluster.client import BoundedClient, Client, GuardedClient
 from capsize.cluster.cluster import Cluster
@@ -19,11 +19,8 @@ from capsize.run.clients.load import GroupOf, Load
 from capsize.run.clients.repeatable import RepeatableCommand, may_send_again
 from capsize.run.clients.request_streams import RequestStreams
 from capsize.run.clients.routing import Routing, operations_of
-from capsize.run.clients.sender import Sender
 from capsize.run.clients.worker import MakeClient, Worker, close_clients
 from capsize.run.plan.planner import RunPlan
-from capsize.run.plan.scripts import script_clients
-from capsize.run.scripts.aimed_load import AimedLoad
 from capsize.run.scripts.player import Player
 from capsize.waiter import Waiter
 from capsize.workloads.framework.objects import ObjectSource, source_of
@@ -64,15 +61,7 @@ class ClientPool:
         self.player = self._new_player(plan.workload) if isinstance(plan.workload, SpecWorkload) else None
         """Sends the scripts of a class."""
         self.objects: ObjectSource | None = source_of(plan.workload, plan.config.aim)
-        """Scenarios and scripts share it, so that no key is given out twice."""
-
-    @cached_property
-    def _script_sender(self) -> Sender | None:
-        config = self._plan.config
-        if self.player is not None or not (per_node := script_clients(self._plan, self._cluster)):
-            return self.player
-        clients = self.new_lanes(per_node, config.timeout_s)
-        return Sender(self.workload, clients, self.routing, self._waiter or Waiter(), config.recovery_timeout_s)
+        """All scenarios share it, so that no key is given out twice."""
 
     def _new_player(self, workload: SpecWorkload) -> Player:
         config, waiter = self._plan.config, self._waiter or Waiter()
@@ -91,18 +80,13 @@ class ClientPool:
     def new_load(self, rate: float | None = None) -> Load:
         """Return a new load, not yet started; it continues the requests of the one before."""
         plan = self._plan
-        rate = rate or plan.config.rate
-        aimed = None
-        if not plan.has_scenarios and (sender := self._script_sender) is not None:
-            aimed = AimedLoad(sender, self.objects, plan.config, self._recorder, self._clock, rate)
         load = Load(
             plan.workload,
             [node.name for node in self._cluster.client_nodes],
             make=self.connect,
             recorder=self._recorder,
             clock=self._clock,
-            rate=rate if aimed is None else rate - aimed.taken_rate,
-            aimed=aimed,
+            rate=rate or plan.config.rate,
             timeout_s=plan.config.timeout_s,
             processes=self._processes,
             requests=self.streams.threads,
@@ -174,8 +158,7 @@ class ClientPool:
     @property
     def failure(self) -> Exception | None:
         """Why a load cannot continue, if one cannot."""
-        parts = (part for load in self.loads for part in (load, load.aimed) if part is not None)
-        return next((part.failure for part in parts if part.failure is not None), None)
+        return next((load.failure for load in self.loads if load.failure is not None), None)
 
     def close(self) -> None:
         """Disconnect all clients."""

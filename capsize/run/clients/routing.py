@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import threading
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from capsize.history.operation import Invocation, Outcome
 from capsize.workloads import Workload
@@ -31,8 +31,6 @@ class Routing:
 
     def __init__(self, nodes: Sequence[str], is_query: Mapping[str, bool]) -> None:
         self.nodes = tuple(nodes)
-        self.avoided: Collection[str] = ()
-        """The nodes that a fault holds. They are tried only if no other node serves."""
         self._is_query = is_query
         self._serving: dict[bool, set[str]] = {False: set(), True: set()}
         self._failures = Counter[tuple[str, bool]]()
@@ -59,19 +57,14 @@ class Routing:
     def serving(self, *, is_query: bool = False) -> list[str]:
         """Return the nodes that serve commands, or queries."""
         with self._lock:
-            return [node for node in self.nodes if node in self._serving[is_query] and node not in self.avoided]
+            return [node for node in self.nodes if node in self._serving[is_query]]
 
-    def choose(
-        self, op: Invocation, now_s: float, pause_s: float, *, prefer: Collection[str], without: str | None
-    ) -> str | None:
+    def choose(self, op: Invocation, now_s: float, pause_s: float) -> str | None:
         """Return a node for a request; None if none serves, and all were tried within `pause_s`."""
-        serving = [node for node in self.serving(is_query=self._is_query.get(op.f, True)) if node != without]
-        if nodes := [node for node in serving if node in prefer] or serving:
-            return nodes[next(self._turns) % len(nodes)]
+        if serving := self.serving(is_query=self._is_query.get(op.f, True)):
+            return serving[next(self._turns) % len(serving)]
         with self._lock:
-            others = [node for node in self.nodes if node != without]
-            candidates = [node for node in others if node not in self.avoided] or others
-            node = min(candidates, key=self._tried_s.__getitem__, default=None)
+            node = min(self.nodes, key=self._tried_s.__getitem__, default=None)
             if node is None or now_s < self._tried_s[node] + pause_s:
                 return None
             self._tried_s[node] = now_s

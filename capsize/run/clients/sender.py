@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 
 from capsize.history.operation import Invocation
@@ -21,33 +20,28 @@ POLL_S = 0.02
 
 @dataclass(frozen=True)
 class Sender:
-    """Safe from any thread. `send` waits `timeout_s` for a node that serves. `pace` is called before each request."""
+    """Safe from any thread. `send` waits `timeout_s` for a node that serves."""
 
     workload: Workload
     clients: Lanes
     routing: Routing
     waiter: Waiter
     timeout_s: float
-    pace: Callable[[], object] = bool
     cost: ObjectCost = field(default_factory=ObjectCost)
-    ahead_s: float = 0.0
-    """How urgent its requests are: see `Lanes.perform`."""
 
     def send_to(self, op: Invocation, node: str, together: threading.Barrier | None = None) -> Answer:
-        """Send a request to one node, once. With the barrier `together`, the caller must call `pace` itself."""
-        if together is None:
-            self.pace()
-        answer = self.clients.perform(op, node, self.waiter, together, ahead_s=self.ahead_s)
+        """Send a request to one node, once. With `together`, it leaves at the same instant as another request."""
+        answer = self.clients.perform(op, node, self.waiter, together)
         if answer.outcome == "ok" and op.f not in self.workload.reads:
             self.cost.note(op.key, answer.seconds)
         self.workload.on_answer(-1, op, answer.outcome, answer.result)
         return answer
 
-    def send(self, op: Invocation, *, prefer: Collection[str] = (), without: str | None = None) -> Answer:
+    def send(self, op: Invocation) -> Answer:
         """Send a request to a node that serves. If it certainly failed, try another node, as a new operation."""
         answer, refusals, end_s = NOT_SENT, 0, self.waiter.now_s() + self.timeout_s
         while self.waiter.now_s() < end_s and not self.waiter.is_cancelled:
-            node = self.routing.choose(op, self.waiter.now_s(), self.retry_s, prefer=prefer, without=without)
+            node = self.routing.choose(op, self.waiter.now_s(), self.retry_s)
             if node is None:
                 self.waiter.sleep(POLL_S, "a node that serves")
                 continue

@@ -20,7 +20,6 @@ from capsize.history.operation import Invocation
 from capsize.run.clients.load import client_settings
 from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
-from capsize.run.plan.scripts import script_clients
 
 log = logging.getLogger(__name__)
 
@@ -39,8 +38,6 @@ def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStac
     settings = client_settings(plan.workload, nodes, plan.config.timeout_s, plan.system.election_s)
     if plan.has_scenarios:  # a program keeps the timeout that it was started with
         settings += [(node, plan.scenario_timeout_s) for node in nodes] * OBJECTS_AT_ONCE
-    else:
-        settings += [(node, plan.config.timeout_s) for node in nodes] * script_clients(plan, cluster)
     for node, timeout_s in settings:
         client = plan.system.client(cluster.node(node), READY_PROCESS)
         if client.reuses_program is not True:  # an older client may use the name for something else

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from random import Random
 
-from capsize.checker.cases.aim import NO_AIM, REGISTER_METHODS, Aim
+from capsize.checker.cases.aim import NO_AIM
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for, backend_for_run, fallback_backend
 from capsize.cluster.cluster import Cluster
@@ -27,7 +27,7 @@ from capsize.cluster.node import names_of
 from capsize.cluster.roles import client_names
 from capsize.cluster.system import System, why_without
 from capsize.config import DEFAULT, RunConfig, is_given
-from capsize.errors import BackendError, Refused, UsageError, no_such
+from capsize.errors import BackendError, Refused, UsageError
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.history.store import read_given
@@ -43,6 +43,7 @@ from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan import requirements, scenarios, time_faults
+from capsize.run.plan.aim import ACROSS_UPGRADE, RESTART_ALL, AimedScenarios, check_aim, choose_scenarios
 from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults
 from capsize.run.plan.missing_hooks import join_left_out
 from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
@@ -50,8 +51,6 @@ from capsize.run.plan.run_recipes import default_recipe, named_recipe, scenarios
 from capsize.run.plan.upgrade import blaming_then, check_upgrades, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
-from capsize.workloads.framework.spec_workload import SpecWorkload
-from capsize.workloads.register import Registers
 
 SEVERAL_GROUPS = "the cluster has several Raft groups"
 
@@ -83,6 +82,8 @@ class RunPlan:
     """The scenarios that `--faults default` does not play here, each with the reason."""
     chosen_options: Mapping[str, str] = field(default_factory=dict[str, str])
     """The options whose values capsize chose instead of the adapter's defaults."""
+    aimed: AimedScenarios = field(default_factory=AimedScenarios)
+    """The scenarios of --aim, once the backend is known."""
 
     @property
     def faults(self) -> tuple[type[Fault], ...]:
@@ -91,8 +92,8 @@ class RunPlan:
 
     @property
     def has_scenarios(self) -> bool:
-        """Whether the schedule has a scenario."""
-        return any(isinstance(step.fault, Scenario) for step in self.schedule.steps)
+        """Whether the run plays a scenario, of its schedule or for --aim."""
+        return bool(self.aimed.events) or any(isinstance(step.fault, Scenario) for step in self.schedule.steps)
 
     @property
     def scenario_timeout_s(self) -> float:
@@ -116,7 +117,7 @@ class RunPlan:
     def needs(self) -> frozenset[str]:
         """The capabilities that the scheduled faults need of the backend; those of all named faults if none is yet."""
         needs = [step.needs for step in self.schedule.steps] or [fault.needs for fault in self.faults]
-        return frozenset[str]().union(*needs)
+        return self.aimed.needs.union(*needs)
 
 
 def plan_run(config: RunConfig) -> RunPlan:
@@ -135,13 +136,7 @@ def plan_run(config: RunConfig) -> RunPlan:
     workload = loading.make(config.workload, config.seed, max(1, len(client_nodes)) * config.concurrency)
     workload.clients_per_node = config.concurrency
     workload.skip_operations(config.skip_operations)
-    if isinstance(workload, SpecWorkload):
-        workload.check_aim(config.aim)
-    elif config.aim and type(workload) is Registers:
-        if unknown := sorted(Aim.parse(config.aim).methods - set(REGISTER_METHODS)):
-            raise no_such("method", unknown[0], REGISTER_METHODS, flag="--aim")
-    elif config.aim not in ("", NO_AIM):
-        raise UsageError(f"--aim: needs a Spec class or the workload register, but the workload is {config.workload}")
+    check_aim(config, workload)
     requirements.check_system(config, system, workload)
     plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
     chosen_options = {name: value for name, value in config.options.items() if name not in given_options}
@@ -164,8 +159,28 @@ def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
     """
     if plan.default_faults is None:
         check_backend(plan, backend)
-        return plan
-    return _plan_defaults(plan, backend)
+    else:
+        plan = _plan_defaults(plan, backend)
+    return _plan_aim(plan, backend)
+
+
+def _plan_aim(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> RunPlan:
+    """Return the plan with the scenarios that --aim stands for."""
+
+    def explain(name: str) -> str:
+        if has_groups:
+            return SEVERAL_GROUPS
+        if name == RESTART_ALL:
+            reason = scenarios.explain_no_objects(plan.config, plan.workload)
+            return reason or explain_left_out("kill-all", plan, backend)
+        if name != ACROSS_UPGRADE:
+            return explain_unplayable(name, plan, backend)
+        if plan.upgraded is None or plan.config.nodes == 1:
+            return "it needs --then, and a second node for the fault upgrade"
+        return explain_unplayable("restart", plan, backend)
+
+    in_use = replace(plan, aimed=AimedScenarios()).needs
+    return replace(plan, aimed=choose_scenarios(plan.config.aim, in_use, explain))
 
 
 def check_backend(plan: RunPlan, backend: Backend) -> None:
@@ -384,10 +399,11 @@ def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
 
     Raises Refused if the user named such a fault. In a given schedule, its steps are skipped with the reason.
     """
-    if plan.default_faults is not None:
-        has_groups = len(cluster.groups.names) > 1
-        if _list_unplayable(plan, cluster.backend, has_groups=has_groups).keys() != plan.unplayable.keys():
-            plan = _plan_defaults(plan, cluster.backend, has_groups=has_groups)
+    has_groups = len(cluster.groups.names) > 1
+    plan = _plan_aim(plan, cluster.backend, has_groups=has_groups)
+    unplayable = _list_unplayable(plan, cluster.backend, has_groups=has_groups)
+    if plan.default_faults is not None and unplayable.keys() != plan.unplayable.keys():
+        plan = _plan_defaults(plan, cluster.backend, has_groups=has_groups)
     plan = _without_unwanted_skips(plan)
     kinds = [kind for kind in plan.faults if kind.needs & {"clock", "skip"}]
     if not kinds:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import logging
 from collections.abc import Callable
 
@@ -13,6 +14,8 @@ from capsize.nemesis.scenario import MAX_PLAY_S, Scenario
 from capsize.nemesis.step import Step
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.monitors.proxy_check import connections_warning
+from capsize.run.plan.aim import ACROSS_UPGRADE
+from capsize.run.scenarios.aimed import aimed_recording, aimed_scenario
 from capsize.run.scenarios.builtin import FUNCTIONS
 from capsize.run.scenarios.every_node import look_at_every_node, still_serves
 from capsize.run.scenarios.manual_nemesis import NotLanded
@@ -29,6 +32,8 @@ TRIES = 2
 NO_TIME, ENDED = "no time was left", "the run ended first"
 END_S = 10.0
 """How long a scenario may take to notice that the run ends."""
+AIM_S = 15.0
+"""Beside named faults, the scenarios of --aim are repeated for this time, or for a shorter --time-limit."""
 
 
 class ScenarioPlayer:
@@ -84,7 +89,7 @@ class ScenarioPlayer:
         load = self._session.paused_load = self._run.clients.loads[0]
         load.pause(self._session.passing)
         self._session.compaction.note_start()
-        self._thread = SupervisedThread("scenarios", self._play_all, self._waiter.now_s() + seconds, has_anomaly)
+        self._thread = SupervisedThread("scenarios", self._play_all, seconds, has_anomaly)
         self._thread.start()
 
     def look_at_every_node(self) -> None:
@@ -105,8 +110,29 @@ class ScenarioPlayer:
         if self._thread is not None and not self._is_abandoned:
             self._waiter.detached().join([self._thread], END_S, "the end of a scenario")
 
-    def _play_all(self, until_s: float, has_anomaly: Callable[[], bool]) -> None:
-        steps = self._steps
+    def _play_aimed(self, has_anomaly: Callable[[], bool]) -> None:
+        """Play the scenarios of --aim in rounds. One that misses its state gets no further round."""
+        run, left = self._run, dict(self._run.plan.aimed.events)
+        repeat_s = min(AIM_S, run.config.time_limit_s) if run.plan.default_faults is None else 0.0
+        until_s = self._waiter.now_s() + repeat_s
+        for nth in itertools.count():
+            for name, events in list(left.items()):
+                if self._waiter.is_cancelled or self.problem is not None:
+                    return
+                number = run.nemesis.next_number()
+                recording = aimed_recording(run.recorder, name, events, number)
+                self._session.rng = stream(run.plan.schedule.seed, "aim", name, nth)
+                self._play(recording, number, aimed_scenario(name, events), MAX_PLAY_S, tries=TRIES)
+                if name == ACROSS_UPGRADE or not recording.seen:
+                    del left[name]
+                if has_anomaly():
+                    self._waiter.cancel()
+            if not left or self._waiter.now_s() >= until_s:
+                return
+
+    def _play_all(self, seconds: float, has_anomaly: Callable[[], bool]) -> None:
+        self._play_aimed(has_anomaly)
+        steps, until_s = self._steps, self._waiter.now_s() + seconds
         required = [number for number, step in steps if not step.optional and self._run.config.schedule]
         for index, (number, step) in enumerate(steps):
             assert isinstance(step.fault, Scenario)

@@ -56,6 +56,8 @@ class Session(ClusterControl):
         """
         self.paused_load: Load | None = None
         """The run's random load, while scenarios are played."""
+        self.aimed: ObjectSource | None = None
+        """Where `objects` come from while a scenario is played for --aim."""
         self._scenario: Recording | None = None
         self._fillers: Objects | None = None
         self._filler_commands = 0
@@ -158,7 +160,7 @@ class Session(ClusterControl):
     def objects(self, count: int = OBJECTS) -> Objects:
         """Return new, empty objects or keys. A class with one state has only one object."""
         __tracebackhide__ = True
-        objects = self._new_objects(count)
+        objects = self._new_objects(count, self.aimed)
         self._watch(objects.keys[:WATCHED])
         return objects
 
@@ -166,11 +168,12 @@ class Session(ClusterControl):
         if isinstance(workload := self.run.plan.workload, SpecWorkload):
             workload.watch_also(keys, are_busy=True)
 
-    def _new_objects(self, count: int) -> Objects:
-        keys = self._source.new_keys(count)
-        if self._source.has_own_keys:
-            self.run.recorder.scripts(keys[0], ["objects"] * len(keys))
-        return Objects(self, self._source, keys)
+    def _new_objects(self, count: int, source: ObjectSource | None = None) -> Objects:
+        source = source or self._source
+        keys = source.new_keys(count)
+        if source.has_own_keys:
+            self.run.recorder.scripts(keys[0], [source.script_of(key) for key in keys])
+        return Objects(self, source, keys)
 
     def fill_log(self, entries: int) -> int:
         """Send about `entries` commands to objects that are used for nothing else; return how many succeeded."""

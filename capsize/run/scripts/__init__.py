@@ -1,1 +1,1 @@
-"""The aimed load: scripts that let each case of a class meet each event. They only choose requests."""
+"""Scripts bring new objects of a class to each of its cases. They only choose requests."""

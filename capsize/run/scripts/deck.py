@@ -6,11 +6,9 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping
 from random import Random
 
-from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import MAX_WAIT_S, AwaitTimer, Script
 from capsize.checker.cases.tracing import Case
 
-MIN_BATCH, MAX_BATCH = 14, 48
 DECISIVE_WEIGHT = 5
 FLEETING_WEIGHT = 0.1
 """For scripts whose setup waits for a timer, and for those whose state a timer soon ends."""
@@ -44,13 +42,6 @@ class Deck:
         """
         _, shortest = self.cases[case][0]
         return in_hand[case] * (2 + len(shortest.setup)) * (1 if case.changes and not case.is_timer else 3)
-
-
-def batch_size(deck: Deck, aim: Aim) -> int:
-    """Return how many objects wait for one event: one for each case, and many if the run has a single aim."""
-    if aim.targets is not None and len(aim.targets) == 1:
-        return MAX_BATCH
-    return min(MAX_BATCH, max(MIN_BATCH, len(deck.cases)))
 
 
 def _weight(script: Script) -> float:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import heapq
 import math
-from collections.abc import Collection, Generator, Iterable, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from capsize.checker.cases.script import Action, AwaitTimer, Script, Send
@@ -35,29 +35,24 @@ class Player(Sender):
             self.recorder.scripts(targets[0].key, names)
         return targets
 
-    def act(
-        self, target: ServerObject, action: Send, *, prefer: Collection[str] = (), without: str | None = None
-    ) -> Answer:
+    def act(self, target: ServerObject, action: Send) -> Answer:
         """Send a request of a script, and note when its timers are due."""
         op = self.workload.script_request(target, action)
-        answer = NOT_SENT if op is None else self.send(op, prefer=prefer, without=without)
-        self._note_timers(target, action)
+        answer = NOT_SENT if op is None else self.send(op)
+        note_timers(target, action, self.waiter.now_s())
         return answer
 
-    def observe(self, target: ServerObject, *, prefer: Collection[str] = ()) -> bool:
+    def observe(self, target: ServerObject) -> bool:
         """Query what the last commands may have changed; return whether any query was answered."""
-        return "ok" in [self.send(op, prefer=prefer).outcome for op in self.workload.observations(target)]
+        return "ok" in [self.send(op).outcome for op in self.workload.observations(target)]
 
-    def perform(
-        self, target: ServerObject, actions: Iterable[Action], *, prefer: Collection[str] = ()
-    ) -> Generator[float, None, bool]:
+    def perform(self, target: ServerObject, actions: Iterable[Action]) -> Generator[float, None, bool]:
         """Take actions in turn; return whether all were answered. After a lost answer, query the object, and stop."""
         for action in actions:
             if isinstance(action, AwaitTimer):
-                late_s = USUAL_LATE_S if action.delay.late is None else min(USUAL_LATE_S, action.delay.late)
-                yield target.due_s.get(action.delay, 0.0) + late_s
-                self._note_timers(target, action)
-            elif (outcome := self.act(target, action, prefer=prefer).outcome) != "ok":
+                yield timer_has_run_s(target, action)
+                note_timers(target, action, self.waiter.now_s())
+            elif (outcome := self.act(target, action).outcome) != "ok":
                 if outcome == "info":
                     self.observe(target)
                 return False
@@ -83,5 +78,13 @@ class Player(Sender):
             if (next_s := next(play, None)) is not None:
                 heapq.heappush(waiting, (next_s, number, play))
 
-    def _note_timers(self, target: ServerObject, action: Action) -> None:
-        target.due_s.update({delay: self.waiter.now_s() + delay.seconds for delay in action.starts})
+
+def note_timers(target: ServerObject, action: Action, now_s: float) -> None:
+    """Remember when the timers are due that an action has just started."""
+    target.due_s.update({delay: now_s + delay.seconds for delay in action.starts})
+
+
+def timer_has_run_s(target: ServerObject, wait: AwaitTimer) -> float:
+    """Return the time by which the server has usually run the timer."""
+    late_s = USUAL_LATE_S if wait.delay.late is None else min(USUAL_LATE_S, wait.delay.late)
+    return target.due_s.get(wait.delay, 0.0) + late_s

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import threading
-from collections.abc import Callable, Sequence
 from random import Random
 
 from capsize.checker.cases.script import NEAR_DEADLINE_S, Script, Send
@@ -13,21 +12,12 @@ from capsize.history.operation import Invocation
 from capsize.run.clients.sender import Sender
 from capsize.run.scripts.deck import Deck
 from capsize.run.scripts.player import USUAL_LATE_S, Play, Player
-from capsize.run.scripts.prepared import PreparedKey
 from capsize.workloads.framework.spec_objects import ServerObject
 
-BATCH = 24
+BATCH = 48
 TWO_NODES_SHARE = 0.4
 OBSERVED_SHARE = 0.3
 """If the two answers alone show a wrong order, only this share of the collisions is followed by queries."""
-PAUSE_S = 0.05
-SHARED_PAUSE_S = 0.25
-
-
-def play_collisions(deck: Deck, player: Player, rng: Random) -> None:
-    """Return when the player's waiter is cancelled."""
-    for _ in player.waiter.ticks(PAUSE_S):
-        collide(deck, player, rng, 2 * BATCH)
 
 
 def collide(deck: Deck, player: Player, rng: Random, count: int, until_s: float = math.inf) -> None:
@@ -35,37 +25,10 @@ def collide(deck: Deck, player: Player, rng: Random, count: int, until_s: float 
     player.run((_collision(script, target, player, rng) for script, target in _batch(deck, player, count)), until_s)
 
 
-def play_shared_collisions(player: Player, rng: Random) -> None:
-    """Like `play_collisions`, on the objects of the random load."""
-    for _ in player.waiter.ticks(SHARED_PAUSE_S):
-        with player.workload.rival_commands(rng) as lent:
-            if lent is not None and player.routing.serving():
-                target, first, second = lent
-                _send_together(first, second, player, rng)
-                player.observe(target)
-
-
-def play_key_collisions(deal: Callable[[], Sequence[PreparedKey]], sender: Sender, rng: Random) -> None:
-    """Like `play_collisions`, on registers."""
-    for _ in sender.waiter.ticks(PAUSE_S):
-        for each in deal():
-            list(each.set_up())
-            first, second = each.source.command(each.key), each.action()
-            if first is not None and second is not None and not sender.waiter.is_cancelled:
-                _send_together(first, second, sender, rng)
-                list(each.finish())
-
-
-def play_deadlines(deck: Deck, player: Player, rng: Random) -> None:
-    """Return when the player's waiter is cancelled. Many timers are due together, which widens a server's races."""
-    for _ in player.waiter.ticks(PAUSE_S):
-        player.run(_deadline(script, target, player, rng) for script, target in _batch(deck, player, BATCH))
-
-
 def meet_deadlines(deck: Deck, player: Player, rng: Random, until_s: float) -> None:
-    """Play batches of scripts that meet a deadline. The last one begins before `until_s`."""
+    """Play batches of scripts that meet a deadline, until `until_s`. Timers that are due together widen a race."""
     while deck.cases and player.waiter.now_s() < until_s and not player.waiter.is_cancelled:
-        player.run(_deadline(script, target, player, rng) for script, target in _batch(deck, player, 2 * BATCH))
+        player.run(_deadline(script, target, player, rng) for script, target in _batch(deck, player, BATCH))
 
 
 def _batch(deck: Deck, player: Player, size: int) -> list[tuple[Script, ServerObject]]:
@@ -85,8 +48,6 @@ def _collision(script: Script, target: ServerObject, player: Player, rng: Random
 
 
 def _send_together(first: Invocation, second: Invocation, player: Sender, rng: Random) -> None:
-    player.pace()
-    player.pace()
     if not (nodes := player.routing.serving()):
         player.send(first)  # only a command shows which node serves, and no other client may be sending one
         return

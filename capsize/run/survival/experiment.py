@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
-from capsize.checker.cases.aim import NO_AIM
 from capsize.checker.survival.agreement import leaders_to_return
 from capsize.checker.survival.comparison import Result
 from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Cause, Causes, repeat_s
@@ -21,10 +20,8 @@ from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.operation import Value, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.plan.planner import RunPlan
-from capsize.run.scripts.player import Player
 from capsize.run.survival.commands import Commands
 from capsize.run.survival.observer import Observer
-from capsize.run.survival.scripted import StepScripts
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_requests import SPARE_KEYS
 from capsize.workloads.framework.spec_workload import SpecWorkload
@@ -77,15 +74,12 @@ class SurvivalExperiment:
         waiter: Waiter,
         show: Callable[[str], object],
         has_crash: Callable[[], object],
-        player: Player,
     ) -> None:
         assert isinstance(plan.workload, SpecWorkload)
         self._plan, self._workload, self._cluster, self._recorder = plan, plan.workload, cluster, recorder
         self._show = show
         self._observer = Observer(plan, cluster, recorder, clock, waiter, show, has_crash)
         self._commands = Commands(self._workload, self._observer.requests, clock, waiter)
-        self._scripts = StepScripts(player, plan.config)
-        self._has_scripts = self._workload.has_scripts and plan.config.aim != NO_AIM
         self._unused = () if self._workload.definition.one_state else UNUSED_KEYS
         self._keys: list[Value] = []
         self._taken: list[SurvivalStep] = []
@@ -119,10 +113,8 @@ class SurvivalExperiment:
             return False
         self._keys = list(dict.fromkeys([0, *reversed(self._recorder.keys.values())]))
         replaced = [step for step, name in REPLACED_BY.items() if name in reached and self._workload.is_fully_modelled]
-        self._has_scripts &= reached <= {EVERY_NODE}
-        arranged = self._run_first_scripts() if self._has_scripts else self._keys_of_scenarios()
         observer.start(self._describe(), without=exempt)
-        observer.ask_about([*self._unused[:1], *self._keys, *arranged])
+        observer.ask_about([*self._unused[:1], *self._keys, *self._keys_of_scenarios()])
         try:
             facts = {"by_scenarios": [step.value for step in replaced]} if replaced else {}
             is_fit = self._compare(observer.begin(SurvivalStep.LOAD, queries=observer.kinds_of_queries(), **facts))
@@ -132,23 +124,14 @@ class SurvivalExperiment:
                 if exempt:  # the other nodes alone may have no quorum
                     observer.begin(step, skipped=f"of {min(exempt)}: {exempt[min(exempt)].reason}")
                 else:
-                    is_fit = self._prepare(step) and self._compare(self._take(step))
+                    is_fit = self._fill() and self._compare(self._take(step))
             if observer.is_over or self._proves_a_change():
                 return False
-            if is_fit:
-                self._scripts.finish()
             if is_fit and set(self._taken) & set(RESTARTS):  # some state shows in no query
                 is_fit = self._compare(self._send_further(), is_last=True)
             return is_fit
         finally:
             observer.disconnect()
-            self._scripts.close()
-
-    def _run_first_scripts(self) -> list[Value]:
-        """Return objects to compare. After commands, answers must settle, so one setup serves all steps."""
-        self._show("collisions")
-        self._scripts.collide()
-        return [] if self._workload.is_fully_modelled else self._scripts.prepare(SurvivalStep.RESTART)
 
     def _keys_of_scenarios(self) -> list[Value]:
         """Return some objects of the scenarios, if the model leaves a part of their answers unjudged."""
@@ -248,19 +231,6 @@ class SurvivalExperiment:
         self._changes += assessment.changes
         self._leaders = [*(() if stage.step in WITH_COMMANDS else self._leaders), stage.last.leader]
         return assessment.result in SETTLED and not self._observer.is_over
-
-    def _prepare(self, step: SurvivalStep) -> bool:
-        """Give the objects state that the step could lose; return whether further steps make sense."""
-        if not (self._has_scripts and self._workload.is_fully_modelled):
-            return self._fill()
-        # New commands would disturb the search for the cause of a change, and the comparison of the leaders.
-        if step is SurvivalStep.SNAPSHOT_RESTART or step in self._taken or self._changes:
-            return True
-        self._show("scripts")
-        self._scripts.finish()
-        keys = self._scripts.prepare(step)
-        self._observer.ask_about(keys)
-        return self._compare(self._observer.begin(SurvivalStep.COMMANDS, keys=thaw(keys)))
 
     def _fill(self) -> bool:
         """Send commands while there is no state to lose, and once if some kind of query shows none."""

@@ -9,7 +9,7 @@ from stand_in_bug import Bug, new_search, original, run_search
 
 from capsize.campaign.finding.confirmation import Replay, weigh
 from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.outcome import Outcome, Strike, SuspectPoint, observe
+from capsize.campaign.finding.outcome import Outcome, Strike, SuspectPoint, observe, played_events
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay_memory import ReplayMemory
 from capsize.campaign.finding.reproducer import RealReproducer
@@ -17,6 +17,8 @@ from capsize.campaign.finding.sources import config_of, read_finding
 from capsize.campaign.trial import Trial, TrialResult
 from capsize.config import RunConfig
 from capsize.history import store
+from capsize.history.cluster.schedule_steps import scheduled_faults
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis, Verdict
 from capsize.history.verdict import Finding as OnAxis
 from capsize.nemesis.faults.process import Kill
@@ -37,7 +39,7 @@ def stored(folder, finding=FINDING, without=()):
 
 def test_the_file_states_the_load_even_where_it_is_the_default(tmp_path):
     data = FINDING.to_json(tmp_path)
-    assert (data["version"], data["aim"], data["skip_operations"], data["recovery_timeout_s"]) == (5, "", "", 30)
+    assert (data["version"], data["aim"], data["skip_operations"], data["recovery_timeout_s"]) == (6, "", "", 30)
     assert stored(tmp_path).reproducer.possible_aims() == ("",)
 
 
@@ -48,11 +50,40 @@ def test_the_file_keeps_all_conditions(tmp_path):
     assert stored(tmp_path, finding) == finding
 
 
+ON_ONE_NODE = "restart,snapshot-restart,collision,deadline,lost-answer"
+
+
+@pytest.mark.parametrize(
+    ("stated", "aims"),
+    [
+        ({"version": 5, "script": "deposed-leader"}, ("deposed-leader",)),
+        ({"version": 5, "operations": []}, ("none", "deposed-leader,lagging-follower")),
+        ({"version": 5, "operations": ["read"]}, ("",)),
+        ({"version": 6, "operations": []}, ("",)),
+    ],
+)
+def test_a_finding_whose_load_played_scripts_unasked_gets_their_scenarios(tmp_path, stated, aims):
+    assert RealReproducer.from_json(FINDING.to_json(tmp_path) | stated).possible_aims() == aims
+
+
+@pytest.mark.parametrize("landed", [True, False])
+def test_scripts_have_met_their_event_only_if_its_scenario_was_played_to_its_end(landed):
+    scenario = {"id": 2, "step": "scenario", "aimed_at": ["restart"]}
+    values = [
+        ("restart", {**scenario, "phase": "intend"}),
+        ("scripts", {"first_key": 9, "names": ["restart:add#1.1", "objects"]}),
+        ("restart", {**scenario, "phase": "probe" if landed else "skip", "landed": landed}),
+    ]
+    timeline = Timeline({"process": "nemesis", "f": f, "time_ns": 1, "value": value} for f, value in values)
+    assert played_events(timeline) == (("restart",) if landed else ())
+    assert not scheduled_faults(timeline)
+
+
 @pytest.mark.parametrize(
     ("config", "aims"),
     [
-        ({"system": "etcd", "workload": "etcd-expiry", "nodes": 1}, ("none", "")),
-        ({}, ("none", "")),
+        ({"system": "etcd", "workload": "etcd-expiry", "nodes": 1}, ("none", ON_ONE_NODE)),
+        ({}, ("none", "deposed-leader,lagging-follower")),
         ({"nodes": 1}, ("none",)),
         ({"workload": "kv"}, ("none",)),
     ],

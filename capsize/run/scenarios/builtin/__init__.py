@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from capsize.run.scenarios.builtin import crashes, joins, leaders, no_fault, resends, restarts, snapshots, tails
+from capsize.run.scenarios.builtin import (
+    crashes,
+    followers,
+    joins,
+    leaders,
+    no_fault,
+    resends,
+    restarts,
+    snapshots,
+    tails,
+)
 from capsize.run.scenarios.session import Session
 
 FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
@@ -18,6 +28,7 @@ FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
     "old-leader:deaf": leaders.deaf_leader,
     "old-leader:paused": leaders.paused_leader,
     "forwarding-follower": leaders.lost_replies,
+    "lagging-follower": followers.lagging_follower,
     "old-leader:cut-off": tails.cut_off_leader,
     "lost-tail": tails.lost_tail,
     "lost-tail:figure-8": tails.figure_8,

@@ -1,4 +1,4 @@
-"""What the scripts and the first answers show about the steps of an idle cluster, in virtual time."""
+"""What the first answers show about the steps of an idle cluster, in virtual time."""
 
 import pytest
 from replicas import run
@@ -35,22 +35,12 @@ class ReadsTooEarly(Seats):
         return self.total
 
 
-class ForgetsTheLimit(Seats):
-    def restarted(self):
-        self.sold %= 30
-
-
 def test_a_sound_server_passes(tmp_path):
     assert run(Seats, Seats, tmp_path).verdict().valid is True
 
 
 def test_one_wrong_answer_after_a_restart_counts_although_the_next_one_is_right(tmp_path):
-    assert run(Seats, ReadsTooEarly, tmp_path, aim="none").verdict().valid is False
-
-
-@pytest.mark.parametrize(("aim", "valid"), [("", False), ("none", True)])
-def test_only_a_script_takes_a_deep_state_across_the_restart(tmp_path, aim, valid):
-    assert run(Seats, ForgetsTheLimit, tmp_path, aim=aim).verdict().valid is valid
+    assert run(Seats, ReadsTooEarly, tmp_path).verdict().valid is False
 
 
 def reached(*names):
