@@ -32,7 +32,6 @@ DEFAULTS = {
     "fills": False,  # whether the snapshot sends commands
     "scripted": (),
     "upgraded": None,
-    "has_scripts": False,
     "is_fully_modelled": False,
     "one_state": False,
     "config": {},
@@ -115,24 +114,13 @@ class Parts:
     def leader(self):
         return None if SurvivalStep.LEADER_CHANGE in self.declined else SimpleNamespace(name="n1"), 1
 
-    # -- the commands and scripts
+    # -- the commands
     def send_further(self, keys):
         self.further = keys
         return []
 
     def build_clones(self, changes, most):
         return [{"of": 1, "key": 50, "watch_s": 9.0}]
-
-    def collide(self):
-        self.log.append("collide")
-
-    def prepare(self, step):
-        self.log.append("prepare")
-        return [30]
-
-    def finish(self):
-        if self.log.count("prepare") > self.log.count("finish"):
-            self.log.append("finish")
 
     # -- the checkers
     def of(self, change):
@@ -153,13 +141,12 @@ class Parts:
 def run(monkeypatch):
     def run(**behaviour):
         parts = Parts(**behaviour)
-        for name in ("Observer", "Commands", "StepScripts", "Causes", "Roster"):
+        for name in ("Observer", "Commands", "Causes", "Roster"):
             monkeypatch.setattr(module, name, lambda *_: parts)
         monkeypatch.setattr(module, "leaders_to_return", lambda *_: None)
         monkeypatch.setattr(module, "repeat_s", lambda *_: 5.0)
         workload = Mock(
             SpecWorkload,
-            has_scripts=parts.has_scripts,
             is_fully_modelled=parts.is_fully_modelled,
             definition=SimpleNamespace(one_state=parts.one_state),
             query_rules={"get": QueryRule(parts.is_local, has_body=parts.is_fully_modelled)},
@@ -183,9 +170,7 @@ def run(monkeypatch):
             )
             for name, landed in parts.scenarios.items()
         }
-        experiment = module.SurvivalExperiment(
-            plan, cluster, recorder, None, waiter=None, show=str, has_crash=bool, player=None
-        )
+        experiment = module.SurvivalExperiment(plan, cluster, recorder, None, waiter=None, show=str, has_crash=bool)
         experiment.ask_empty_cluster()
         parts.is_fit = experiment.run(parts)
         return parts
@@ -208,10 +193,6 @@ def run(monkeypatch):
         ),
         ({"upgraded": NODES}, f"{STEPS} (upgrade) commands"),
         ({"upgraded": NODES, "is_fully_modelled": True}, f"{STEPS} commands"),
-        ({"has_scripts": True}, f"collide prepare {STEPS} finish commands"),
-        ({"has_scripts": True, "config": {"aim": "none"}}, f"{STEPS} commands"),
-        ({"has_scripts": True, "scenarios": {"every-node": True}}, f"collide prepare {STEPS} finish commands"),
-        ({"has_scripts": True, "scenarios": {"lost-tail": True}}, f"{STEPS} commands"),
         ({"fills": True}, "load leader-change restart commands snapshot-restart commands"),
         ({"fills": True, "declined": ["snapshot"]}, "load leader-change restart (snapshot) commands commands"),
     ],
@@ -227,8 +208,8 @@ def test_a_sound_cluster_takes_every_step_that_is_possible(run, behaviour, stage
         ({"exempt": NODES}, "(load)"),
         ({"results": {"load": Result.BEHIND}}, "load"),
         (
-            {"results": {"restart": Result.UNANSWERED}, "has_scripts": True},
-            "collide prepare load leader-change restart",
+            {"results": {"restart": Result.UNANSWERED}},
+            "load leader-change restart",
         ),
         ({"results": {"commands": Result.UNSETTLED}, "with_state": ()}, "load commands"),
         ({"is_over_after": "leader-change"}, "load leader-change"),
@@ -263,18 +244,6 @@ def test_the_leader_changes_until_each_voter_has_shown_its_state(run, behaviour,
 def test_the_log_is_not_filled_while_the_only_object_has_an_unexplained_change(run, one_state, stage):
     parts = run(fills=True, one_state=one_state, results={"restart": Result.DIFFERENT}, causes=[Cause.STEP])
     assert parts.log[3] == stage
-
-
-SCRIPTED = {"has_scripts": True, "is_fully_modelled": True}
-
-
-def test_with_a_model_each_step_has_its_own_scripts_until_an_answer_changes(run):
-    first = "collide load prepare commands leader-change"
-    further = "finish prepare commands restart finish prepare commands snapshot snapshot-restart finish commands"
-    assert run(**SCRIPTED).stages == f"{first} {further}"
-    changed = run(**SCRIPTED, results={"leader-change": Result.DIFFERENT}, causes=[Cause.STEP])
-    assert changed.stages == f"{first} restart snapshot snapshot-restart"
-    assert "leader-change leader-change finish" in run(**SCRIPTED, leaders=NODES).stages
 
 
 ALL_REACHED = dict.fromkeys(module.REPLACED_BY.values(), True)
@@ -340,8 +309,8 @@ def test_the_settings_have_the_declared_delays_and_the_uncertain_objects(run, up
 
 
 def test_an_unused_object_is_compared_too_unless_the_server_has_one_state(run):
-    keyed, single = run(has_scripts=True), run(one_state=True)
-    assert (keyed.asked_first, keyed.asked) == (list(module.UNUSED_KEYS), [keyed.settings.unused, 0, 2, 1, 30])
+    keyed, single = run(), run(one_state=True)
+    assert (keyed.asked_first, keyed.asked) == (list(module.UNUSED_KEYS), [keyed.settings.unused, 0, 2, 1])
     assert (single.asked_first, single.settings.unused) == ([0], None)
 
 
