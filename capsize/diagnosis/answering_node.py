@@ -6,6 +6,7 @@ from bisect import bisect_right
 from collections.abc import Collection
 
 from capsize.checker.spec.timers import WATCH
+from capsize.diagnosis.stall_states import is_stall, stalled_nodes
 from capsize.history.cluster.timeline import STEP_OF_SCENARIO, Leader, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Operation
@@ -50,7 +51,7 @@ class AnsweringNodes:
 
     def of_anomaly(self, anomaly: Anomaly) -> str | None:
         """Return the one node that the checker names, or else that of the wrong answer; None if it is not known."""
-        if nodes := facts_of(anomaly).nodes:
+        if nodes := stalled_nodes(anomaly) if is_stall(anomaly) else facts_of(anomaly).nodes:
             return nodes[0] if len(nodes) == 1 else None
         return None if (wrong := wrong_answer(anomaly)) is None else self.of(wrong)
 

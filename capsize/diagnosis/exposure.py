@@ -2,21 +2,61 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
 from capsize.diagnosis.answering_node import AnsweringNodes, answered_ns, wrong_answer
+from capsize.diagnosis.stall_states import last_progress
 from capsize.diagnosis.suspect_scenarios import shown_ns
+from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
+from capsize.history.operation import Operation
 from capsize.history.verdict import Anomaly
 
 RECENT_NS = 5 * 10**9
 """A stall or a crash has no object; a skip of time that is older than this is not named for it."""
 
 
+class Exposure(NamedTuple):
+    """When an event can have caused an anomaly: on the node that went wrong, and on any node."""
+
+    own: range
+    anywhere: range
+    made_ns: int = 0
+    """When its key was first used."""
+
+
+def exposure_of(history: History, anomaly: Anomaly, answering: AnsweringNodes) -> Exposure:
+    """Return the periods of an anomaly. Without a key, all the past of its node counts, and that of others briefly."""
+    if (wrong := wrong_answer(anomaly)) is None:
+        at_ns, progress = shown_ns(anomaly), last_progress(Timeline.of(history), anomaly)
+        until_ns = history.last_ns if at_ns is None else at_ns
+        if progress:
+            return Exposure(range(until_ns + 1), range(progress[0].time_ns, progress[0].behind_ns + 1))
+        since_ns = 0 if at_ns is None else max(0, at_ns - RECENT_NS)
+        return Exposure(range(until_ns + 1), range(since_ns, until_ns + 1), since_ns)
+    own, of_object = exposure_ns(history, anomaly, answering), list(history.only(wrong.key))
+    made_ns = min(op.call_ns for op in (*anomaly.operations, *of_object[:1]))
+    if "timer" in anomaly.details:
+        return Exposure(own, own, own.start)
+    since_ns = next((op.call_ns for op in _right_answers(of_object, wrong)), made_ns)
+    return Exposure(own, range(since_ns, own.stop), made_ns)
+
+
+def _right_answers(of_object: Sequence[Operation], wrong: Operation) -> Iterator[Operation]:
+    """Yield the earlier answers to the same request, the latest first.
+
+    One with the same result as the wrong one does not count, because it may have been correct by chance.
+    """
+    alike = (op for op in reversed(of_object) if (op.f, op.value, op.outcome) == (wrong.f, wrong.value, "ok"))
+    return (op for op in alike if answered_ns(op) < wrong.call_ns and op.result != wrong.result)
+
+
 def exposure_ns(history: History, anomaly: Anomaly, answering: AnsweringNodes) -> range:
     """Return the period in which the object of the wrong answer may have been damaged.
 
     It ends with the wrong answer. It begins when the same node last answered the same request correctly, or else when
-    the object was first used. An earlier answer with the same result as the wrong one does not count, because it may
-    have been correct by chance. For a timer, the period begins with the command that started the timer.
+    the object was first used. For a timer, the period begins with the command that started the timer.
     """
     if (wrong := wrong_answer(anomaly)) is None:
         at_ns = shown_ns(anomaly)
@@ -25,7 +65,5 @@ def exposure_ns(history: History, anomaly: Anomaly, answering: AnsweringNodes) -
     if "timer" not in anomaly.details:
         of_object = list(history.only(wrong.key))
         since_ns, node = min([since_ns, *(op.call_ns for op in of_object[:1])]), answering.of(wrong)
-        alike = (op for op in reversed(of_object) if (op.f, op.value, op.outcome) == (wrong.f, wrong.value, "ok"))
-        right = (op for op in alike if answered_ns(op) < wrong.call_ns and op.result != wrong.result)
-        since_ns = next((op.call_ns for op in right if answering.of(op) == node), since_ns)
+        since_ns = next((op.call_ns for op in _right_answers(of_object, wrong) if answering.of(op) == node), since_ns)
     return range(since_ns, answered_ns(wrong) + 1)

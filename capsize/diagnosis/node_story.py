@@ -1,17 +1,32 @@
-"""Says in which scenario an anomaly showed, and what had happened to the node that went wrong."""
+"""Says in which scenario an anomaly showed, and what had happened to the nodes since its key was last right."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from capsize.diagnosis.answering_node import AnsweringNodes, wrong_answer
-from capsize.diagnosis.suspect_scenarios import shown_ns, suspect_scenarios
+from capsize.diagnosis.exposure import Exposure
+from capsize.diagnosis.stall_states import last_progress
+from capsize.diagnosis.suspect_scenarios import SuspectScenario, shown_ns, suspect_scenarios
 from capsize.history.cluster.last_restarts import last_restarts
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
 from capsize.text.formatting import seconds
+from capsize.text.joining import joined
+
+
+class NodeEvent(NamedTuple):
+    """Something that happened to a node's state. `text` follows the node's name."""
+
+    time_ns: int
+    node: str
+    text: str
+    scenario: str | None = None
+    """The id of the scenario that it belongs to."""
+    is_state: bool = False
+    """Whether it is the state that this scenario has reached, and not one of its faults."""
 
 
 class Story(NamedTuple):
@@ -19,59 +34,103 @@ class Story(NamedTuple):
 
     label: str
     sentence: str
+    events: tuple[NodeEvent, ...] = ()
+    """Those that the sentence names."""
 
 
-class _Event(NamedTuple):
-    time_ns: int
-    text: str
-    scenario: str | None = None
-    """The id of the scenario that it belongs to."""
+def describe_story(timeline: Timeline, anomaly: Anomaly, answering: AnsweringNodes, exposure: Exposure) -> Story | None:
+    """Return the story; None if there was no scenario, and nothing had happened to any node.
 
-
-def describe_story(timeline: Timeline, anomaly: Anomaly, answering: AnsweringNodes) -> Story | None:
-    """Return the story; None if there was no scenario, and nothing had happened to the node.
-
-    The rows of a stall or a crash already have the node's last restart, so without a scenario these have no story.
+    The rows of a stall or a crash already have the node's last restart, so that alone makes no story for them.
     """
     node, at_ns, wrong = answering.of_anomaly(anomaly), shown_ns(anomaly), wrong_answer(anomaly)
-    suspect = next(iter(suspect_scenarios(timeline, anomaly, node)), None)
-    if at_ns is None or (suspect is None and wrong is None):
+    since_ns = None if wrong is None else exposure.own.start
+    suspect = next(iter(suspect_scenarios(timeline, anomaly, node, since_ns)), None)
+    progress = [each for each in last_progress(timeline, anomaly) if each.node == node]
+    if suspect is None and wrong is None and not progress:
         return None
-    sentence = None
-    if node is not None:
-        events = _last_events(timeline, node, at_ns, suspect and suspect.scenario.lines[0].fault_id)
-        clauses = [f"{event.text} at {seconds(event.time_ns)}" for event in events]
-        if (since_ns := answering.leads_since_ns(node, at_ns)) is not None:
-            clauses.append(f"has led since {seconds(since_ns)}")
-        if clauses:
-            sentence = f"{node} {', '.join(clauses[:-1])}{', and ' if clauses[:-1] else ''}{clauses[-1]}"
-            if wrong is not None and wrong.node not in (None, node):
-                sentence += f"; the request was sent to {wrong.node}"
+    events = sorted(_events(timeline), key=lambda event: event.time_ns)
+    scenario = None if suspect is None else suspect.scenario.lines[0].fault_id
+    own = _last_events([each for each in events if each.node == node and each.time_ns in exposure.own], scenario)
+    others = _of_other_nodes(events, own, node, exposure, scenario)
+
+    clauses = [_clause(event) for event in own]
+    clauses += [f"has been at index {each.position} since {seconds(each.time_ns)}" for each in progress]
+    led_ns = None if node is None or at_ns is None else answering.leads_since_ns(node, at_ns)
+    if led_ns is not None and led_ns >= exposure.made_ns:
+        clauses.append(f"has led since {seconds(led_ns)}")
+    parts = [f"{node} {', '.join(clauses[:-1])}{', and ' if clauses[:-1] else ''}{clauses[-1]}"] if clauses else []
+    if parts and wrong is not None and wrong.node not in (None, node):
+        parts.append(f"the request was sent to {wrong.node}")
+    if others:
+        event, names = others[0], joined([each.node for each in others])
+        if own and event.text == own[-1].text:
+            parts.insert(1, f"{names} did the same at {seconds(event.time_ns)}")
+        else:
+            is_first = not own or event.time_ns < own[0].time_ns
+            parts.insert(0 if is_first else 1, f"{'each of ' if others[1:] else ''}{names} {_clause(event)}")
+    sentence, named = "; ".join(parts), (*own, *others)
     if suspect is None:
-        return None if sentence is None else Story("node", sentence)
+        return Story("node", sentence, named) if sentence else None
+    title = _title(suspect, has_state=any(event.is_state and event.scenario == scenario for event in named))
+    return Story("scenario", f"{title}: {sentence}" if sentence else title, named)
+
+
+def _clause(event: NodeEvent) -> str:
+    return f"{event.text} at {seconds(event.time_ns)}"
+
+
+def _title(suspect: SuspectScenario, *, has_state: bool) -> str:
+    """Return the scenario's name. Unless the story has its state, add what it does."""
+    from capsize.nemesis.scenario import built_in_scenario
+
     name = f"after {suspect.scenario.name}" if suspect.was_over else suspect.scenario.name
-    return Story("scenario", name if sentence is None else f"{name}: {sentence}")
+    if has_state or (kind := built_in_scenario(suspect.scenario.name)) is None:
+        return name
+    description = kind.says()
+    return f"{name} ({description[:1].lower()}{description[1:]})"
 
 
-def _last_events(timeline: Timeline, node: str, until_ns: int, scenario: str | None) -> list[_Event]:
+def _last_events(events: Sequence[NodeEvent], scenario: str | None) -> list[NodeEvent]:
     """Return the last event of the suspect scenario, and the last of all if that is a later one."""
-    events = sorted((each for each in _events(timeline, node) if each.time_ns <= until_ns), key=lambda e: e.time_ns)
     own = [event for event in events if scenario is not None and event.scenario == scenario]
-    return list(dict.fromkeys([*own[-1:], *events[-1:]]))
+    states = [event for event in own if event.is_state]
+    return list(dict.fromkeys([*(states or own)[-1:], *events[-1:]]))
 
 
-def _events(timeline: Timeline, node: str) -> Iterator[_Event]:
+def _of_other_nodes(
+    events: Sequence[NodeEvent], own: Sequence[NodeEvent], node: str | None, exposure: Exposure, scenario: str | None
+) -> list[NodeEvent]:
+    """Return the most telling event of another node, once for each node that it hit.
+
+    A node can pass its damage on, by a vote or a snapshot. It can also keep it for long while others answer rightly, so
+    if nothing has happened since the last right answer, the key's whole life counts.
+    """
+    shown = {(event.time_ns, event.text) for event in own}
+    others = [each for each in events if each.node != node and (each.time_ns, each.text) not in shown]
+    recent = [each for each in others if each.time_ns in exposure.anywhere]
+    if not recent and not own:
+        recent = [each for each in others if exposure.made_ns <= each.time_ns < exposure.anywhere.stop]
+    if not recent:
+        return []
+    best = max(recent, key=lambda each: (each.scenario == scenario is not None, each.is_state, each.time_ns))
+    return [each for each in recent if (each.time_ns, each.text) == (best.time_ns, best.text)]
+
+
+def _events(timeline: Timeline) -> Iterator[NodeEvent]:
     for id, fault in timeline.faults.items():
         if fault.step == SCENARIO:
             for line in fault.lines:
                 reached = JsonObject.of(line.detail)
-                if line.value["phase"] == "inject" and reached.text("node") == node and reached.text("event"):
-                    yield _Event(line.time_ns, reached.text("event"), id)
-        elif fault.landed and node in fault.targets and (text := _effect(fault, node)):
-            yield _Event(fault.time_ns("inject") or fault.start_ns, text, fault.within)
+                if line.value["phase"] == "inject" and reached.text("node") and reached.text("event"):
+                    yield NodeEvent(line.time_ns, reached.text("node"), reached.text("event"), id, is_state=True)
+        elif fault.landed:
+            for node in fault.targets:
+                if text := _effect(fault, node):
+                    yield NodeEvent(fault.time_ns("inject") or fault.start_ns, node, text, fault.within)
     for time_ns, nodes in last_restarts(timeline):
-        if node in nodes:
-            yield _Event(time_ns, "restarted")
+        for node in nodes:
+            yield NodeEvent(time_ns, node, "restarted")
 
 
 def _effect(fault: RecordedFault, node: str) -> str | None:
@@ -89,4 +148,6 @@ def _effect(fault: RecordedFault, node: str) -> str | None:
         return "left the cluster, or lost its data"
     if "damages" in facts.does:
         return "restarted with a damaged file"
-    return "restarted" if "restarts" in facts.does else None
+    if "restarts" not in facts.does:
+        return None
+    return "restarted after its writes had failed" if facts.fails_writes else "restarted"

@@ -36,6 +36,8 @@ RAFT_LOG = "raft-log.jsonl"
 """The entries of a node's Raft log at the end of the run: one for each line, the oldest first."""
 DATA, STACKS = "data", "stacks"
 """The folders with the nodes' data after an invalid run and their stacks after a stall, and their keys in run.json."""
+MEMBERS = "members_at_stall"
+"""The key in run.json for the voters and learners that each node named during a stall."""
 VERSION = FIRST
 """Version of the output of `--json`, and of the files in the store unless `versions.py` gives them a later one."""
 LATEST = "latest"

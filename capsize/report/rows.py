@@ -8,7 +8,7 @@ from enum import IntEnum, auto
 from typing import Any, Literal
 
 from capsize.diagnosis.answering_node import LOST, POLL_DELAY_NS, AnsweringNodes
-from capsize.diagnosis.exposure import exposure_ns
+from capsize.diagnosis.exposure import Exposure, exposure_ns
 from capsize.diagnosis.recorded import row_of
 from capsize.diagnosis.root_cause.consequences import ENDS
 from capsize.diagnosis.root_cause.parts import short_key
@@ -54,7 +54,7 @@ class Row:
     """One thing that happened on `nodes`. An operation has the time of its answer; without one, that of its call."""
 
     time_ns: int
-    kind: Literal["operation", "event", "fault", "leader"]
+    kind: Literal["operation", "event", "fault", "leader", "scenario"]
     text: str
     nodes: tuple[str, ...]
     rank: Rank
@@ -75,9 +75,18 @@ class Row:
         return self.rank == Rank.WRONG
 
 
-def rows_of(anomaly: Anomaly, traces: Traces, suspects: Collection[str] = ()) -> list[Row]:
-    """Return all rows of an anomaly. The last restarts of `suspects` are among them, else those of its wrong nodes."""
-    proof = [*_operation_rows(anomaly, traces), *_event_rows(anomaly, traces)]
+def rows_of(
+    anomaly: Anomaly,
+    traces: Traces,
+    suspects: Collection[str] = (),
+    exposure: Exposure | None = None,
+    more_proof: Sequence[Row] = (),
+) -> list[Row]:
+    """Return all rows of an anomaly. The last restarts of `suspects` are among them, else those of its wrong nodes.
+
+    With an `exposure`, only restarts within it count, and those of other nodes, too.
+    """
+    proof = [*more_proof, *_operation_rows(anomaly, traces), *_event_rows(anomaly, traces)]
     if not proof:
         facts = facts_of(anomaly)
         at_ns = facts.time_ns or traces.history.last_ns
@@ -89,7 +98,7 @@ def rows_of(anomaly: Anomaly, traces: Traces, suspects: Collection[str] = ()) ->
     timeline = Timeline.of(traces.history)
     exposed = exposure_ns(traces.history, anomaly, AnsweringNodes(timeline)) if skips_in(timeline) else range(0)
     around = [
-        *_fault_rows(proof, suspects, traces, start_ns, end_ns, exposed),
+        *_fault_rows(proof, suspects, traces, start_ns, end_ns, exposed, exposure),
         *_leader_rows(proof, traces, start_ns, end_ns),
     ]
     if "timer" in anomaly.details:  # a fault that was over before the timer began cannot have touched it
@@ -116,8 +125,9 @@ def most_needed(rows: Sequence[Row], limit: int) -> tuple[Row, ...]:
     """Return `limit` rows in their order. Of equal ranks, those that are nearest to the proof stay."""
     times_ns = [row.time_ns for row in rows if row.rank <= Rank.PROOF] or [0]
 
-    def need(index: int) -> tuple[int, int, int]:
-        return rows[index].rank, min(abs(rows[index].time_ns - time_ns) for time_ns in times_ns), -index
+    def need(index: int) -> tuple[int, bool, int, int]:
+        row = rows[index]
+        return row.rank, row.kind != "scenario", min(abs(row.time_ns - time_ns) for time_ns in times_ns), -index
 
     return tuple(rows[index] for index in sorted(sorted(range(len(rows)), key=need)[:limit]))
 
@@ -147,14 +157,14 @@ def _operation_rows(anomaly: Anomaly, traces: Traces) -> Iterator[Row]:
     for op in operations:
         rank = Rank.WRONG if op in wrong else Rank.PROOF if op in needed else Rank.SAME_NODES
         node = op.meta.get("served_by") or op.node
-        text = (anomaly.name in OF_BANKS and banking_text(op)) or _operation_text(op)
+        text = (anomaly.name in OF_BANKS and banking_text(op)) or operation_text(op)
         if has_many_keys and op.key is not None:
             text = f"key {short_key(op.key)}: {text}"
         nodes = (str(node),) if node else ()
         yield Row(_end_ns(op), "operation", text, nodes, rank, operation=op, number=row_of(op, traces.history))
 
 
-def _operation_text(op: Operation) -> str:
+def operation_text(op: Operation) -> str:
     """Return an operation with its outcome."""
     request = describe(op.f, op.value, None, "fail")
     if op.outcome == "fail":
@@ -247,10 +257,12 @@ def _fault_rows(
     start_ns: int,
     end_ns: int,
     exposed: Container[int] = (),
+    exposure: Exposure | None = None,
 ) -> Iterator[Row]:
     """Yield the rows for the faults of this period.
 
-    Two faults get a row even if they came earlier: the last restart of a suspect, and the last skip in `exposed`.
+    These get a row even if they came earlier: the last skip in `exposed`, and the last restarts within `exposure`, of a
+    suspect and of any node.
     """
     involved = {node for row in proof for node in row.nodes}
     if any(row.operation for row in proof):  # these nodes may only have forwarded the requests
@@ -259,11 +271,17 @@ def _fault_rows(
     struck = sorted((fault for fault in struck if fault.start_ns <= end_ns), key=lambda fault: fault.start_ns)
     struck = _without_small_steps(struck, proof, suspects)
     restarts = [fault for fault in struck if _restarts(fault) and {*fault.targets} & {*suspects}]
+    if exposure is not None:
+        restarts = [fault for fault in restarts if (fault.over_ns or end_ns) >= exposure.own.start][-1:]
+        of_any_node = [fault for fault in struck if _restarts(fault) and fault.start_ns in exposure.anywhere]
+        restarts += of_any_node[-1:]
+    else:
+        restarts = restarts[-1:]
     skips = [fault for fault in struck if fault.facts.skips_time and fault.start_ns in exposed]
     for fault in struck:
         heal_ns, is_involved = fault.time_ns("heal"), not fault.targets or bool(involved & {*fault.targets})
         until_ns = end_ns if heal_ns is None else heal_ns
-        if restarts and fault is restarts[-1]:
+        if any(fault is each for each in restarts):
             rank = Rank.LOSS_OF_STATE
         elif skips and fault is skips[-1]:
             rank = Rank.CONTEXT

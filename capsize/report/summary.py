@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -20,7 +20,7 @@ from capsize.diagnosis.cause.sentences import general_clause
 from capsize.diagnosis.cause.timers import describe_timer_cause
 from capsize.diagnosis.caveat import describe_caveat
 from capsize.diagnosis.crash_points import CrashText, describe_crash, last_right_ns
-from capsize.diagnosis.exposure import exposure_ns
+from capsize.diagnosis.exposure import Exposure, exposure_of
 from capsize.diagnosis.group import describe_group
 from capsize.diagnosis.known_bugs import Match, matches
 from capsize.diagnosis.logged import Logged, unusual_lines, with_leaders_lines
@@ -28,17 +28,21 @@ from capsize.diagnosis.node_story import Story, describe_story
 from capsize.diagnosis.root_cause import first_sentence
 from capsize.diagnosis.root_cause.answers import SEEN, failed_assertion
 from capsize.diagnosis.root_cause.consequences import DISKS, STOPPED, is_symptom
+from capsize.diagnosis.stall_states import describe_states, is_stall, stalled_nodes
+from capsize.diagnosis.suspect_scenarios import with_time
 from capsize.history.cluster.by_group import focused
+from capsize.history.cluster.crash_points import crashes_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.formats import read_history
 from capsize.history.imported import is_imported
 from capsize.history.json_object import JsonObject
-from capsize.history.store import HISTORY
+from capsize.history.store import HISTORY, MEMBERS
 from capsize.history.verdict import Anomaly, Axis, Diagnosis, facts_of
 from capsize.report.client_text import early_failure_caveat
 from capsize.report.rows import MAX_OPERATIONS, Rank, Row, is_outage, most_needed, rows_of, wrong_nodes
 from capsize.report.stored_run import FINDING, StoredRun
+from capsize.report.story_rows import progress_rows, repeated_query, story_rows
 from capsize.trace.logs.levels import Level
 from capsize.trace.logs.reader import open_logs
 from capsize.trace.seeking_reader import Traces, open_traces
@@ -85,7 +89,9 @@ class Summary:
     crash: CrashText | None = None
     """The crash at a crash point that may have damaged the example's node."""
     story: Story | None = None
-    """The scenario, and what had happened to the node whose state answered."""
+    """The scenario, and what had happened to the nodes since the key was last right."""
+    states: tuple[str, ...] = ()
+    """Where the nodes stood at the end of a stall."""
 
     @property
     def rows(self) -> tuple[Row, ...]:
@@ -194,16 +200,40 @@ def _with_node(summary: Summary, run: StoredRun, traces: Traces) -> Summary:
     is_proven = assumption == "old-reads" and len(assumed.array("operations")) >= MIN_OLD_READS
     alone = named if len(named) == 1 and (is_proven or assumption in OF_ONE_NODE) else []
     answering = AnsweringNodes(timeline, traces.nodes if len(traces.nodes) == 1 else alone)
-    summary = replace(summary, story=describe_story(timeline, example, answering))
+    timed = with_time(example, run.facts.whole("origin_ns"))
+    exposure = exposure_of(summary.history, timed, answering)
+    story = describe_story(timeline, timed, answering, exposure)
+    summary = replace(summary, story=story)
+    if is_stall(example):
+        summary = replace(summary, states=tuple(describe_states(timeline, example, run.facts.child(MEMBERS))))
+        progress = list(progress_rows(example, summary.history))
+        summary = _with_rows(summary, traces, stalled_nodes(example) if progress else (), exposure, progress)
+        return _with_further_rows(_with_crash(summary), story_rows(story))
     if not _is_answer(example):
-        return _with_crash(_with_rows(summary, traces))
+        return _with_further_rows(_with_crash(_with_rows(summary, traces)), story_rows(story))
     node = answering.of_anomaly(example)
     if assumption == "old-reads" and summary.cause == assumed.text("brief") and node not in (None, *named):
         summary = replace(summary, cause=general_clause(assumption))
     nodes = facts_of(example).nodes if node is None else [node]
-    exposed, right_ns = exposure_ns(summary.history, example, answering), last_right_ns(example.operations)
-    crash = describe_crash(timeline, nodes, exposed.stop, right_ns, since_ns=exposed.start)
-    return replace(_with_rows(summary, traces, nodes), crash=crash)
+    own, anywhere, right_ns = exposure.own, exposure.anywhere, last_right_ns(example.operations)
+    crash = describe_crash(timeline, nodes, own.stop, right_ns, since_ns=own.start)
+    crash = crash or describe_crash(
+        timeline,
+        {each.node for each in crashes_of(timeline).values()},
+        anywhere.stop,
+        right_ns,
+        since_ns=anywhere.start,
+    )
+    summary = replace(_with_rows(summary, traces, nodes, exposure), crash=crash)
+    reads = {"read", "get", *run.facts.texts("reads")}
+    return _with_further_rows(summary, [*story_rows(story), *repeated_query(example, summary.history, reads)])
+
+
+def _with_further_rows(summary: Summary, rows: Iterable[Row]) -> Summary:
+    """Add rows that are no part of the proof. Without a proof there is no table for them."""
+    shown = {row.number for row in summary.all_rows} - {None}
+    further = [row for row in rows if summary.all_rows and row.number not in shown]
+    return replace(summary, all_rows=tuple(sorted([*summary.all_rows, *further], key=lambda row: row.time_ns)))
 
 
 def _is_after(violation: Anomaly, answer: Anomaly, traces: Traces) -> bool:
@@ -254,10 +284,17 @@ def _headline(example: Anomaly, run: StoredRun) -> str:
     return f"{sentence.removesuffix('.')} (at least {times:,} times)" if times > 1 else sentence
 
 
-def _with_rows(summary: Summary, traces: Traces, suspects: Sequence[str] = ()) -> Summary:
+def _with_rows(
+    summary: Summary,
+    traces: Traces,
+    suspects: Sequence[str] = (),
+    exposure: Exposure | None = None,
+    more_proof: Sequence[Row] = (),
+) -> Summary:
     """Add the rows, and drop the sentences that would repeat them."""
     example = summary.example
-    if example is None or not (rows := rows_of(example, traces, suspects or _stopped(summary).texts("nodes"))):
+    suspects = suspects or _stopped(summary).texts("nodes")
+    if example is None or not (rows := rows_of(example, traces, suspects, exposure, more_proof)):
         return summary
     summary = replace(summary, all_rows=tuple(rows), nodes=traces.nodes)
     # The reasons say whether a user's log may have recorded an unknown outcome as a failure.

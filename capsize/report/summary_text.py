@@ -18,6 +18,7 @@ MIN_ROWS, USUAL_ROWS = 2, 5
 """The usual rows get their room before further sentences and lines of logs do."""
 MAX_LOGGED = 3
 MAX_LINES_EACH = 3
+MAX_STATE_LINES = 4
 MAX_WHO, MIN_TEXT = 28, 20
 INDENT = " " * 6
 PLURALS = {"operation": "operations", "event": "events", "fault": "faults", "leader": "changes of leader"}
@@ -35,6 +36,8 @@ def failure_lines(summary: Summary, facts: str, ending: Sequence[str], height: i
 def body_lines(summary: Summary, height: int) -> list[str]:
     """Return what stands between the headline and the next step. What is least needed goes, to fit into `height`."""
     title = _title(summary)
+    # The line of the story has the scenario's event.
+    summary = replace(summary, all_rows=tuple(row for row in summary.all_rows if row.kind != "scenario"))
     conclusion = _conclusion(summary, height - len(title) - MIN_ROWS - 1)
     room = height - len(title) - len(conclusion)
     needed = min(USUAL_ROWS, sum(row.rank <= Rank.LOSS_OF_STATE for row in summary.all_rows) + 1, len(summary.all_rows))
@@ -77,15 +80,15 @@ def _title(summary: Summary) -> list[str]:
 
 
 def _conclusion(summary: Summary, room: int) -> list[str]:
-    """Return caveat, story, crash point, possible cause, the first known bug, and the names of other anomalies.
+    """Return the nodes' states, caveat, story, crash point, possible cause, a known bug, and the other anomalies.
 
     A note that does not fit into `room` lines is left to the report.
     """
-    notes: list[list[str]] = []
+    notes = [_fitting(INDENT, summary.states, MAX_STATE_LINES)]
     if summary.caveat is not None:
         notes.append(wrapped("  caveat  ", summary.caveat))
     if summary.story is not None:
-        notes.append(wrapped(f"  {summary.story.label}  ", summary.story.sentence, 2))
+        notes.append(wrapped(f"  {summary.story.label}  ", summary.story.sentence, 3))
     if summary.crash is not None:
         notes.append([*wrapped("  crash point  ", summary.crash.sentence), *_last_operations(summary.crash.operations)])
     if summary.cause is not None:

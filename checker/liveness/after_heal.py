@@ -146,12 +146,14 @@ class LastChecks:
     def _left_behind(self) -> Iterator[CheckedStall]:
         """Yield the members that stood still behind the leader, unless the comparison of replicas reports them."""
         service = self._service
-        reported = {node for line in self._timeline.lines("replicas") for node in _stuck(JsonObject.of(line.value))}
+        reported = {
+            node for line in self._timeline.lines("replicas") for node in stuck_nodes(JsonObject.of(line.value))
+        }
         for line in self._timeline.lines(CATCH_UP):
             value = JsonObject.of(line.value)
             since_ns = value.whole("since_ns") or 0
             down = Vitals(self._timeline, since_ns, line.time_ns).down
-            for node in sorted(_stuck(value) - self._excused - reported - down):
+            for node in sorted(stuck_nodes(value) - self._excused - reported - down):
                 stall = Stall(LEFT_BEHIND, (node,), since_ns, line.time_ns, final=True, goal=value.whole("goal"))
                 last_write_ns = service.writes.last_served_ns([node], line.time_ns)
                 recovered_ns = service.majorities.recovered_ns([node], since_ns, last_write_ns)
@@ -159,7 +161,7 @@ class LastChecks:
                 yield service.decide(stall, deadline_ns, stall.end_ns, ())
 
 
-def _stuck(value: JsonObject) -> set[str]:
+def stuck_nodes(value: JsonObject) -> set[str]:
     """Return the nodes of a line that are behind, and whose index no longer grows."""
     behind = value.child("behind")
     return {node for node in behind if (behind.child(node).number("still_s") or 0) >= STILL_S}

@@ -11,6 +11,8 @@ from capsize.history.operation import Invocation, Operation, thaw
 from capsize.text.formatting import middle_out
 
 LONGEST = 80
+SAME_CHARACTERS = 10
+"""Two long strings are shown from this many characters before their first difference."""
 """Of a longer answer, only the part that differs is shown."""
 
 
@@ -39,9 +41,10 @@ def call_text(op: Invocation | Operation) -> str:
     return f"{op.f}({', '.join(f'{name}={brief(value)}' for name, value in arguments.items())})"
 
 
-def assertion_of(op: Operation, why: str, state: str) -> dict[str, str]:
+def assertion_of(op: Operation, why: str, state: str) -> dict[str, Any]:
     """Return the facts of a wrong answer for a verdict. `why` is the model's reason, such as "expected 9"."""
-    return {"call": call_text(op), "answer": brief(op.result), "why": why, "state": state}
+    facts = {"call": call_text(op), "answer": brief(op.result), "why": why, "state": state}
+    return facts | {"is_long": True} if len(json_text(op.result)) > LONGEST else facts
 
 
 def brief(value: Any) -> str:
@@ -49,10 +52,21 @@ def brief(value: Any) -> str:
     return middle_out(json_text(value), LONGEST)
 
 
+def _part(text: str, start: int) -> str:
+    """Return a short part of a long string, as JSON."""
+    end = start + 3 * SAME_CHARACTERS
+    return json_text(("…" if start else "") + text[start:end] + ("…" if text[end:] else ""))
+
+
 def expectation(expected: Any, actual: Any, matcher: Matcher, path: str = "") -> str:
     """Return the words after "expected": all of a short answer, or the first part of a long one that differs."""
     where = f" in {path.removeprefix('.')}" if path else ""
-    is_long = max(len(json_text(expected)), len(json_text(actual))) > LONGEST
+    # Within a part, both values are shown, so they share the room.
+    is_long = max(len(json_text(expected)), len(json_text(actual))) > (LONGEST // 2 if path else LONGEST)
+    if is_long and isinstance(expected, str) and isinstance(actual, str):
+        differences = (at for at, pair in enumerate(zip(expected, actual, strict=False)) if pair[0] != pair[1])
+        start = max(0, next(differences, min(len(expected), len(actual))) - SAME_CHARACTERS)
+        return f"{_part(expected, start)}{where}, not {_part(actual, start)}"
     if is_long and isinstance(expected, dict) and isinstance(actual, dict):
         named = {name: item for name, item in expected.items() if isinstance(name, str)}
         for name in sorted(named):

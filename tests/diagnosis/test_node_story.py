@@ -3,13 +3,16 @@
 from dataclasses import replace
 
 import pytest
-from nemesis_lines import line, skip
+from nemesis_lines import S, line, skip
 from scenario_lines import history_of, numbered, request, scenario
 
 from capsize.diagnosis.kinds import line as diagnosis
+from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.report.html.timeline.bands import bands
 from capsize.report.html.timeline.faults import fault_rows
+from capsize.report.rows import Rank
 from capsize.report.stored_run import StoredRun
 from capsize.report.summary import summarize
 from capsize.report.summary_text import failure_lines
@@ -21,7 +24,8 @@ LED = "has led since 13.000 s"
 
 def summary_of(*parts, asked="n2", at_s=15, written_s=9, assumed=None, **meta):
     history = history_of(LEADERS, request(written_s, "n1", "write", 5), request(at_s, asked, "read", result=4), *parts)
-    proof = next(op for op in history if op.f == "write"), replace(history[-1], meta=meta)
+    wrong = next(op for op in history if op.result == 4)
+    proof = next(op for op in history if op.f == "write"), replace(wrong, meta=meta)
     lines = (diagnosis("cause", "Perhaps.", assumed),) if assumed else ()
     anomalies = (Anomaly("stale-read", ("4 is old.",), proof, key=7),)
     verdict = Verdict("run", {Axis.SAFETY: Finding(False)}, anomalies, diagnosis=lines)
@@ -38,7 +42,9 @@ def test_the_screen_names_the_scenario_and_the_event():
 
 
 def test_a_scenario_is_named_before_it_has_reached_its_state():
-    assert summary_of(scenario(1, "restart", 8, 16, reached=False)).story.sentence == f"restart: n2 {LED}"
+    assert summary_of(scenario(1, "restart", 8, 16, reached=False)).story.sentence == (
+        f"restart ({SCENARIOS['restart'].says().lower()}): n2 {LED}"
+    )
 
 
 @pytest.mark.parametrize(
@@ -50,9 +56,9 @@ def test_a_scenario_is_named_before_it_has_reached_its_state():
     ],
 )
 def test_without_scenarios_the_last_event_of_the_node_is_named(name, probed, words):
-    others = numbered("kill", "n2", 2, 3), numbered("kill", "n3", 11, 12), numbered("kill", "n2", 20, 21)
+    others = numbered("kill", "n2", 2, 3), numbered("kill", "n3", 4, 5), numbered("kill", "n2", 20, 21)
     story = summary_of(numbered(name, "n2", 10, 11, probed=probed), *others).story
-    assert story == ("node", f"n2 {words} at 10.000 s, and {LED}")
+    assert story[:2] == ("node", f"n2 {words} at 10.000 s, and {LED}")
 
 
 def test_a_first_leader_to_which_nothing_happened_has_no_story():
@@ -61,9 +67,8 @@ def test_a_first_leader_to_which_nothing_happened_has_no_story():
 
 def test_a_node_that_only_forwarded_is_not_blamed():
     assumed = {"assumption": "old-reads", "nodes": ["n3"], "operations": [1], "brief": "n3 answered from an old state"}
-    summary = summary_of(crash(10, "n3"), asked="n3", assumed=assumed)
+    summary = summary_of(asked="n3", assumed=assumed)
     assert summary.story.sentence == f"n2 {LED}; the request was sent to n3"
-    assert summary.crash is None
     assert summary.cause == "reads were answered from an old state"
 
 
@@ -87,9 +92,82 @@ def test_the_last_act_points_at_the_scenario_that_made_the_object_or_hit_the_nod
     last = scenario(9, "every-node", 29, 31)
     assert summary_of(INSTALLED, *later, last, at_s=30).story.sentence == (
         f"after installed-snapshot: n2 installed a snapshot at 12.000 s, restarted from its log at 18.000 s, and {LED}"
+        "; n3 joined at 21.000 s"
     )
     maker = scenario(1, "no-fault", 8, 16, key=7)
     assert summary_of(maker, *later, last, at_s=30).story.sentence.startswith("after restart: ")
+
+
+def test_an_event_of_another_node_is_named_if_it_came_after_the_last_right_answer():
+    summary = summary_of(crash(11, "n3"), request(10, "n1", "read", result=5), numbered("kill", "n1", 9.2, 9.4))
+    assert summary.story.sentence == f"n3 restarted at 11.000 s; n2 {LED}"
+    assert summary.crash.sentence.startswith("n3 was killed")
+    assert [row.nodes for row in summary.all_rows if row.rank == Rank.LOSS_OF_STATE] == [("n3",)]
+
+
+@pytest.mark.parametrize(("own", "is_named"), [([], True), (numbered("kill", "n2", 11, 12), False)])
+def test_an_earlier_event_of_another_node_is_named_only_if_there_is_no_other(own, is_named):
+    summary = summary_of(numbered("kill", "n3", 9.2, 9.4), request(10, "n1", "read", result=5), own)
+    assert ("n3 restarted" in summary.story.sentence) is is_named
+
+
+def test_nothing_is_shown_that_is_older_than_the_key():
+    summary = summary_of(crash(3, "n2"), numbered("power-loss", "n2 n3", 5, 6), written_s=14)
+    assert (summary.story, summary.crash, [row.kind for row in summary.all_rows]) == (None, None, ["operation"] * 2)
+
+
+def test_a_scenario_that_has_done_nothing_yet_is_not_blamed_for_an_older_key():
+    summary = summary_of(INSTALLED, scenario(2, "restart", 17, 29, "n3", "restarted"), at_s=18)
+    assert summary.story.sentence.startswith("after installed-snapshot: ")
+
+
+def test_the_drawing_has_the_scenario_s_event_and_the_terminal_names_it_once():
+    summary = summary_of(INSTALLED)
+    assert [(row.text, row.nodes) for row in summary.rows if row.kind == "scenario"] == [
+        ("installed a snapshot", ("n2",))
+    ]
+    assert "\n".join(failure_lines(summary, "", [])).count("installed a snapshot") == 1
+
+
+@pytest.mark.parametrize(("between", "is_shown"), [([], True), (request(16, "n2", "write", 5), False)])
+def test_a_wrong_query_is_shown_again_with_its_next_answer(between, is_shown):
+    rows = summary_of(between, request(17, "n2", "read", result=5)).all_rows
+    assert any(row.text == "read → 5, when asked again" for row in rows) is is_shown
+
+
+def status(at_s, node, index, role="follower"):
+    indexes = {"commit_index": index, "applied_index": index, "last_index": index + 1}
+    return line(at_s, "status", node=node, role=role, term=2, leader="n2", **indexes)
+
+
+def stall_summary(*parts, **run):
+    stall = {"name": "node-stalled", "nodes": ["n3"], "start_ns": 50 * S, "end_ns": 60 * S}
+    anomaly = Anomaly("node-stalled", ("n3 took no write.",), details={"nodes": ["n3"], "stall": stall})
+    verdict = Verdict("run", {Axis.LIVENESS: Finding(False)}, (anomaly,))
+    stored = replace(StoredRun.with_verdict(verdict), facts=JsonObject(run))
+    return summarize(stored, history_of(request(1, "n1", "write", 5), *parts))
+
+
+def test_a_stall_begins_at_the_last_progress_and_shows_where_each_node_stood():
+    polls = [status(at_s, "n3", index) for at_s, index in ((5, 10), (9, 58), (20, 58), (59, 58), (70, 900))]
+    polls += [status(at_s, "n2", index, "leader") for at_s, index in ((9, 58), (11, 90), (59, 900))]
+    members = {"n2": {"voters": ["n1", "n2", "n3"]}, "n3": {"voters": ["n1", "n2"], "learners": ["n3"]}}
+    played = scenario(1, "broken-transfer", 8, 16, "n3", "lost a snapshot"), scenario(2, "restart", 45, 65)
+    summary = stall_summary(polls, [status(9, "n1", 58)], *played, members_at_stall=members)
+    assert summary.story.sentence == (
+        "broken-transfer: n3 lost a snapshot at 12.000 s, and has been at index 58 since 9.000 s"
+    )
+    assert summary.all_rows[0].time_ns == 9 * S
+    assert summary.states == (
+        "n3 follower: term 2, leader n2, applied 58, commit 58, last 59, voters n1 n2, learners n3",
+        "n1: no status",
+        "n2 leader: term 2, leader n2, applied 900, commit 900, last 901, voters n1 n2 n3",
+    )
+    assert all(any(state in each for each in failure_lines(summary, "", [])) for state in summary.states)
+
+
+def test_a_node_has_no_last_progress_if_the_others_stood_still_too():
+    assert stall_summary([status(at_s, node, 58) for at_s in (9, 59) for node in ("n2", "n3")]).story is None
 
 
 def test_no_scenario_is_blamed_for_a_key_of_the_random_load_after_random_faults():

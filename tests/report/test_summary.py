@@ -83,7 +83,7 @@ def test_of_many_faults_the_last_restart_and_a_power_loss_stay() -> None:
     cuts = [event for second in range(12, 50, 2) for event in fault("partition", "n1", second)]
     summary = summary_of(invalid(LOST), *cuts, *fault("kill", "n2", 29), *fault("power-loss", "n1", 31))
     assert {11, 29, 31, 51} < {row.time_ns // S for row in summary.rows}
-    assert "not shown" in failure_lines(summary, "", [])[-1]
+    assert "not shown" in failure_lines(summary, "", [])[-2]
 
 
 @pytest.mark.parametrize(("after", "role"), [("leader", "leader"), ("follower", None)])

@@ -126,6 +126,9 @@ class ClassObjects:
         held = each.target.accumulated if self.has_own_keys else 0
         yield from self._commands(key, self._consuming, min(MAX_DRAIN, 2 + held))
 
+    def is_in_doubt(self, key: int) -> bool:
+        return False
+
     def note(self, op: Invocation, outcome: Outcome, result: Any) -> None:
         if outcome == "ok" and op.f in self._weights:
             self._objects[op.key].commands.append(op)

@@ -46,6 +46,7 @@ class _Key:
     """For --aim: the event that the key is to meet, and the kind of request with which it does."""
     value: Value = None
     """The register's value after the last successful command."""
+    is_in_doubt: bool = False
 
 
 class KeyObjects:
@@ -148,9 +149,15 @@ class KeyObjects:
         else:
             yield from filter(None, [self.command(key)])
 
+    def is_in_doubt(self, key: int) -> bool:
+        return self._keys[key].is_in_doubt
+
     def note(self, op: Invocation, outcome: Outcome, result: Any) -> None:
         if outcome != "ok":
             return
+        each = self._keys[op.key]
+        is_register = not {"write", "put"}.isdisjoint(each.commands)
+        each.is_in_doubt = is_register and op.f in self._workload.reads and result != each.value
         if op.f in ("write", "put", "delete"):
             self._keys[op.key].value = op.value
         elif op.f == "cas" and result and isinstance(op.value, tuple):

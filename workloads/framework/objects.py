@@ -67,6 +67,10 @@ class ObjectSource(Protocol):
         """Yield earlier commands again, and then commands that take out what the object holds."""
         ...
 
+    def is_in_doubt(self, key: int) -> bool:
+        """Return whether the last query did not show the last change. Only a checker can tell whether that is wrong."""
+        ...
+
     def note(self, op: Invocation, outcome: Outcome, result: Any) -> None:
         """Remember the outcome of a request, so that later requests can depend on it."""
         ...

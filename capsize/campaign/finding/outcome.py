@@ -22,7 +22,7 @@ from capsize.checker.survival.verdict import NAME as SURVIVAL
 from capsize.diagnosis.answering_node import AnsweringNodes
 from capsize.diagnosis.catalog import Stage, anomaly_name, stage_of
 from capsize.diagnosis.crash_points import by_suspicion, last_right_ns
-from capsize.diagnosis.suspect_scenarios import shown_ns, suspect_scenarios
+from capsize.diagnosis.suspect_scenarios import shown_ns, suspect_scenarios, with_time
 from capsize.history import store
 from capsize.history.cluster.crash_points import CRASH_POINT, KnownPoints, crashes_of
 from capsize.history.cluster.scenarios import AIMED_AT, EVERY_NODE
@@ -257,7 +257,8 @@ def observe(
         seen_ns = None
     if seen_ns is None and related and (stopped_s := run.facts.child("stopped").number("at_s")) is not None:
         seen_ns = round(stopped_s * 1e9)
-    scenarios = _suspect_steps(timeline, shown, scheduled) if related else ()
+    timed = [with_time(each, run.facts.whole("origin_ns")) for each in shown]
+    scenarios = _suspect_steps(timeline, timed, scheduled) if related else ()
     strikes = [
         _strike(fault, index)
         for index, fault in scheduled.items()
@@ -297,7 +298,8 @@ def observe(
 
 def _failures_of(guilty: Collection[str], result: TrialResult, folder: Path) -> tuple[str, ...]:
     """Return the names of the run's anomalies whose likeliest cause is one of the `guilty` scenarios."""
-    anomalies, timeline = StoredRun.read(folder).verdict.anomalies, read_timeline(folder / store.HISTORY)
+    run, timeline = StoredRun.read(folder), read_timeline(folder / store.HISTORY)
+    anomalies = [with_time(each, run.facts.whole("origin_ns")) for each in run.verdict.anomalies]
     scheduled = scheduled_faults(timeline)
 
     def is_guilty(name: str) -> bool:

@@ -94,6 +94,8 @@ FEATURES: Sequence[Feature] = (
 def failed_assertion(anomaly: Anomaly) -> str | None:
     """Return "claim() answered 10; expected 9", if a model has named the wrong answer and its reason."""
     facts = JsonObject.of(anomaly.details.get("assertion"))
+    if facts.get("is_long") is True:  # the reason has the part that differs
+        return f"{facts.text('call')} answered wrongly; {facts.text('why')}"
     return f"{facts.text('call')} answered {facts.text('answer')}; {facts.text('why')}" if facts else None
 
 

@@ -53,6 +53,7 @@ class FirstAnomaly:
     operation: int
     what: str
     why: str
+    key: Any = None
 
     def to_json(self) -> dict[str, Any]:
         """Return the anomaly for run.json."""
@@ -63,6 +64,7 @@ class FirstAnomaly:
             "operation": self.operation,
             "what": self.what,
             "why": self.why,
+            "key": self.key,
         }
 
     def __str__(self) -> str:
@@ -207,6 +209,7 @@ class EarlyStop:
                     checker.row_at,
                     _answer(last),
                     because[0] if because else checker.checker.name,
+                    last.get("key"),
                 )
                 return
 

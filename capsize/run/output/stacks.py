@@ -1,4 +1,4 @@
-"""Collects the servers' stacks when a stall is proved, into `stacks/NODE.txt` of the run's folder."""
+"""Collects the servers' stacks when a stall is proved, into `stacks/NODE.txt`, and the members that they name."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from capsize.errors import StoreError, in_words
 from capsize.history import store
 from capsize.nemesis.active import ActiveFaults
 from capsize.run.output.record import RunRecord
+from capsize.run.phases.final_members import ask_members
 from capsize.run.phases.teardown import is_running
 
 logger = logging.getLogger(__name__)
@@ -48,6 +49,7 @@ def _command_of(node: Node) -> list[str]:
 
 def _collect(cluster: Cluster, record: RunRecord, *, at_end: bool) -> None:
     stacks: dict[str, dict[str, Any]] = dict(record.metadata.get(store.STACKS, {}))
+    members = record.metadata[store.MEMBERS] if store.MEMBERS in record.metadata else ask_members(cluster)
 
     def collect(node: Node) -> None:
         process, path = node.process(), store.stacks_path(record.folder, node.name)
@@ -63,4 +65,4 @@ def _collect(cluster: Cluster, record: RunRecord, *, at_end: bool) -> None:
             logger.warning("no stacks of %s: %s", name, error)
             stacks[name] = {"error": in_words(error)}
     with contextlib.suppress(StoreError):  # the faults must still be healed
-        record.update(**{store.STACKS: stacks})
+        record.update(**{store.STACKS: stacks, store.MEMBERS: members})

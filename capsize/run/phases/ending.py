@@ -10,13 +10,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 
 from capsize.checker.cluster.trouble import find_troubles
+from capsize.checker.liveness.after_heal import CATCH_UP, stuck_nodes
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import MIN_LIMIT_S
 from capsize.cluster.client import in_background
 from capsize.errors import AdapterError, BackendError
+from capsize.history.json_object import JsonObject
+from capsize.history.operation import freeze
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.liveness.last_requests import LastRequests
@@ -31,6 +34,8 @@ from capsize.run.survival.steps import Steps
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
 from capsize.workloads.framework.spec_workload import SpecWorkload
+
+COMMIT_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +67,8 @@ class Ending:
         self._compares_state = session.survival is not None
         self._was_stopped = "stopped" in session.record.metadata
         """Whether an anomaly has ended the load."""
+        self._wrong_key = freeze(JsonObject(session.record.metadata).child("stopped").get("key"))
+        self._has_restarted_stalled_nodes = False
         self._time_steps = TimeSteps.of(session) if session.clients.loads else None
         self._is_fit = False
         """Whether the cluster can take further requests after the comparison of its state."""
@@ -82,6 +89,7 @@ class Ending:
             EndingStep(self._send_failing_changes, "the duties"),
             EndingStep(self._await_events, "events"),
             EndingStep(self._let_settle, "the workload to settle"),
+            EndingStep(self._commit_once_more, "a write"),
             EndingStep(self._read_finally, "the final reads"),
             EndingStep(self._ask_for_duties, "the duties"),
             EndingStep(self._compare_replicas, "the replicas to agree"),
@@ -154,11 +162,22 @@ class Ending:
             self._session.show(f"settling for {settles_s:g} s")
             self._waiter.sleep(settles_s, "the workload to settle")
 
+    def _commit_once_more(self) -> None:
+        """After a wrong answer, commit one entry: the final reads then tell a stale read from a lost write."""
+        probes, (leader, _) = self._session.probes, self._session.poller.current
+        if self._wrong_key is None or not probes.can_write:
+            return
+        nodes = sorted(probes.limits.with_clients(probes.nodes), key=lambda node: node != leader)
+        written = in_background("write", partial(probes.probe, Duty(), nodes[0]))
+        self._waiter.result_of(written.done, COMMIT_S, "a write", every_s=0.02)
+
     def _read_finally(self) -> None:
-        """Read every key on every node."""
+        """Read every key on every node. Of the keys of scenarios, only one with a wrong answer is read."""
         session, last, probes = self._session, self._last, self._session.probes
         one_refusal = probes.reads.only_leaders_serve and not probes.limits.spans_groups
         keys, workload = list(self._recorder.keys.values()), session.plan.workload
+        if self._wrong_key in self._recorder.scripted:
+            keys.insert(0, self._wrong_key)
         unreadable = workload.without_query(keys) if isinstance(workload, SpecWorkload) else []
         self._recorder.phase("final", one_refusal=one_refusal, **({"without_query": unreadable} if unreadable else {}))
         session.show("final reads")
@@ -249,6 +268,11 @@ class Ending:
         if reason := self._why_no_comparison():
             survival.skip(reason)
             return
+        if session.liveness.has_stalled or self._has_stuck_member():
+            if not session.config.ignores_anomalies:
+                survival.skip("the cluster had stalled")
+                return
+            self._has_restarted_stalled_nodes = True
         self._recorder.phase("survival", nodes=list(session.active.names))
         try:
             self._is_fit = survival.run(self._idle_steps)
@@ -266,6 +290,11 @@ class Ending:
         if crashed := sorted(self._last.dead() if ignores_anomalies else session.probes.deadlines.crashed()):
             return f"the run was already invalid: {crashed[0]} had crashed"
         return None
+
+    def _has_stuck_member(self) -> bool:
+        """Return whether a member has not caught up after the last heal. A restart would destroy its stacks."""
+        with self._recorder.live.timeline() as timeline:
+            return any(stuck_nodes(JsonObject.of(line.value)) for line in timeline.lines(CATCH_UP))
 
     def _test_deadlines(self) -> None:
         """Let old and new timers run out, and then read the events on each node."""
@@ -312,7 +341,7 @@ class Ending:
         session = self._session
         library_ended = in_background("library", session.finish_library)
         with session.surviving_bugs():
-            if not session.interruption.by and self._has_proved_stall():
+            if not session.interruption.by and not self._has_restarted_stalled_nodes and self._has_proved_stall():
                 collect_at_end(self._cluster, session.record)
         for problem in session.record.collect(session.plan, self._cluster):
             session.log(warning(problem))

@@ -67,6 +67,7 @@ class Objects:
 
         This is the only way to see state that no query returns.
         """
+        self._query_again(via)
         drained = self[-1:]._each(self._source.draining, via)
         return drained + (self[:-1]._each(self._source.draining, via) if len(self) > 1 else 0)
 
@@ -123,6 +124,13 @@ class Objects:
             sender.send_to(rivals[1], nodes[key % len(nodes)], together)
             other.result()
         self.query()
+
+    def _query_again(self, via: Via) -> None:
+        """Repeat the queries that seem wrong, after one more commit. That tells a stale read from a lost write."""
+        session = self._session
+        if (keys := list(filter(self._source.is_in_doubt, self.keys))) and session.has("status"):
+            session.append_entry(session.leader())
+            Objects(session, self._source, keys).query(via)
 
     def _send(self, op: Invocation, via: Via) -> Answer:
         answer = self._session.send(op, via)

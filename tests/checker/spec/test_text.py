@@ -62,6 +62,12 @@ def test_an_answer_is_shown_whole_if_it_is_short_or_no_single_part_differs(expec
         (AnyOrder([1, LONG]), [LONG, 2], "the item 1"),
         ([LONG, 1, 1], [LONG, 1], "the item 1"),
         ([LONG], [2, LONG], "no further item 2"),
+        (
+            {"a": LONG, "b": [{"c": "x" * 40, "d": 1}]},
+            {"a": LONG, "b": [{"c": "x" * 40, "d": 2}]},
+            "1 in b[0].d, not 2",
+        ),
+        ("x" * 50 + "a" + "y" * 50, "x" * 50 + "b", f'"…{"x" * 10}a{"y" * 19}…", not "…{"x" * 10}b"'),
     ],
 )
 def test_of_a_long_answer_only_the_difference_is_shown(expected, actual, text):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 from by_hand import load_lasts_until
@@ -134,6 +135,37 @@ def test_a_kind_that_hangs_until_a_restart_is_reported_before_the_restart(execut
     verdict, _, _ = execute(f"{__name__}:JobServer", f"{__name__}:Jobs", hangs)
     expect_verdict(verdict.valid, False, verdict.axes)
     assert {anomaly.name for anomaly in verdict.anomalies} <= {"operation-stalled", "key-stalled", "node-stalled"}
+
+
+def test_a_member_that_is_stuck_is_not_restarted_before_its_stacks_are_taken(execute, monkeypatch):
+    status, orders_before = FakeSystem.status, []
+
+    def with_indexes(system, node):
+        index = 1 if node.name == "n3" else 2 + len(node.world.values)
+        return replace(status(system, node), commit_index=index, applied_index=index)
+
+    monkeypatch.setattr(FakeSystem, "status", with_indexes)
+    monkeypatch.setattr("capsize.checker.liveness.after_heal.STILL_S", 0.5)
+    monkeypatch.setattr(
+        "capsize.run.phases.ending.collect_at_end",
+        lambda cluster, _: orders_before.append([*cluster.nodes[0].world.orders]),
+    )
+    monkeypatch.setattr("capsize.run.phases.ending.Ending._has_proved_stall", lambda _: True)
+    execute(f"{__name__}:JobServer", f"{__name__}:Jobs")
+    assert [order for order in orders_before[0] if order.startswith("kill")] == []
+
+
+def test_a_wrong_answer_is_read_again_after_one_more_commit(execute, monkeypatch):
+    apply = FakeClient._apply
+
+    def wrong_once(client, op):
+        result = apply(client, op)
+        return -1 if op.f == "read" and result is not None and op.key != READY_KEY else result
+
+    monkeypatch.setattr(FakeClient, "_apply", wrong_once)
+    _, lines, _ = execute("fake_cluster:FakeSystem", "register", stop_at_anomaly=True)
+    stopped = first(lines, lambda line: line["f"] == "phase" and line["value"]["phase"] == "stopped")
+    assert any(line["f"] == "write-probe" for line in lines[stopped : first(lines, lambda line: line.get("final"))])
 
 
 @pytest.mark.parametrize("stalls", [False, True])

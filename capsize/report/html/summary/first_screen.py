@@ -61,6 +61,8 @@ def _lines(run: StoredRun, summary: Summary | None) -> dict[str, str | None]:
         observed = {visible(line.label, 80): line.text for line in summary.observed[:1] if has_room}
         if story := summary.story:
             observed = {story.label.capitalize(): visible(story.sentence, 600), **observed}
+        if summary.states:
+            observed = {"Nodes": visible("; ".join(summary.states), 900), **observed}
         if crash := summary.crash:
             observed["Crash point"] = visible(f"{crash.sentence}. Last on disk: {', '.join(crash.operations)}", 600)
         return {**observed, "Caveat": summary.caveat, "Possible cause": summary.cause}
