@@ -80,7 +80,7 @@ def test_the_commands_of_the_readme_give_the_verdicts_that_it_shows(
     monkeypatch.chdir(shutil.copytree(ROOT / "examples" / "pebble", tmp_path / "pebble"))
     for line, verdict in shown[:commands]:
         words = shlex.split(line, comments=True)
-        if words[0] == "run":  # a busy machine can sleep through the one fault that fits into the time limit
+        if words[0] == "run":  # on a busy machine, the scenario may need another round
             words += ["--time-limit", "60", "--stop-at-anomaly"]
         if words[0] == "replay":
             Path("pebble.py").write_text(Path("pebble.py").read_text().replace(bug, fix))

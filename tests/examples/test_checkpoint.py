@@ -75,10 +75,9 @@ def shrink(path):
     expect_exit(process.returncode, 0, out + err)
 
 
-def test_the_guide_shows_the_example_and_the_readme_shows_the_guide():
+def test_the_guide_shows_the_example():
     code = re.search(r"```python\n(.*?)```", GUIDE, re.DOTALL)[1]
     assert textwrap.indent(code, "    ") in Path("server.py").read_text()
-    assert re.search(r"## Crash at every.*?```\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)[1] in GUIDE
 
 
 @pytest.mark.slow

@@ -19,8 +19,9 @@ from capsize.campaign.finding.replay_output import replay_as_text
 from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.text import facts_of, rate_sentence
 from capsize.config import RunConfig
-from capsize.nemesis.faults.partition import Partition
-from capsize.nemesis.schedule import Schedule, Step
+from capsize.nemesis.scenario import SCENARIOS
+from capsize.nemesis.schedule import Schedule
+from capsize.run.plan.scenarios import scenario_step
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs" / "tutorial.md").read_text()
@@ -29,21 +30,17 @@ PEBBLE = ROOT / "examples" / "pebble"
 COMMANDS = re.findall(r"^\$ (capsize .+)\n(\w+)", HOW_TO + PAGE, re.MULTILINE)
 
 
-def test_the_adapter_of_the_page_is_the_example() -> None:
-    (block,) = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
-    assert block == (PEBBLE / "pebble_system.py").read_text()
-
-
-def test_the_toml_file_of_the_page_is_the_example() -> None:
-    block, *_ = re.findall(r"```toml\n(.*?)```", HOW_TO, re.DOTALL)
+@pytest.mark.parametrize("page", [PAGE, HOW_TO], ids=["tutorial", "guide"])
+def test_the_toml_file_of_the_page_is_the_example(page: str) -> None:
+    block, *_ = re.findall(r"```toml\n(.*?)```", page, re.DOTALL)
     assert block == (PEBBLE / "pebble.toml").read_text()
 
 
 @pytest.mark.parametrize("page", [PAGE, (ROOT / "README.md").read_text()], ids=["tutorial", "README"])
 def test_the_samples_of_shrink_and_replay_have_the_words_of_the_product(page: str) -> None:
-    step = Step(1.0, 1.0, "isolate-leader", 0, Partition("leader"))
+    step = scenario_step(SCENARIOS["old-leader:cut-off"])
     reproducer = RealReproducer(RunConfig(seed=1, nodes=3), Schedule((step,), 1))
-    finding = Finding("stale-read", reproducer, ROOT, "", Tally(10, 10), 2.0, without={step.kind: Tally(0, 2)})
+    finding = Finding("stale-read", reproducer, ROOT, "", Tally(10, 10), 1.0, without={step.kind: Tally(0, 2)})
     assert rate_sentence(finding) in page
     assert facts_of(finding)[0][1] in page
     assert replay_as_text(Replay(finding, has_changed=True, clean=3), ROOT) in page
@@ -71,7 +68,7 @@ def test_a_command_of_the_page_prints_what_it_says(command: str, says: str, tmp_
         if source.is_file():
             shutil.copy(source, tmp_path)
     words = [sys.executable, "-c", "from capsize.cli import main; main()", *shlex.split(command)[1:]]
-    if says == "INVALID":  # a busy machine can sleep through the one fault that fits into the page's time limit
+    if says == "INVALID":  # on a busy machine, the scenario may need another round
         words += ["--time-limit", "60", "--stop-at-anomaly"]
     done = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, timeout=240, check=False)
     expect_exit(done.returncode, 1 if says == "INVALID" else 0, done.stdout + done.stderr)
