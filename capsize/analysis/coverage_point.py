@@ -4,10 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass
+from enum import StrEnum
 from typing import Any
 
-NO_LEADER, ONE_LEADER, TWO_LEADERS, NEW_LEADER = "nobody leads", "one leads", "two lead", "a new one leads"
-"""The values of `leadership`. Stored hunts use them as keys, so they cannot change."""
+
+class Leadership(StrEnum):
+    """How many nodes led when a fault came. Hunts store the values."""
+
+    NONE = "none"
+    ONE = "one"
+    TWO = "two"
+    NEW = "new"
+
+
+WORDS: Mapping[str, str] = {
+    Leadership.NONE: "no node leads",
+    Leadership.ONE: "one node leads",
+    Leadership.TWO: "two nodes lead",
+    Leadership.NEW: "the leader is new",
+}
+_LEGACY_LEADERSHIPS = {
+    "nobody leads": Leadership.NONE,
+    "one leads": Leadership.ONE,
+    "two lead": Leadership.TWO,
+    "a new one leads": Leadership.NEW,
+}
+"""What hunts stored up to release 0.10."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,15 +41,17 @@ class CoveragePoint:
     leadership: str | None = None
     condition: str | None = None
     """What else was true of the cluster, such as "some are down"."""
+    target: str | None = None
 
     @classmethod
     def of_fault(cls, fault: str, target: str, leadership: str, condition: str | None = None) -> CoveragePoint:
         """Return the point of a fault that hit `target`.
 
-        >>> CoveragePoint.of_fault("kill", "the leader", "one leads", "some are down").label
-        'kill of the leader while one leads, some are down'
+        >>> CoveragePoint.of_fault("kill", "the leader", Leadership.ONE, "some are down").label
+        'kill of the leader while one node leads, some are down'
         """
-        return cls(f"{fault} of {target} while {_state(leadership, condition)}", fault, leadership, condition)
+        label = f"{fault} of {target} while {_state(leadership, condition)}"
+        return cls(label, fault, str(leadership), condition, target)
 
     @classmethod
     def of_client_error(cls, error: str) -> CoveragePoint:
@@ -46,8 +70,12 @@ class CoveragePoint:
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> CoveragePoint:
         """Return the point that `to_json` wrote."""
-        fields = (stored.get(name) for name in ("fault", "leadership", "condition"))
-        return cls(str(stored["label"]), *(None if value is None else str(value) for value in fields))
+        if "fault" not in stored:
+            return cls(str(stored["label"]))
+        if "target" not in stored:  # up to release 0.10, only the label had it
+            return _from_legacy_label(str(stored["label"]))
+        condition = str(stored["condition"]) if "condition" in stored else None
+        return cls.of_fault(str(stored["fault"]), str(stored["target"]), str(stored.get("leadership")), condition)
 
 
 def point_of_count(line: Mapping[str, Any]) -> CoveragePoint:
@@ -63,11 +91,12 @@ def points_of_result(result: Mapping[str, Any]) -> tuple[CoveragePoint, ...]:
 
 
 def _state(leadership: str, condition: str | None) -> str:
-    return leadership if condition is None else f"{leadership}, {condition}"
+    words = WORDS.get(leadership, leadership)
+    return words if condition is None else f"{words}, {condition}"
 
 
 def _from_legacy_label(label: str) -> CoveragePoint:
-    """Return the point of a hunt that stored only labels. The wording is that of those releases: do not adapt it."""
+    """Return the point of a label that an earlier release stored. Do not adapt the wording."""
     if (error := label.removeprefix("a client was told: ")) != label:
         return CoveragePoint.of_client_error(error)
     injection, _, state = label.partition(" while ")
@@ -75,4 +104,4 @@ def _from_legacy_label(label: str) -> CoveragePoint:
         return CoveragePoint(label)
     fault, _, target = injection.partition(" of ")
     leadership, _, condition = state.partition(", ")
-    return CoveragePoint.of_fault(fault, target, leadership, condition or None)
+    return CoveragePoint.of_fault(fault, target, _LEGACY_LEADERSHIPS.get(leadership, leadership), condition or None)

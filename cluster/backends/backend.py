@@ -81,7 +81,11 @@ class Backend(ABC):
 
     def why_not(self, capability: str) -> str:
         """Return one sentence: why a capability is missing here, and what the user can do about it."""
-        return f"{self.name}: {self.missing.get(capability, f'nodes have no {capability!r}')}"
+        return f"{self.name}: {self.why_missing(capability)}"
+
+    def why_missing(self, capability: str) -> str:
+        """Like `why_not`, without the name of the backend."""
+        return self.missing.get(capability, f"nodes have no {capability!r}")
 
     def settle_disk(self, why_not: Mapping[str, str]) -> None:
         """Choose the first requested kind of disk that works here; `why_not` maps each kind to its problem, or to "".

@@ -48,11 +48,11 @@ def test_a_history_shows_what_struck_when_and_how_it_answered(tmp_path: Path) ->
     path = tmp_path / "history.jsonl"
     path.write_text("".join(json.dumps(event) + "\n" for event in events) + '{"time_ns": 9')
     assert tuple(point.label for point in situations(path)) == (
-        "kill of the leader while one leads",
+        "kill of the leader while one node leads",
         "client error: … refused it after … ms",
-        "halves of all while nobody leads, another fault lasts",
+        "halves of all while no node leads, another fault lasts",
         "after kill clients waited 0.5 to 2 s",
-        "kill of others while a new one leads",
+        "kill of others while the leader is new",
         "leaders were elected twice",
     )
 

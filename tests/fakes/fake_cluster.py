@@ -377,6 +377,8 @@ class FakeBackend:
     def why_not(self, capability: str) -> str:
         return f"no {capability} in a fake"
 
+    why_missing = why_not
+
     def describe(self) -> dict[str, object]:
         return {"name": "fake"}
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from capsize.analysis.coverage_point import NEW_LEADER, NO_LEADER, ONE_LEADER, CoveragePoint
+from capsize.analysis.coverage_point import CoveragePoint, Leadership
 from capsize.history import store
 from capsize.history.cluster.timeline import STEP_OF_SCENARIO, Leader, RecordedFault, Timeline
 
@@ -20,7 +20,7 @@ MAX_ERRORS = 20
 def situations(history: Path) -> tuple[CoveragePoint, ...]:
     """Return a run's situations, each once, in the order of their first occurrence.
 
-    kill of the leader while one leads             fault × state of the cluster: `capsize serve` shows them as a matrix
+    kill of the leader while one node leads        fault × state of the cluster: `capsize serve` shows them as a matrix
     after halves clients waited 0.5 to 2 s         how long the fault kept clients from an answer
     client error: not leader                       the errors that clients received
     """
@@ -57,10 +57,10 @@ def _points(history: Path) -> Iterator[CoveragePoint]:
         yield CoveragePoint(f"leaders were elected {('once', 'twice', 'several times')[min(changes, 3) - 1]}")
 
 
-def _leadership(leader: Leader, at_ns: int) -> str:
+def _leadership(leader: Leader, at_ns: int) -> Leadership:
     if leader.node is None:
-        return NO_LEADER
-    return NEW_LEADER if at_ns - leader.time_ns < NEW_LEADER_S * 1e9 else ONE_LEADER
+        return Leadership.NONE
+    return Leadership.NEW if at_ns - leader.time_ns < NEW_LEADER_S * 1e9 else Leadership.ONE
 
 
 def _target(fault: RecordedFault, leader: Leader) -> str:

@@ -223,7 +223,7 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
     if base.faults != (DEFAULT,):
         for word in base.faults:
             if reason := explain_impossible(word, plan, backend):
-                raise Refused(f"--faults: {reason}")
+                raise Refused(f"--faults: {word} {reason}")
         return RealNodes(base, choices, root), why
     faults, left_out = list_default_faults(plan, backend)
     return RealNodes(replace(base, faults=faults), choices, root, left_out), why

@@ -5,14 +5,11 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 from capsize.analysis.coverage_point import (
-    NEW_LEADER,
-    NO_LEADER,
-    ONE_LEADER,
-    TWO_LEADERS,
+    WORDS,
     CoveragePoint,
     point_of_count,
     points_of_result,
@@ -29,13 +26,6 @@ from capsize.text.formatting import command_line, visible
 
 HUNT, FINDINGS = "hunt.json", "findings"
 WIDTH, HEIGHT = 720, 180
-LEADERSHIPS = {
-    NO_LEADER: "no node leads",
-    ONE_LEADER: "one node leads",
-    TWO_LEADERS: "two nodes lead",
-    NEW_LEADER: "the leader is new",
-}
-"""The page's words for the stored values."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,18 +50,17 @@ class Matrix:
 def matrix(situations: Mapping[CoveragePoint, int], faults: Iterable[str] = ()) -> Matrix:
     """Return the matrix of all situations that name a fault.
 
-    >>> kill, ring = CoveragePoint("", "kill", "two lead"), CoveragePoint("", "ring", "one leads")
+    >>> kill, ring = CoveragePoint("", "kill", "two"), CoveragePoint("", "ring", "one")
     >>> matrix({kill: 2, ring: 1}, ["halves"]).never[:2]
     ['Never injected: halves.', 'Never injected while one node leads: kill.']
     """
     rows: dict[str, Counter[str]] = {fault: Counter() for fault in faults}
     tested: set[tuple[str, str]] = set()
-    for stored, runs in situations.items():
-        point = replace(stored, leadership=LEADERSHIPS.get(stored.leadership or "", stored.leadership))
+    for point, runs in situations.items():
         if point.fault and point.leadership and point.state:
             fault = visible(point.fault, 200)
             rows.setdefault(fault, Counter())[visible(point.state, 200)] += runs
-            tested.add((fault, visible(point.leadership, 200)))
+            tested.add((fault, visible(WORDS.get(point.leadership, point.leadership), 200)))
     rows = dict(sorted(rows.items()))
     leaderships = sorted({leadership for _, leadership in tested})
     untested = tuple(

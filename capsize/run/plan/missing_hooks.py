@@ -57,22 +57,19 @@ def needs_changed_code(group: MissingHooks) -> bool:
 def join_left_out(left_out: Mapping[str, str], system: System) -> list[str]:
     """Return why these faults are left out: one sentence for each reason, and one for all that lack an optional hook.
 
-    `left_out` maps each fault to a sentence that begins with its name.
+    `left_out` maps each fault to its reason.
     """
     has = system.capabilities()
     without_hooks = [name for name in left_out if name in FAULTS and FAULTS[name].hooks - has]
     if len(without_hooks) < 2:
         without_hooks = []
     by_reason: dict[str, list[str]] = {}
-    for name, sentence in left_out.items():
+    for name, reason in left_out.items():
         if name not in without_hooks:
-            by_reason.setdefault(sentence.removeprefix(name).lstrip(": "), []).append(name)
+            by_reason.setdefault(reason, []).append(name)
     if without_hooks:
         by_reason["they need optional hooks (docs/reference/hooks.md)"] = without_hooks
-    return [
-        left_out[names[0]] if len(names) == 1 else f"{', '.join(names)}: {reason}"
-        for reason, names in by_reason.items()
-    ]
+    return [f"{', '.join(names)}: {reason}" for reason, names in by_reason.items()]
 
 
 def quoted(hooks: Sequence[str]) -> str:

@@ -48,7 +48,7 @@ from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_
 from capsize.run.plan.missing_hooks import join_left_out
 from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
 from capsize.run.plan.run_recipes import default_recipe, named_recipe, scenarios_replace_faults
-from capsize.run.plan.upgrade import blaming_then, check_upgrades, make_upgraded
+from capsize.run.plan.upgrade import blaming_then, check_upgrades, explain_upgrade, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
 
@@ -70,7 +70,7 @@ class RunPlan:
     recipe: Recipe | None = None
     """What the schedule is built from; None if the user gave a file, or the faults are not known yet."""
     left_out: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The default faults that are impossible here, each with a sentence that names it and gives the reason."""
+    """The default faults that are impossible here, each with the reason."""
     upgraded: System | None = None
     """The adapter with the options of `--then`."""
     default_faults: DefaultFaults | None = None
@@ -242,10 +242,11 @@ def _choose_default_faults(
         chosen, left_out = (*chosen, *skips), left_out | no_skips
     if plan.upgraded is not None:
         if reason := explain_impossible(Upgrade.word, plan, backend):
-            raise Refused(f"--then: {reason}")
+            raise Refused(f"--then: {Upgrade.word} {reason}")
         chosen = (*chosen, Upgrade.word)
     if not chosen:
-        raise Refused(f"--faults: no default fault is possible: {'; '.join(left_out.values())}")
+        reasons = "; ".join(f"{name}: {reason}" for name, reason in left_out.items())
+        raise Refused(f"--faults: no default fault is possible: {reasons}")
     return chosen, left_out
 
 
@@ -257,7 +258,7 @@ def _choose_possible(
     left_out: dict[str, str] = {}
     for names in groups:
         for name in names:
-            reason = explain_left_out(name, plan, backend)
+            reason = why_left_out(name, plan, backend)
             if not reason:
                 chosen.append(name)
                 break
@@ -321,11 +322,21 @@ def explain_impossible(name: str, plan: RunPlan, backend: Backend, *, is_default
     kinds = choose((name,))
     steps = tuple(step_of(kinds[0], Random(nth), nth, 0.0, 1.0, fault) for nth, fault in enumerate(kinds[0].examples()))
     schedule = aim_schedule(Schedule(steps, 0), kinds, plan.system)
-    try:
-        _validate(replace(plan, schedule=schedule))
-        requirements.check_backend(plan.config, plan.system, schedule, backend, is_default=is_default)
-    except (Refused, UsageError) as error:  # UsageError: this system does not have the failpoint
-        return str(error).removeprefix("--faults: ")
+    config, system = plan.config, plan.system
+    for step in schedule.steps:
+        reason = (
+            requirements.explain_size(config, step)
+            or requirements.explain_hooks(config, system, step)
+            or explain_upgrade(system, plan.upgraded, step)
+            or requirements.explain_rollback(config, plan.workload, step)
+            or requirements.explain_backend(config, system, step, backend, is_default=is_default)
+        )
+        if reason:
+            return reason
+        if step.role is not None and step.role not in system.roles:
+            return f"needs the role {step.role}, which {config.system} does not have"
+        if (place := requirements.unknown_failpoint(system, step)) is not None:
+            return f"needs the failpoint {place}, which {config.system} does not have"
     return ""
 
 
@@ -361,7 +372,7 @@ def list_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...
     names = [name for name, fault in FAULTS.items() if fault_facts(name).caveat is None and not fault.is_outage]
     if plan.upgraded is None:
         names = [name for name in names if name not in UPGRADES]
-    reasons = {name: explain_left_out(name, plan, backend) for name in names}
+    reasons = {name: why_left_out(name, plan, backend) for name in names}
     left_out = tuple(join_left_out({name: reason for name, reason in reasons.items() if reason}, plan.system))
     if all(reasons.values()):
         raise Refused(f"--faults: no fault is possible: {'; '.join(left_out)}")
@@ -369,22 +380,27 @@ def list_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...
 
 
 def explain_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
+    """Return `why_left_out` as a sentence that names the fault; "" if it can be a default fault."""
+    reason = why_left_out(name, plan, backend)
+    return reason and f"{name}: {reason}"
+
+
+def why_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
     """Return why a fault is no default fault here: it is impossible or unfair; "" if it can be one."""
     (kind,) = choose((name,))
     reasons = [requirements.explain_unfair(fault, plan.system) for fault in kind.examples()]
     if requirements.contradicts_quorum(plan.config.pattern, kind):
-        return f"{name}: it always takes the quorum, and --quorum is keep"
+        return "it always takes the quorum, and --quorum is keep"
     if name in profile_of(plan.system).without:
-        return f"{name}: default_faults.without names it"
+        return "default_faults.without names it"
     if name in plan.config.skipped_faults:
-        return f"{name}: --skip-faults names it"
+        return "--skip-faults names it"
     if kind.is_outage and (reason := explain_no_outage(plan.config, plan.system)):
-        return f"{name}: {reason}"
-    is_unfair = all(reasons) and name not in UPGRADES  # the user asked for them with --then
-    if reason := f"{name}: {reasons[0]}" if is_unfair else explain_impossible(name, plan, backend, is_default=True):
         return reason
-    reason = time_faults.why_not_chosen(kind, plan.config, plan.system, plan.workload, backend)
-    return reason and f"{name}: {reason}"
+    is_unfair = all(reasons) and name not in UPGRADES  # the user asked for them with --then
+    if reason := reasons[0] if is_unfair else explain_impossible(name, plan, backend, is_default=True):
+        return reason
+    return time_faults.why_not_chosen(kind, plan.config, plan.system, plan.workload, backend)
 
 
 def _build(plan: RunPlan, recipe: Recipe) -> RunPlan:
@@ -434,7 +450,7 @@ def _leave_out(plan: RunPlan, reasons: Mapping[str, str]) -> RunPlan:
         fault_names=tuple(name for name in plan.fault_names if name not in reasons),
         recipe=None if plan.recipe is None else plan.recipe.without(reasons),
         schedule=plan.schedule.only([step for step in plan.schedule.steps if step.kind not in reasons]),
-        left_out={**plan.left_out, **{name: f"{name}: {why}" for name, why in reasons.items()}},
+        left_out={**plan.left_out, **reasons},
     )
 
 
@@ -464,7 +480,7 @@ def _drop_leader_faults(plan: RunPlan) -> RunPlan:
     why = why_without(plan.system, ["status"])
     gone = [kind for kind in kinds if kind not in {step.kind for step in steps}]
     schedule = aim_schedule(replace(plan.schedule, steps=steps), [kinds[name] for name in free], plan.system)
-    return replace(plan, schedule=schedule, left_out={**plan.left_out, **{kind: f"{kind}: {why}" for kind in gone}})
+    return replace(plan, schedule=schedule, left_out={**plan.left_out, **dict.fromkeys(gone, why)})
 
 
 def _validate(plan: RunPlan) -> RunPlan:
@@ -474,13 +490,13 @@ def _validate(plan: RunPlan) -> RunPlan:
         if step.role is not None and step.role not in plan.system.roles:
             known = ", ".join(plan.system.roles) or "none"
             raise UsageError(f"{step.kind}: unknown role {step.role!r}; {plan.system.name} has {known}")
-        if step.fault.least_nodes > plan.config.nodes:
-            raise Refused(
-                f"--faults: {step.kind} needs {step.fault.least_nodes} nodes or more; --nodes is {plan.config.nodes}"
-            )
+        if reason := requirements.explain_size(plan.config, step):
+            raise requirements.refusal(plan.config, step, reason)
     requirements.check_hooks(plan.config, plan.system, plan.schedule)
     check_upgrades(plan.config, plan.system, plan.upgraded, plan.schedule)
-    requirements.check_rollbacks(plan.config, plan.workload, plan.schedule)
+    for step in plan.schedule.steps:
+        if reason := requirements.explain_rollback(plan.config, plan.workload, step):
+            raise requirements.refusal(plan.config, step, reason)
     requirements.check_clocks(plan.schedule)
     scenarios.check_objects(plan.config, plan.workload, plan.schedule)
     return plan

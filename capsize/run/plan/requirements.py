@@ -15,7 +15,7 @@ from capsize.errors import BackendError, Refused, UsageError, no_such
 from capsize.history.cluster import rollbacks
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.scenario import Scenario
-from capsize.nemesis.schedule import Schedule
+from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.target import asks_for_status
 from capsize.nemesis.trigger import POINT_SYNTAX, Failpoint
 from capsize.run.plan.missing_hooks import is_users_own
@@ -83,41 +83,75 @@ def explain_unfair(fault: Fault, system: System) -> str:
     return ""
 
 
+def refusal(config: RunConfig, step: Step, reason: str) -> Refused:
+    """Return the error for a step that the user asked for. Each `explain_…` of a step returns such a `reason`."""
+    return Refused(f"{_flag_of(config)}: {step.kind} {reason}")
+
+
+def _flag_of(config: RunConfig) -> str:
+    return "--schedule" if config.schedule else "--faults"
+
+
 def check_hooks(config: RunConfig, system: System, schedule: Schedule) -> None:
-    """Raise Refused for the first fault that needs a hook which the adapter does not have."""
-    hooks = system.capabilities()
-    flag = "--schedule" if config.schedule else "--faults"
+    """Raise Refused for the first fault that needs a hook which the adapter lacks, UsageError for a wrong failpoint."""
+    flag = _flag_of(config)
     for step in schedule.steps:
-        when, target = step.when, step.fault.target
-        targets = [target, when.node] if isinstance(when, Failpoint) else [target]
-        if "status" not in hooks and any(asks_for_status(each) for each in targets):
-            why = why_without(system, ["status"]) or f"the adapter of {config.system} has no status()"
-            raise Refused(f"{flag}: {step.kind} hits the leader, but {why}")
-        if isinstance(step.fault, Scenario) and step.fault.request_ids and not deduplicates(system):
-            raise Refused(f"{flag}: {step.kind} {NEEDS_REQUEST_IDS}")
-        needed = step.fault.hooks.union(*(trigger.needed_hooks for trigger in step.triggers))
-        missing = [hook for hook in OPTIONAL if hook in needed and hook not in hooks]
-        if isinstance(when, Failpoint) and " " in when.place and "failpoints" in missing:
-            raise UsageError(f"{flag}: {when.place!r} is not a crash point; expected {POINT_SYNTAX}")
-        if missing:
-            why = why_without(system, missing)
-            page = "systems" if why and not is_users_own(config.system) else "hooks"
-            raise Refused(
-                f"{flag}: {step.kind} needs {', '.join(missing)}, which the adapter of {config.system} does not have"
-                f"{f': {why}' if why else ''} (docs/reference/{page}.md)"
-            )
-        if isinstance(when, Failpoint) and not when.is_on_disk and when.place not in system.failpoints():
-            raise no_such(f"failpoint of {config.system}", when.place, system.failpoints(), flag=flag)
+        when = step.when
+        if reason := explain_hooks(config, system, step):
+            lacks_failpoints = "failpoints" in _missing_hooks(system, step)
+            if isinstance(when, Failpoint) and " " in when.place and lacks_failpoints:
+                raise UsageError(f"{flag}: {when.place!r} is not a crash point; expected {POINT_SYNTAX}")
+            raise refusal(config, step, reason)
+        if (place := unknown_failpoint(system, step)) is not None:
+            raise no_such(f"failpoint of {config.system}", place, system.failpoints(), flag=flag)
 
 
-def check_rollbacks(config: RunConfig, workload: Workload, schedule: Schedule) -> None:
-    """Raise Refused for a restore or a forced recovery if the workload would take what they may lose for an anomaly."""
-    for step in schedule.steps:
-        if step.fault.word in rollbacks.FAULTS and not workload.takes_rollbacks():
-            raise Refused(
-                f"--faults: {step.kind} may lose writes, which the checkers of the workload {config.workload} do not "
-                "allow for; use another one, such as register (docs/explanation/verdicts.md)"
-            )
+def explain_hooks(config: RunConfig, system: System, step: Step) -> str:
+    """Return which hooks the adapter lacks for a step; "" if it has all."""
+    when, target = step.when, step.fault.target
+    targets = [target, when.node] if isinstance(when, Failpoint) else [target]
+    if "status" not in system.capabilities() and any(asks_for_status(each) for each in targets):
+        why = why_without(system, ["status"]) or f"the adapter of {config.system} has no status()"
+        return f"hits the leader, but {why}"
+    if isinstance(step.fault, Scenario) and step.fault.request_ids and not deduplicates(system):
+        return NEEDS_REQUEST_IDS
+    if not (missing := _missing_hooks(system, step)):
+        return ""
+    why = why_without(system, missing)
+    page = "systems" if why and not is_users_own(config.system) else "hooks"
+    return (
+        f"needs {', '.join(missing)}, which the adapter of {config.system} does not have"
+        f"{f': {why}' if why else ''} (docs/reference/{page}.md)"
+    )
+
+
+def _missing_hooks(system: System, step: Step) -> list[str]:
+    needed, hooks = step.fault.hooks.union(*(trigger.needed_hooks for trigger in step.triggers)), system.capabilities()
+    return [hook for hook in OPTIONAL if hook in needed and hook not in hooks]
+
+
+def unknown_failpoint(system: System, step: Step) -> str | None:
+    """Return the failpoint at which a step waits, if the system has no such one."""
+    when = step.when
+    if isinstance(when, Failpoint) and not when.is_on_disk and when.place not in system.failpoints():
+        return when.place
+    return None
+
+
+def explain_size(config: RunConfig, step: Step) -> str:
+    """Return how many nodes a step needs; "" if the cluster has enough."""
+    least = step.fault.least_nodes
+    return f"needs {least} nodes or more; --nodes is {config.nodes}" if least > config.nodes else ""
+
+
+def explain_rollback(config: RunConfig, workload: Workload, step: Step) -> str:
+    """Return why the workload cannot be checked after a restore or a forced recovery; "" if it can."""
+    if step.fault.word not in rollbacks.FAULTS or workload.takes_rollbacks():
+        return ""
+    return (
+        f"may lose writes, which the checkers of the workload {config.workload} do not allow for; "
+        "use another one, such as register (docs/explanation/verdicts.md)"
+    )
 
 
 def check_clocks(schedule: Schedule) -> None:
@@ -132,25 +166,28 @@ def check_clocks(schedule: Schedule) -> None:
         )
 
 
-def check_backend(
-    config: RunConfig, system: System, schedule: Schedule, backend: Backend, *, is_default: bool = False
-) -> None:
-    """Raise Refused for the first fault that is impossible on this backend, or for this system on it.
+def check_backend(config: RunConfig, system: System, schedule: Schedule, backend: Backend) -> None:
+    """Raise Refused for the first fault that is impossible on this backend, or for this system on it."""
+    for step in {(step.kind, step.needs): step for step in schedule.steps}.values():
+        if reason := explain_backend(config, system, step, backend):
+            raise refusal(config, step, reason)
+
+
+def explain_backend(
+    config: RunConfig, system: System, step: Step, backend: Backend, *, is_default: bool = False
+) -> str:
+    """Return what the backend lacks for a step, or the system on it; "" if nothing.
 
     `fail-fsync` loses data as a power loss does, but cuts no power. So `refuses` bars it only as a default fault.
     """
     able, refused = backend.capabilities(), refusals(system.refuses(backend.name), backend)
-    for step in schedule.steps:
-        for need in sorted(step.needs - able):
-            why = backend.why_not(need).removeprefix(f"{backend.name}: ")
-            lacks = "disks" if need in ("power", "fuse") and "disks" not in able else need  # one cause, one text
-            raise Refused(f"--faults: {step.kind} needs {lacks}, which {backend.name} cannot do here: {why}")
-        tolerated = {"power"} if step.fault.word == "fail-fsync" and not is_default else set[str]()
-        for need in sorted((step.needs - tolerated) & refused.keys()):
-            raise Refused(
-                f"--faults: {step.kind} needs {need}, which {config.system} does not have on {backend.name}: "
-                f"{refused[need]}"
-            )
+    for need in sorted(step.needs - able):
+        lacks = "disks" if need in ("power", "fuse") and "disks" not in able else need  # one cause, one text
+        return f"needs {lacks}, which {backend.name} cannot do here: {backend.why_missing(need)}"
+    tolerated = {"power"} if step.fault.word == "fail-fsync" and not is_default else set[str]()
+    for need in sorted((step.needs - tolerated) & refused.keys()):
+        return f"needs {need}, which {config.system} does not have on {backend.name}: {refused[need]}"
+    return ""
 
 
 def refusals(stated: Mapping[str, str], backend: Backend) -> dict[str, str]:

@@ -88,11 +88,7 @@ def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system:
         return NEEDS_REQUEST_IDS
     if missing := [hook for hook in OPTIONAL if hook in kind.hooks - system.capabilities()]:
         return f"needs {', '.join(missing)}, which the adapter of {config.system} does not have"
-    try:
-        requirements.check_backend(config, system, Schedule((scenario_step(kind),), 0), backend, is_default=True)
-    except Refused as error:
-        return str(error).removeprefix(f"--faults: {kind.word} ")
-    return ""
+    return requirements.explain_backend(config, system, scenario_step(kind), backend, is_default=True)
 
 
 def explain_unwanted_scenario(kind: type[Scenario], config: RunConfig, system: System) -> str:

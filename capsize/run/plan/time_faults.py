@@ -87,8 +87,8 @@ def fit_skips(schedule: Schedule, workload: Workload, system: System) -> Schedul
 def default_interval_s(workload: Workload, span_s: float) -> dict[str, float]:
     """Return the time between two skips in a default run, if it differs from the usual one.
 
-    A class with scripts gets few skips, because each skip expires the objects that the scripts have prepared, and may
-    depose the leader.
+    A class with scripts gets few skips, because each skip expires the objects that its timers hold, and may depose
+    the leader.
     """
     if not (isinstance(workload, SpecWorkload) and workload.has_scripts):
         return {}

@@ -14,7 +14,8 @@ from capsize.config import RunConfig
 from capsize.errors import CapsizeError, Refused, UsageError
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.faults.upgrade import Upgrade
-from capsize.nemesis.schedule import Schedule
+from capsize.nemesis.schedule import Schedule, Step
+from capsize.run.plan.requirements import refusal
 
 
 def make_upgraded(config: RunConfig, system: System) -> System | None:
@@ -77,12 +78,18 @@ def require_upgrade_fault(config: RunConfig) -> None:
 
 def check_upgrades(config: RunConfig, system: System, upgraded: System | None, schedule: Schedule) -> None:
     """Raise Refused for an upgrade without `--then`, and for a downgrade that the system does not allow."""
-    flag = "--schedule" if config.schedule else "--faults"
     for step in schedule.steps:
-        if not isinstance(step.fault, Upgrade):
-            continue
-        if upgraded is None:
-            example = "version" if "version" in system.options else next(iter(system.options), "NAME")
-            raise Refused(f"{flag}: {step.kind} needs the options that change; add --then {example}=…")
-        if not step.fault.upgrades and (why := why_no_downgrade(upgraded, _version_of(upgraded), _version_of(system))):
-            raise Refused(f"{flag}: {step.kind} is impossible: {why}")
+        if reason := explain_upgrade(system, upgraded, step):
+            raise refusal(config, step, reason)
+
+
+def explain_upgrade(system: System, upgraded: System | None, step: Step) -> str:
+    """Return why a step cannot upgrade or downgrade a node; "" if it can, or is another fault."""
+    if not isinstance(step.fault, Upgrade):
+        return ""
+    if upgraded is None:
+        example = "version" if "version" in system.options else next(iter(system.options), "NAME")
+        return f"needs the options that change; add --then {example}=…"
+    if not step.fault.upgrades and (why := why_no_downgrade(upgraded, _version_of(upgraded), _version_of(system))):
+        return f"is impossible: {why}"
+    return ""

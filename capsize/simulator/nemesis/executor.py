@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
-from capsize.analysis.coverage_point import NO_LEADER, ONE_LEADER, TWO_LEADERS, CoveragePoint
+from capsize.analysis.coverage_point import CoveragePoint, Leadership
 from capsize.nemesis.fault import Situation
 from capsize.nemesis.faults.composite.hand_over import left_behind
 from capsize.nemesis.faults.partition import Partition, split
@@ -346,7 +346,7 @@ def _coverage_point(world: World, step: Step, targets: Sequence[str]) -> Coverag
     nodes = world.nodes.values()
     up = sum(node.up for node in nodes)
     leaders = sum(node.up and node.state.role == "L" for node in nodes)
-    leadership = (NO_LEADER, ONE_LEADER, TWO_LEADERS)[min(2, leaders)]
+    leadership = (Leadership.NONE, Leadership.ONE, Leadership.TWO)[min(2, leaders)]
     condition = None
     if up < len(nodes):
         condition = "most are down" if up * 2 <= len(nodes) else "some are down"

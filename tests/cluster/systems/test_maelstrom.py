@@ -492,7 +492,7 @@ def test_without_a_leader_a_given_schedule_keeps_the_steps_that_need_none(tmp_pa
     assert "leader" not in {step.fault.target for step in followed.schedule.steps}
     assert not any(step.until for step in followed.schedule.steps)
     (left_out,) = followed.left_out.values()
-    assert re.match(r"isolate-leader: no message.*leader.*docs/how-to/maelstrom\.md", left_out)
+    assert re.match(r"no message.*leader.*docs/how-to/maelstrom\.md", left_out)
 
 
 @pytest.mark.parametrize("hook", HOOKS)

@@ -120,7 +120,7 @@ def test_an_error_of_a_client_is_not_a_fault() -> None:
 
 
 def test_untested_states_differ_only_by_their_leadership() -> None:
-    kill = CoveragePoint.of_fault("kill", "all", "one leads", "logs differ")
-    ring = CoveragePoint.of_fault("ring", "all", "nobody leads")
+    kill = CoveragePoint.of_fault("kill", "all", "one", "logs differ")
+    ring = CoveragePoint.of_fault("ring", "all", "none")
     seen = matrix({kill: 1, ring: 1, CoveragePoint("follower"): 9})
     assert seen.untested == (("kill", "no node leads"), ("ring", "one node leads"))

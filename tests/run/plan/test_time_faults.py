@@ -90,7 +90,7 @@ def test_a_default_run_goes_on_without_skips_that_are_unsupported_and_lists_them
     assert why in plan.left_out["skip-time"]
 
 
-def test_a_class_with_scripts_gets_few_skips():
+def test_a_class_with_timers_gets_few_skips():
     assert len(skips_of(planned("etcd", "etcd-expiry", faults=("default-2",))[0])) == 3
 
 
@@ -100,7 +100,7 @@ def test_a_failed_trial_or_the_option_removes_even_named_skips():
     for each in (replace(plan, no_skips="it counts ticks"), by_option):
         final = plan_for_running_servers(each, cluster)
         assert {step.kind for step in final.schedule.steps} == {kind.word for kind in final.faults} == {"kill"}
-        assert final.left_out["skip-time"].startswith("skip-time: ")
+        assert final.left_out["skip-time"]
 
 
 def test_a_named_skip_needs_no_permission_but_a_supported_runtime():
