@@ -197,6 +197,8 @@ class TrialResult:
     """Whether a check of safety or liveness left a simulated run unknown; not written."""
     renamed: Mapping[str, Sequence[str]] = field(default_factory=dict[str, Sequence[str]])
     """For some of its `names`, those that findings of earlier releases have for the same anomaly."""
+    has_open_stall: bool = False
+    """Whether a real run is unknown because of a stall that it could not prove; not written."""
 
     @property
     def trial_name(self) -> str:

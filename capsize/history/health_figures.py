@@ -37,6 +37,8 @@ class HealthFigures:
     wanted_rate: float | None
     asked_rate: float | None
     longest_gap_s: float | None
+    failed_without_leader: list[str]
+    """The kinds of operations that never succeeded, and were hardly tried while a node led."""
 
     @classmethod
     def of(cls, figures: Mapping[str, Any]) -> HealthFigures:
@@ -56,6 +58,7 @@ class HealthFigures:
             wanted_rate=health.child("rate").number("wanted"),
             asked_rate=health.child("rate").number("asked"),
             longest_gap_s=health.number("longest_gap_s"),
+            failed_without_leader=health.texts("failed_without_leader"),
         )
 
     @property

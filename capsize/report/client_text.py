@@ -40,7 +40,8 @@ def client_lines(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
         lines += [*wrapped("  client  ", sentence), *(f"            {terminal_line(each)}" for each in replies)]
     if lines:
         return [*lines, f"  doctor  {terminal_line(_doctor(run))}"]
-    never = [f for f, by in HealthFigures.of(verdict.figures).outcomes.items() if not by["ok"]]
+    health = HealthFigures.of(verdict.figures)
+    never = [f for f, by in health.outcomes.items() if not by["ok"] and f not in health.failed_without_leader]
     if never and verdict.valid == "unknown" and _has_own_client(run):
         return wrapped("  client  ", f"no {never[0]} succeeded, {_suspect(run)}")
     return []
@@ -51,14 +52,14 @@ def early_failure_caveat(verdict: Verdict, run: Mapping[str, Any], history: Hist
     timeline = Timeline.of(history)
     faults_ns = [fault.start_ns for fault in timeline.faults.values() if not fault.skipped]
     first_ns = min([*faults_ns, timeline.began_ns("survival") or history.last_ns + 1])  # that phase restarts nodes
-    if _has_own_client(run) and any(_clients_saw_before(each, first_ns) for each in verdict.anomalies):
+    if _has_own_client(run) and any(_clients_saw_before(each, first_ns, timeline) for each in verdict.anomalies):
         return f"the run failed before any fault, {_suspect(run)}"
     return None
 
 
-def _clients_saw_before(anomaly: Anomaly, time_ns: int) -> bool:
+def _clients_saw_before(anomaly: Anomaly, time_ns: int, timeline: Timeline) -> bool:
     if (end_ns := JsonObject(anomaly.details).child("stall").whole("end_ns")) is not None:
-        return end_ns < time_ns
+        return end_ns < time_ns and not timeline.had_no_leader(end_ns, end_ns)
     answers_ns = [op.return_ns for op in anomaly.operations if op.return_ns is not None and op.outcome == "ok"]
     return bool(answers_ns) and max(answers_ns) < time_ns
 

@@ -4,10 +4,13 @@
 
 Nodes with the same innermost error are one anomaly. These ends prove no bug: a fault that may end the process was
 active on it (its disk was full, it was removed as a member); a signal came from outside (SIGKILL: from the kernel
-because memory ran out, or from a person); the machine was in trouble (`trouble.py`); capsize's disk had refused one of
-its calls; or it exited with code 0, as if asked to. A process that was started after the last heal, and ends with the
-same words as the one before, has failed to start, whatever its code. One that ran out of files or memory has crashed if
-it does so again, or if capsize `watched` its machine and saw no shortage.
+because memory ran out, or from a person); the machine was in trouble (`trouble.py`); capsize's disk had just refused
+one of its calls; or it exited with code 0, as if asked to. A process that was started after the last heal, and ends
+with the same words as the one before, has failed to start, whatever its code. One that ran out of files or memory has
+crashed if it does so again, or if capsize `watched` its machine and saw no shortage.
+
+`excuses.py` says when a removal or a refused call stops being an excuse. An end that a fault explains gets a note if
+the node never came back.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.checker import safety_verdict
+from capsize.checker.cluster.excuses import count_served, is_member_again, outlived_refusals
 from capsize.checker.cluster.trouble import trouble_before_crash
 from capsize.checker.explain.anomalies.phrases import action, sentence
 from capsize.checker.explain.effects import READS
@@ -32,6 +36,8 @@ from capsize.text.joining import joined
 from capsize.trace.logs.causes import innermost_cause
 
 NAME = "crashes"
+EXPLAINED = (Axis.SAFETY, "")
+"""Instead of a doubt: a fault explains the end."""
 FROM_OUTSIDE = frozenset({1, 2, 9, 15})
 """SIGHUP, SIGINT, SIGKILL, SIGTERM: a process does not send itself these signals."""
 HOST_LACKED = re.compile(
@@ -61,7 +67,7 @@ def check_crashes(history: History, explained: Collection[str] = ()) -> Verdict:
     alike: dict[str, list[Line]] = {}
     unknown: dict[Axis, list[str]] = {}
     for line in crashes:
-        doubt = _doubt(line, faults, timeline)
+        doubt = _doubt(line, faults, history)
         if doubt is None and _message(line) in explained:
             continue
         if doubt is None:
@@ -72,7 +78,29 @@ def check_crashes(history: History, explained: Collection[str] = ()) -> Verdict:
     axes = {axis: Finding("unknown", tuple(dict.fromkeys(because))) for axis, because in unknown.items()}
     if anomalies:
         axes |= safety_verdict(NAME, anomalies).axes
-    return Verdict(NAME, axes, anomalies, {"ended": [dict(line.value) for line in crashes]})
+    figures: dict[str, Any] = {"ended": [dict(line.value) for line in crashes]}
+    excused = (line for line in lasting_ends(history).values() if _doubt(line, faults, history) == EXPLAINED)
+    if notes := [f"{line.value.get('node')} did not come back: {describe_end(line)}" for line in excused]:
+        figures["notes"] = notes
+    return Verdict(NAME, axes, anomalies, figures)
+
+
+def lasting_ends(history: History) -> dict[str, Line]:
+    """Return the last `crash` line of each node that has answered neither a poll nor a client since then."""
+    timeline = Timeline.of(history)
+    last = {str(line.value.get("node")): line for line in timeline.lines("crash")}
+    return {
+        node: line
+        for node, line in last.items()
+        if not any(status.node == node and status.call_ns > line.time_ns for status in timeline.statuses)
+        and not count_served(history, node, line.time_ns)
+    }
+
+
+def describe_end(crash: Line) -> str:
+    """Return a clause about the node of a `crash` line."""
+    words = _message(crash)
+    return f"its process had ended at {seconds(crash.time_ns)} (code {crash.value.get('code')}){words and f': {words}'}"
 
 
 def signature(words: str) -> str:
@@ -99,22 +127,24 @@ def _last_lines(crash: Line) -> str:
     return str(crash.value.get("last_lines") or crash.value.get("last_words", ""))
 
 
-def _doubt(line: Line, faults: Sequence[ActiveFault], timeline: Timeline) -> tuple[Axis, str] | None:
-    """Return why this end does not prove a crash, "" if a fault explains it; None if the server crashed."""
+def _doubt(line: Line, faults: Sequence[ActiveFault], history: History) -> tuple[Axis, str] | None:
+    """Return why this end does not prove a crash, or `EXPLAINED`; None if the server crashed."""
+    timeline = Timeline.of(history)
     when, _, crash = line
     node, code, words = str(crash.get("node")), crash.get("code"), str(crash.get("last_words", ""))
     met = [fault for fault in faults if node in fault.targets and fault.start_ns <= when and fault.facts.may("ends")]
     met = [fault for fault in met if not _over(fault, node, when, faults)]
+    met = [fault for fault in met if not is_member_again(timeline, fault, node, when)]
     ends_again = _ends_again(line, timeline)
     if ends_again:  # only damage and a removal outlast the heal and a restart
         met = [fault for fault in met if fault.facts.may("damages") or fault.facts.fewer_members]
     if any(fault.facts.does is not None for fault in met):
-        return Axis.SAFETY, ""
+        return EXPLAINED
     if met:
         return Axis.SAFETY, f"under {met[0].name}; it is not recorded whether that fault may end a process"
     if trouble := trouble_before_crash(timeline, when):
         return Axis.HARNESS, f"by itself, but {trouble.reason}"
-    if refused := JsonObject.of(crash).texts("refused_calls"):
+    if (refused := JsonObject.of(crash).texts("refused_calls")) and not outlived_refusals(history, line):
         advice = "try --disk ext4 or --disk plain"
         return Axis.HARNESS, f"by itself, but capsize's disk had refused {joined(refused)}; {advice}"
     if not isinstance(code, int) or (code == 0 and not ends_again):
@@ -234,10 +264,11 @@ def _files_in_words(node: str, sizes: Mapping[str, Sequence[int]]) -> list[str]:
     return [f"The last power loss of {node} cut {joined([*files[:MAX_FILES], *more])}."] if files else []
 
 
-def crashed_nodes(timeline: Timeline) -> dict[str, int]:
+def crashed_nodes(history: History) -> dict[str, int]:
     """Return the nodes whose server crashed by its own bug, each with the time of its last crash."""
+    timeline = Timeline.of(history)
     faults = timeline.intended()
-    crashes = (line for line in timeline.lines("crash") if _doubt(line, faults, timeline) is None)
+    crashes = (line for line in timeline.lines("crash") if _doubt(line, faults, history) is None)
     return {str(line.value.get("node")): line.time_ns for line in crashes}
 
 

@@ -17,11 +17,11 @@ from typing import Any
 import numpy as np
 
 from capsize.checker.budget import Budget
-from capsize.checker.cluster.crashed import crashed_nodes
+from capsize.checker.cluster.crashed import crashed_nodes, describe_end, lasting_ends
 from capsize.checker.cluster.probe_text import fact, in_a_sentence
 from capsize.checker.cluster.readmission import refusals
 from capsize.checker.cluster.trouble import trouble_after_heal
-from capsize.checker.failure_reasons import NOT_LEADER, reason_of, unknown_replies, why_failed
+from capsize.checker.failure_reasons import NO_ANSWER, NOT_LEADER, reason_of, unknown_replies, why_failed
 from capsize.checker.lack_of_evidence import lack_of_evidence
 from capsize.checker.liveness.limits import LAST_TRY_S, Limits
 from capsize.checker.liveness.limits import LINE as LIMITS
@@ -36,7 +36,7 @@ from capsize.history.unknown_replies import may_be_answer
 from capsize.history.verdict import Axis, Finding, Verdict
 from capsize.text.joining import joined
 
-SLOW_NODE = "; if it is only slow, raise --recovery-timeout and --timeout"
+NO_NODE_LED = "the polls showed no leader meanwhile"
 TRIES_THAT_SHOULD_DO = 20
 """An operation type that never succeeded in this many tries counts as untested."""
 ENOUGH_ANSWERS, ENOUGH_SHARE = 5, 0.01
@@ -72,7 +72,7 @@ class Health:
         recovery_ns = max(final.served_ns) - recover_ns if recover_ns is not None and final.served_ns else None
         harness = _harness(history, timeline, final)
         axes = {
-            Axis.LIVENESS: _liveness(timeline, final, harness),
+            Axis.LIVENESS: _liveness(history, final, harness),
             Axis.COVERAGE: self._coverage(history, timeline, by_kind, final),
             Axis.HARNESS: harness,
         }
@@ -92,6 +92,8 @@ class Health:
         }
         if unknown := unknown_replies(history, (WRITE_PROBE, READ_PROBE, KEY_PROBE)):
             figures["unknown_replies"] = unknown
+        if leaderless := _failed_without_leader(history):
+            figures["failed_without_leader"] = leaderless
         return Verdict("health", axes, figures=figures)
 
     def _coverage(
@@ -113,7 +115,8 @@ class Health:
             because.append(idle)
         for f, by in counts.items():
             if not by.get("ok") and sum(by.values()) >= TRIES_THAT_SHOULD_DO:
-                because.append(f"none of {sum(by.values())} {f} operations succeeded{_usual_error(history, f)}")
+                why = f"; {NO_NODE_LED}" if f in _failed_without_leader(history) else ""
+                because.append(f"none of {sum(by.values())} {f} operations succeeded{_usual_error(history, f)}{why}")
         for kind, faults in by_kind.items():
             faults = [fault for fault in faults if fault.within is None]  # otherwise its scenario was not reached
             landed, missed = sum(fault.landed is True for fault in faults), [f for f in faults if f.landed is False]
@@ -138,8 +141,34 @@ class Health:
         else:
             for node, missing in final.missing.items():
                 if missing:
-                    because.append(f"{missing} of {final.keys} keys were not read on {node} in the end{SLOW_NODE}")
+                    why = _why_not_read(history, node, final)
+                    because.append(f"{missing} of {final.keys} keys were not read on {node} in the end; {why}")
         return Finding("unknown", tuple(because)) if because else Finding(True)
+
+
+def _why_not_read(history: History, node: str, final: FinalReads) -> str:
+    """Return what the history shows about a node that missed final reads, or else what might help."""
+    timeline = Timeline.of(history)
+    if (end := lasting_ends(history).get(node)) is not None:
+        return describe_end(end)
+    began_ns = timeline.began_ns("final") or 0
+    if timeline.had_no_leader(began_ns, max(began_ns, final.last_ns)):
+        return NO_NODE_LED
+    failed = history.take(np.flatnonzero((history.columns.call_ns >= began_ns) & (history.columns.outcome != OK)))
+    has_timeouts = any(op.node == node and reason_of(op.error or "") == NO_ANSWER for op in failed)
+    return f"if it is only slow, raise --recovery-timeout{' and --timeout' if has_timeouts else ''}"
+
+
+def _failed_without_leader(history: History) -> list[str]:
+    """Return the operation types that never succeeded, and were hardly tried while a node led."""
+    timeline, kinds = Timeline.of(history), list[str]()
+    for f, by in outcomes(history).items():
+        if not by.get("ok"):
+            calls_ns: list[int] = history.with_f(f).columns.call_ns.tolist()
+            with_leader = sum(not timeline.had_no_leader(call_ns, call_ns) for call_ns in calls_ns)
+            if with_leader < min(TRIES_THAT_SHOULD_DO, len(calls_ns) / 2):
+                kinds.append(f)
+    return kinds
 
 
 def _served_nothing(history: History, timeline: Timeline) -> str | None:
@@ -155,14 +184,15 @@ def _served_nothing(history: History, timeline: Timeline) -> str | None:
     served = int((since == OK).sum())
     if served >= min(ENOUGH_ANSWERS, ENOUGH_SHARE * len(since)):
         return None
-    return (
-        f"{served} of {len(since):,} operations succeeded from the first fault to the end of the load; "
-        "raise --time-limit, or --timeout if answers are slow"
-    )
+    advice = "raise --time-limit" + (", or --timeout if answers are slow" if NO_ANSWER in why_failed(history) else "")
+    if timeline.had_no_leader(min(landed_ns) + RESTART_NS, end_ns):
+        advice = NO_NODE_LED
+    return f"{served} of {len(since):,} operations succeeded from the first fault to the end of the load; {advice}"
 
 
-def _liveness(timeline: Timeline, final: FinalReads, harness: Finding) -> Finding:
+def _liveness(history: History, final: FinalReads, harness: Finding) -> Finding:
     """Return the finding; False only if a sound tool asked in time and the system did not answer."""
+    timeline = Timeline.of(history)
     if "final" not in timeline.phases:
         return Finding("unknown", ("no final reads: it is open whether the system recovered from the faults",))
     if final.answered:
@@ -178,7 +208,7 @@ def _liveness(timeline: Timeline, final: FinalReads, harness: Finding) -> Findin
     limits = Limits.of(timeline)
     waited_s = (final.last_ns - (timeline.began_ns("recover") or 0)) / 1e9
     if timeline.lines(LIMITS) and waited_s + LAST_TRY_S < limits.cluster_s:
-        if crashed := crashed_nodes(timeline):
+        if crashed := crashed_nodes(history):
             return Finding("unknown", (f"no final read was answered after {joined(sorted(crashed))} had crashed",))
         gave_up = f"capsize gave up after {waited_s:.0f} s, before the limit of {limits.cluster_s:g} s"
         return Finding("unknown", (f"no final read was answered, but {gave_up}; raise --recovery-timeout",))
@@ -190,7 +220,7 @@ def _liveness(timeline: Timeline, final: FinalReads, harness: Finding) -> Findin
 
 def _harness(history: History, timeline: Timeline, final: FinalReads) -> Finding:
     refused = refusals(timeline)  # a member that the system refuses is no mistake of the tool
-    crashed = crashed_nodes(timeline)
+    crashed = crashed_nodes(history)
     because = [
         f"fault {fault.name} on {', '.join(fault.targets)}: {_error(line)}" if fault.targets else _error(line)
         for fault in timeline.faults.values()

@@ -13,7 +13,7 @@ from capsize.checker.liveness.assumptions import Assumption
 from capsize.checker.liveness.duty import DUTIES, UNSERVED, Duty
 from capsize.checker.liveness.limits import LAST_TRY_S, ns
 from capsize.checker.liveness.requests import Probe, tried_until_ns
-from capsize.checker.liveness.service import MAY_BE_HONEST, STALLED, CheckedStall, Service
+from capsize.checker.liveness.service import MAY_BE_HONEST, ONLY_POLLS, STALLED, CheckedStall, Service
 from capsize.checker.liveness.stall import DID_NOT_RECOVER, LEFT_BEHIND, Stall, frequent_errors
 from capsize.checker.liveness.unprobed import KEY_WRITES, find_unprobed
 from capsize.checker.liveness.vitals import Vitals
@@ -134,7 +134,8 @@ class LastChecks:
             stall = replace(stall, assumes=tuple(filter(None, assumed)))
             yield service.decide(stall, deadline_ns, tried_until_ns(probes, nodes), probes)
         else:
-            yield CheckedStall(stall, "open", f"{MAY_BE_HONEST}; it got: {next(iter(stall.errors))}")
+            doubt = ONLY_POLLS if service.had_no_leader(stall) else MAY_BE_HONEST
+            yield CheckedStall(stall, "open", f"{doubt}; it got: {next(iter(stall.errors))}")
 
     def _check_cluster(self, since_ns: int, probes: Sequence[Probe]) -> CheckedStall:
         """Return the stall of a cluster that takes no write at all. It may need elections, so its limit is longer."""

@@ -35,6 +35,8 @@ from capsize.history.columns import History
 from capsize.history.verdict import Axis, Finding, Verdict
 
 NAME = "progress"
+OPEN_STALL = "has_open_stall"
+"""The figure of a run with a stall that is neither proved nor allowed."""
 SUBJECT = attrgetter("name", "operation", "key", "group")
 SAME_TIME = 0.9
 """Nodes stalled together if their stalls share this part of the shortest one."""
@@ -60,6 +62,7 @@ def check_progress(
     modes = [line for each in services for line in each.timeline.lines(MODE)]
     anomalies = tuple(map(as_anomaly, _joined([each.stall for each in checked if each.outcome == "proved"])))
     doubts = [f"{headline(each.stall)}, but {each.doubt}" for each in checked if each.outcome == "open"]
+    has_open_stall = bool(doubts) or any(line.value.get("outcome") == STALLED for line in modes)
     if not doubts and (untried := sum(last.untried() for last in lasts)):  # earlier releases count a stalled key
         doubts.append(f"no time was left to try {untried} of the last requests; raise --recovery-timeout")
     if not doubts and any(line.value.get("outcome") == STALLED for line in modes):
@@ -77,6 +80,8 @@ def check_progress(
         "limit_s": service.limits.cluster_s,
         "stalls": [{**stall.to_json(), "note": as_note(stall, service.limits.claims)} for stall in allowed],
     }
+    if has_open_stall and not anomalies:
+        figures[OPEN_STALL] = True
     if unchecked := find_unchecked(services, lasts[0]):
         figures["unchecked"] = unchecked
     probes = [probe for each in services for probe in (*each.writes.probes, *each.reads.probes, *each.key_probes)]

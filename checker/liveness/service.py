@@ -33,6 +33,7 @@ SERVED, STALLED, UNDECIDED = "served", "stalled", "undecided"
 MAY_BE_HONEST = (
     "capsize cannot tell whether the system may refuse that; if it may, let the client answer ok with a result"
 )
+ONLY_POLLS = "only the polls confirm that: they showed no leader, and capsize had no request that must be accepted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +71,7 @@ class Service:
             return CheckedStall(self.with_facts(stall), "open", self._why_open(stall, deadline_ns))
         stall = self.with_facts(replace(stall, end_ns=tried_ns))
         stall = replace(stall, setting=_setting(stall), assumes=self._assumptions(stall, probes))
-        doubt = self._doubt(stall, probes) or _doubt_of_probes(stall.nodes, probes, deadline_ns)
+        doubt = self._doubt(stall, probes) or self._doubt_of_probes(stall, probes, deadline_ns)
         return CheckedStall(stall, "open" if doubt else "proved", doubt)
 
     def with_facts(self, stall: Stall) -> Stall:
@@ -126,21 +127,26 @@ class Service:
             return excuse.reason
         return vitals.doubt(self.limits.usual_s)
 
+    def _doubt_of_probes(self, stall: Stall, probes: Sequence[Probe], deadline_ns: int) -> str | None:
+        """Return why one of the nodes was not really tried until the deadline; None if all were."""
+        proving = [probe for probe in probes if probe.doubt is None]
+        for probe in reversed(probes):
+            if (
+                probe.doubt is not None
+                and probe.node in stall.nodes
+                and (tried_until_ns(proving, [probe.node]) or 0) < deadline_ns
+            ):
+                if probe.doubt == UNSENT:
+                    advice = "if it starts slowly, set reconnects = true under [client]"
+                    return f"the client program did not start for the probes of {probe.node} ({probe.error}); {advice}"
+                if self.had_no_leader(stall):
+                    return f"{ONLY_POLLS}; it got: {probe.error}"
+                return f"{MAY_BE_HONEST}, and set answers_refusals in the workload; it got: {probe.error}"
+        return None
 
-def _doubt_of_probes(nodes: Collection[str], probes: Sequence[Probe], deadline_ns: int) -> str | None:
-    """Return why one of the nodes was not really tried until the deadline; None if all were."""
-    proving = [probe for probe in probes if probe.doubt is None]
-    for probe in reversed(probes):
-        if (
-            probe.doubt is not None
-            and probe.node in nodes
-            and (tried_until_ns(proving, [probe.node]) or 0) < deadline_ns
-        ):
-            if probe.doubt == UNSENT:
-                advice = "if it starts slowly, set reconnects = true under [client]"
-                return f"the client program did not start for the probes of {probe.node} ({probe.error}); {advice}"
-            return f"{MAY_BE_HONEST}, and set answers_refusals in the workload; it got: {probe.error}"
-    return None
+    def had_no_leader(self, stall: Stall) -> bool:
+        """Return whether the polls show no leader in the second half of a stall. No change of the client helps then."""
+        return self.timeline.had_no_leader((stall.start_ns + stall.end_ns) // 2, stall.end_ns)
 
 
 def _setting(stall: Stall) -> str:

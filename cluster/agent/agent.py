@@ -212,6 +212,8 @@ class Agent:
         self._named_paths = paths_named_in([*argv, *env.values()], cwd or "/")
         env = {**no_proxy_for(hosts or (), os.environ), **env}
         fuse_disk = self.disk if isinstance(self.disk, FuseDisk) else None
+        if fuse_disk is not None and fuse_disk.mounted:
+            fuse_disk.file_system.forget_refusals()
         pid = self.clock.start(argv, env, cwd, os.path.join(self.root, "log", log), fuse_disk)
         self.limits.started_as(pid)
         return pid

@@ -38,8 +38,8 @@ class FileRequests:
         self.folders: dict[int, list[tuple[str, Inode]]] = {}
         """The number of an open folder -> its entries when the listing began."""
         self.opened = 0
-        self.refused: list[str] = []
-        """The calls that this disk refused although ext4 serves them, in the order of their first use."""
+        self.refused: dict[str, float] = {}
+        """The calls that this disk refused although ext4 serves them, each with the monotonic time of its first use."""
         attributes = AttributeRequests(volume)
         self.answers: dict[int, Callable[[Inode, memoryview, int, int], bytes]] = {
             fuse.LOOKUP: self.lookup,
@@ -78,7 +78,7 @@ class FileRequests:
     def error_number(self, error: OSError) -> int:
         """Return the answer to a request that has failed. Record its call if only this disk lacks it."""
         if isinstance(error, Unsupported) and error.strerror not in self.refused:
-            self.refused.append(str(error.strerror))
+            self.refused[str(error.strerror)] = time.monotonic()
             with contextlib.suppress(OSError):  # the host's disk may be full
                 self.log.write(json.dumps({"at_ns": time.monotonic_ns(), "refused": error.strerror}) + "\n")
         return error.errno or errno.EIO

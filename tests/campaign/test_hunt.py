@@ -17,6 +17,7 @@ from capsize.analysis.coverage_point import CoveragePoint
 from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.hunt.folder import FINDINGS, GENERATION, HUNT, HuntFolder, choose_folder, claim_folder
 from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.hunt.state import HuntState
 from capsize.campaign.hunt.tried import Tried
 from capsize.campaign.testbeds.simulated import simulated_testbed
 from capsize.campaign.testbeds.testbed import Testbed
@@ -391,6 +392,29 @@ def test_a_stall_does_not_hide_a_certain_anomaly_of_its_runs(tmp_path: Path, fir
     for number, others in enumerate((first, later)):
         made.triage.add(replace(result, valid=False, alarms=("reads-stalled", *others)), number)
     assert [finding.is_confirmed for finding in made.findings] == [counts]
+
+
+@pytest.mark.parametrize(
+    ("changes", "first_word"),
+    [
+        ({"valid": "unknown"}, "NOTHING"),
+        ({"valid": "unknown", "has_open_stall": True}, "UNKNOWN"),
+        ({"valid": False, "alarms": ("majority-stalled",)}, "UNKNOWN"),
+    ],
+)
+def test_a_hunt_with_an_unconfirmed_stall_is_unknown(tmp_path: Path, changes, first_word) -> None:
+    testbed = Table()
+    testbed.root = tmp_path / "hunt"
+    made = hunt(tmp_path / "hunt", testbed)
+    result = replace(testbed.execute(testbed.generate(1)), **{"alarms": (), **changes})
+    made.state.learned_runs, made.state.verdicts["true"] = 10, 9
+    made.state.count(result)
+    if result.alarms:
+        made.triage.add(result, 1)
+    made.state = HuntState.from_json(made.state.to_json())
+    text = as_text(made, "its time is over", 1, "again")
+    assert text.startswith(first_word)
+    assert ("unconfirmed" in text) is (first_word == "UNKNOWN")
 
 
 def test_a_hunt_ends_at_once_when_its_system_cannot_be_asked(tmp_path: Path) -> None:

@@ -250,8 +250,8 @@ class FakeNode:
         self._order("power-on")
         self.world.disk[self.name] = ""
 
-    def refused_calls(self) -> list[str]:
-        return []
+    def refused_calls(self) -> dict[str, float]:
+        return {}
 
     def probe(self, *, wait_s: float = 0.2) -> DiskProbe:
         if self.world.frozen[self.name]:

@@ -35,6 +35,14 @@ def test_every_verdict_shows_each_unknown_reply_once(valid):
 def test_an_operation_that_never_worked_points_to_the_doctor():
     assert "capsize doctor" in shown("unknown", {"outcomes": {"write": {"fail": 9}}})
     assert "capsize doctor" not in shown("unknown", {"outcomes": {"write": {"fail": 9, "ok": 1}}})
+    leaderless = {"outcomes": {"write": {"fail": 9}}, "failed_without_leader": ["write"]}
+    assert "capsize doctor" not in shown("unknown", leaderless)
+
+
+def test_the_client_is_no_suspect_of_a_stall_without_a_leader():
+    polled = {"time_ns": 1, "process": "nemesis", "f": "status", "value": {"node": "n1", "role": "candidate"}}
+    history = replace(History.of([READ]), faults=[polled])
+    assert early_failure_caveat(Verdict("run", {}, (STALL,)), RUN, history) is None
 
 
 @pytest.mark.parametrize(

@@ -135,10 +135,10 @@ class Hunt:
 
     @property
     def exit_code(self) -> int:
-        """1 for confirmed findings; 2 if a fix is unconfirmed, no trial ran or most proved nothing; else 0."""
+        """1 for confirmed findings; 2 for an unconfirmed stall or fix, or if most trials proved nothing; else 0."""
         if self.confirmed:
             return 1
-        if any(finding.has_unconfirmed_fix for finding in self.findings):
+        if self.state.open_stall or any(finding.has_unconfirmed_fix or not finding.gone for finding in self.findings):
             return 2
         return 0 if self.runs and not self.state.proved_little else 2
 

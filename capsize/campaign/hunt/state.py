@@ -58,6 +58,8 @@ class HuntState:
     never_succeeded: NeverSucceeded = field(default_factory=NeverSucceeded)
     why_unknown: str | None = None
     """Why the latest run with an unknown verdict proved nothing."""
+    open_stall: str | None = None
+    """The latest stall that a run met, but could not prove."""
     status: str = ""
     """The status line, for `capsize serve`."""
     tried: Tried = field(default_factory=Tried)
@@ -73,6 +75,8 @@ class HuntState:
         """Count the result of a new trial."""
         self.verdicts[str(result.valid).lower()] += 1
         self.why_unknown = result.missing or self.why_unknown
+        if result.has_open_stall:
+            self.open_stall = f"{result.evidence}: {result.missing}"
         self.never_succeeded.add(result)
 
     def end_generation(self, runs: int, situations: int) -> None:
@@ -104,6 +108,7 @@ class HuntState:
             "fruitless": dict(self.never_succeeded.runs),
             "status": self.status,
             "missing": self.why_unknown or "",
+            "open_stall": self.open_stall,
             "tried": self.tried.to_json(),
         }
 
@@ -128,6 +133,7 @@ class HuntState:
             curve=[CurvePoint(*point) for point in data["curve"]],
             never_succeeded=NeverSucceeded(dict(data["fruitless"])),
             why_unknown=data["missing"] or None,
+            open_stall=data.get("open_stall"),
             status=data["status"],
             tried=Tried.from_json(data["tried"]),
         )

@@ -13,6 +13,7 @@ from capsize.campaign.testbeds.alarms import anomaly_names, any_succeeded, why_u
 from capsize.campaign.testbeds.coverage_points import situations
 from capsize.campaign.testbeds.testbed import SCHEDULES, Testbed
 from capsize.campaign.trial import Trial, TrialResult
+from capsize.checker.liveness import progress
 from capsize.cluster.backends.choose import backend_for_run
 from capsize.cluster.loading.find import make
 from capsize.cluster.system import System
@@ -191,6 +192,8 @@ class RealNodes(Testbed):
             missing,
             aliases=names_of(*finished.verdict.anomalies),
             renamed={finding_name(each): names for each in finished.verdict.anomalies if (names := former_names(each))},
+            has_open_stall=valid == "unknown"
+            and progress.OPEN_STALL in finished.verdict.figures.get(progress.NAME, ()),
         )
 
 

@@ -275,9 +275,12 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
         if finding.gone:
             lines.append(f"  note    {finding.name} is {finding.gone}")
         elif not finding.is_confirmed:
-            lines.append(
-                f"  note    {finding.name} is not counted, because a busy machine can cause it ({finding.status})"
-            )
+            lines.append(f"  {finding.name}  unconfirmed, because a busy machine can cause it · {finding.status}")
+            if finding.sentence:
+                lines.append(f"      {finding.sentence}")
+            lines.append(f"      repeat  {hunt.triage.command(finding)}")
+    if hunt.state.open_stall:
+        lines.append(f"  note    a stall is unconfirmed, in the run {hunt.state.open_stall}")
     for label, text in hunt.state.tried.summary():
         if label in ("note", "points") or not hunt.confirmed:
             lines += textwrap.wrap(text, 120, initial_indent=f"  {label:<8}", subsequent_indent=" " * 10)

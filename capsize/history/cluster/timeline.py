@@ -8,8 +8,10 @@ is skipped, and a field of the wrong type counts as missing.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -229,6 +231,14 @@ class Timeline:
     def leader(self) -> Leader:
         """The leader after the last line."""
         return self.leaders[-1] if self.leaders else Leader(0, None, None)
+
+    def had_no_leader(self, start_ns: int, end_ns: int) -> bool:
+        """Return whether the polls show that no node led at any time of the closed interval."""
+        first_ns = next((status.time_ns for status in self.statuses if status.role is not None), None)
+        if first_ns is None or first_ns > start_ns:
+            return False
+        first, last = (bisect_right(self.leaders, at_ns, key=attrgetter("time_ns")) for at_ns in (start_ns, end_ns))
+        return not any(leader.node for leader in self.leaders[max(0, first - 1) : last])
 
     @property
     def errors(self) -> list[Line]:

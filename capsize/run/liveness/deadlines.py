@@ -54,6 +54,7 @@ class Deadlines:
         self._recorder, self._clock, self._nodes, self._limits, self._writes = recorder, clock, nodes, limits, writes
         self._group = group
         self._majorities, self._line_count = Majorities(Timeline(group=group), nodes, limits), 0
+        self._crashed, self._crashed_at_line = frozenset[str](), 0
 
     def period(self) -> Period | None:
         """Return the period that lasts until now; None if no majority is known to work."""
@@ -68,7 +69,10 @@ class Deadlines:
     def crashed(self) -> set[str]:
         """Return the nodes whose server has crashed by its own bug."""
         with self._current() as timeline:
-            return set(crashed_nodes(timeline)) if timeline.lines("crash") else set()
+            if timeline.lines("crash") and self._crashed_at_line != timeline.line_count:
+                self._crashed = frozenset(crashed_nodes(self._recorder.live.history()))
+                self._crashed_at_line = timeline.line_count
+            return set(self._crashed)
 
     def able(self, connected: Sequence[str]) -> tuple[str, ...]:
         """Return those of the connected nodes that owe service; none if they lack a majority of the votes.

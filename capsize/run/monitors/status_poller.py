@@ -186,7 +186,7 @@ class StatusPoller:
             value["repeats"] = key
         with contextlib.suppress(BackendError, Refused):  # the disk is plain, or gone, which the supervisor reports
             if refused := node.disk.refused_calls():
-                value["refused_calls"] = refused
+                value |= {"refused_calls": list(refused), "refused_ago_s": round(min(refused.values()), 3)}
         self._recorder.nemesis("crash", {**value, "watched": self._cluster.is_on_this_machine(node)})
         log.info("the process of %s ended by itself (code %s): %s", name, code, words)
 

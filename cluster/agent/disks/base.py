@@ -120,9 +120,12 @@ class Disk:
         return []
 
     @request(repeatable=True)
-    def refused_calls(self) -> list[str]:
-        """Return the kinds of calls that this disk has refused so far, although ext4 serves them."""
-        return []
+    def refused_calls(self) -> dict[str, float]:
+        """Return the kinds of calls that ext4 serves, but that this disk has refused since the system's last start.
+
+        Each comes with the seconds since its first refusal.
+        """
+        return {}
 
     def kill_system(self, wait_s: float) -> bool:
         """Kill the system, also if it waits at a crash point or is held; return whether it is gone."""

@@ -196,7 +196,7 @@ class FuseDisk(Disk):
             self.halts.wait_for(lambda: not self.holds or len(self.file_system.held()) >= count, wait_s)
         return self.file_system.held()
 
-    def refused_calls(self) -> list[str]:
+    def refused_calls(self) -> dict[str, float]:
         return self.file_system.refused_calls()
 
     def kill_system(self, wait_s: float) -> bool:

@@ -422,3 +422,41 @@ def test_the_figures_of_a_load_count_from_its_start_to_its_end() -> None:
     assert (figures["longest_gap_s"], figures["rate"]["asked"], figures["leaders"]) == (3.0, 2.0, 1)
     assert judged(load).figures["longest_gap_s"] == 0.5
     assert judged(load, [phase("by-hand", 3)], FINAL).figures["rate"]["asked"] is None
+
+
+def polls(*leaders: tuple[float, str | None]) -> list[Event]:
+    status = nemesis("status", 0, {"node": "n1", "role": "follower"})
+    return [status, *(nemesis("leader", at_s, {"leader": leader}) for at_s, leader in leaders)]
+
+
+@pytest.mark.parametrize(
+    ("lines", "is_leaderless"),
+    [
+        ([], False),
+        (polls((0, "n2")), False),
+        (polls((0, "n2"), (1.2, None)), True),
+        (polls((0, "n2"), (2, None)), False),
+    ],
+)
+def test_writes_that_never_succeeded_may_have_lacked_a_leader(lines, is_leaderless):
+    writes = [event for number in range(30) for event in op(number, "write", 1 + number / 20, "fail", value=5)]
+    verdict = judged(lines, [phase("load", 0)], writes, FINAL, DONE)
+    assert verdict.figures.get("failed_without_leader") == (["write"] if is_leaderless else None)
+    assert any("no leader" in reason for reason in verdict.axes[Axis.COVERAGE].because) is is_leaderless
+
+
+@pytest.mark.parametrize(
+    ("lines", "error", "said", "unsaid"),
+    [
+        ([], "timed out", "--timeout", "process"),
+        ([], "connection refused", "--recovery-timeout", "--timeout"),
+        ([nemesis("crash", 5.5, {"node": "n2", "code": 1, "last_words": "removed"})], "timed out", "removed", "raise"),
+        (polls((0, "n2"), (5, None)), "timed out", "no leader", "raise"),
+    ],
+)
+def test_a_missing_final_read_gets_only_advice_that_the_history_supports(lines, error, said, unsaid):
+    call, answer = op(2, "read", 6.1, "fail", node="n2", final=True)
+    verdict = judged(LOAD, LANDED, lines, FINAL[:4], [call, answer | {"error": error}], DONE)
+    (reason,) = verdict.axes[Axis.COVERAGE].because
+    assert said in reason
+    assert unsaid not in reason

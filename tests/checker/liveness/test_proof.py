@@ -102,6 +102,16 @@ def test_each_node_needs_failed_probes_without_a_doubt_until_the_limit(doubt, ad
         assert advice in verdict.axes["liveness"].because[0]
 
 
+def test_a_stall_without_a_leader_does_not_advise_a_change_of_the_client():
+    load = CUT + writes(NODES, 0, 5) + vitals(8, 12) + writes(NODES, 21, 30) + statuses(NODES, role="candidate")
+    refused = probes(["n2", "n3"], 7, 20, doubt="may-be-refused")
+    for until_s, advises in ((6, False), (19, True)):
+        verdict = judged(load, refused, line("leader", 1, leader="n1"), line("leader", until_s, leader=None))
+        assert ("client" in verdict.axes["liveness"].because[0]) is advises
+        assert verdict.figures["has_open_stall"]
+    assert "has_open_stall" not in judged(load, probes(["n2", "n3"], 7, 20)).figures
+
+
 def aimed(name, start_s, end_s):
     lines = fault("kill", ["n1"], start_s, end_s)
     lines[0]["value"]["detail"] = {"group": name}

@@ -66,7 +66,7 @@ def test_fsx_reads_what_it_has_written(node, tmp_path):
     argv = [installed("fsx", tmp_path), "-f", "fsx.toml", "-N", "20000", "-S", "1", node.data / "file"]
     done = subprocess.run(argv, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert done.returncode == 0, (done.stdout + done.stderr)[-3000:]
-    assert node.disk.refused_calls() == []
+    assert node.disk.refused_calls() == {}
 
 
 @pytest.mark.root

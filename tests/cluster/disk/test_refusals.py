@@ -63,7 +63,7 @@ def test_ordinary_programs_meet_no_refusal(node):
     assert error_of(os.setxattr, node.data / "x", "system.posix_acl_access", acl()) == errno.EOPNOTSUPP
     assert node.agent.run(["cp", "-a", str(node.data / "x"), str(node.data / "z")], timeout_s=60)[0] == 0
     assert node.agent.run(["ls", "-l", str(node.data)], timeout_s=60)[0] == 0
-    assert node.disk.refused_calls() == []
+    assert node.disk.refused_calls() == {}
 
 
 @pytest.mark.fuse
@@ -75,9 +75,11 @@ def test_each_kind_of_refused_call_is_recorded_once(node):
         error_of(os.setxattr, node.data / "x", "system.posix_acl_access", acl(1000))
         error_of(linux_calls.rename, node.data / "x", node.data / "y", linux_calls.WHITEOUT)
     calls = ["ioctl 0x80086601", "setxattr of system.posix_acl_access", "renameat2 with the flags 0x4"]
-    assert node.disk.refused_calls() == calls
+    assert list(node.disk.refused_calls()) == calls
     lines = map(json.loads, (node.log.parent / "disk.jsonl").read_text().splitlines())
     assert [each["refused"] for each in lines if "refused" in each] == calls
+    node.agent.start(["true"], {}, None, "node.log")
+    assert node.disk.refused_calls() == {}
 
 
 def test_a_crash_after_a_refused_call_is_unknown_and_names_it():

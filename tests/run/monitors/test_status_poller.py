@@ -124,11 +124,13 @@ def test_a_crash_is_recorded_with_the_calls_that_its_disk_refused(monkeypatch: p
     cluster = cluster_of(world, FakeSystem())
     cluster.system.nodes = cluster.nodes
     cluster.start()
-    monkeypatch.setattr(cluster.nodes[0].disk, "refused_calls", lambda: ["ioctl 0x1"])
+    monkeypatch.setattr(cluster.nodes[0].disk, "refused_calls", lambda: {"ioctl 0x1": 9.0, "ioctl 0x2": 2.0})
     world.alive["n1"] = False
     active = ActiveFaults(cluster.nodes, cluster.restart)
     StatusPoller(cluster, active, cast(Recorder, recorder), origin_ns=0).detect_crashes()
-    assert [value["refused_calls"] for _, value in recorder.lines] == [["ioctl 0x1"]]
+    assert [(value["refused_calls"], value["refused_ago_s"]) for _, value in recorder.lines] == [
+        (["ioctl 0x1", "ioctl 0x2"], 2)
+    ]
 
 
 def test_a_crash_is_recorded_if_the_node_has_a_plain_disk(monkeypatch: pytest.MonkeyPatch) -> None:
