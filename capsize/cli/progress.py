@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from capsize.api.listener import Listener
 from capsize.cli.streams import adapters_print_to_stderr
-from capsize.run.output.progress_listener import WAITING_FOR_EVENTS, WAITING_FOR_TIMERS, RunProgress
+from capsize.run.output.progress_listener import Phase, RunProgress
 from capsize.text.formatting import terminal_line
 from capsize.text.progress_lines import SharedLine, WarningLine
 
@@ -30,20 +30,21 @@ STATUS_EVERY_S = 60.0
 OUTCOMES = {"ok": "ok", "fail": "refused", "info": "unanswered"}
 """The outcomes of operations, for users. Under faults, a sound server has many of each."""
 STAGES = {
-    "trying a skip of time": "preparing",
-    "load": "testing",
-    "recovery": "recovering",
-    WAITING_FOR_TIMERS: "waiting for timers",
-    WAITING_FOR_EVENTS: "waiting for watch events",
-    "checking": "checking the history",
-    "removing the cluster": "removing the cluster",
+    Phase.SKIP_TRIAL: "preparing",
+    Phase.LOAD: "testing",
+    Phase.RECOVERY: "recovering",
+    Phase.FINAL_READS: "final requests",
+    Phase.FINAL_REQUESTS: "final requests",
+    Phase.TIMERS: "waiting for timers",
+    Phase.EVENTS: "waiting for watch events",
+    Phase.CHECKING: "checking the history",
+    Phase.REMOVAL: "removing the cluster",
 }
-"""The phases of a run, for users. All others lie between the recovery and the check of the history."""
-FINAL_STAGE = "final requests"
+"""The phases of a run, for users."""
 
 
 def _stage(progress: RunProgress) -> str:
-    return STAGES.get(progress.phase, FINAL_STAGE)
+    return STAGES[progress.phase]
 
 
 def _term(words: str, term: int | None) -> str:
@@ -68,7 +69,7 @@ def line(progress: RunProgress) -> str:
     parts = [_stage(progress)]
     if progress.scenario is not None:
         parts += [f"{progress.elapsed_s:.0f} s", f"scenario {_scenario(progress.scenario)}"]
-    elif progress.phase == "load":
+    elif progress.phase == Phase.LOAD:
         parts.append(_load_time(progress))
     if progress.outcomes:
         parts.append(", ".join(f"{progress.outcomes.get(outcome, 0):,} {word}" for outcome, word in OUTCOMES.items()))
@@ -167,7 +168,7 @@ class Progress(Listener):
             return
         if _stage(progress) != self._stage:
             self._stage, self._printed_s = _stage(progress), progress.elapsed_s
-            if progress.phase == "load":
+            if progress.phase == Phase.LOAD:
                 return
         elif progress.elapsed_s - self._printed_s < PLAIN_EVERY_S:
             return
@@ -198,7 +199,7 @@ class Progress(Listener):
             head.add_row(stage, Text(f"{progress.elapsed_s:.0f} s · scenario {_scenario(progress.scenario)}"))
         else:
             bar = ProgressBar(total=progress.time_limit_s, completed=done, width=32)
-            head.add_row(stage, bar, Text(_load_time(progress) if progress.phase == "load" else ""))
+            head.add_row(stage, bar, Text(_load_time(progress) if progress.phase == Phase.LOAD else ""))
         if not progress.outcomes:
             return head
         cells = {word: f"{progress.outcomes.get(outcome, 0):,}" for outcome, word in OUTCOMES.items()}

@@ -47,7 +47,7 @@ from capsize.run.monitors.proxy_check import bypass_warning
 from capsize.run.monitors.status_poller import StatusPoller
 from capsize.run.monitors.voter_watch import VoterWatch
 from capsize.run.output.node_data import keep_data
-from capsize.run.output.progress_listener import ProgressListener, RunProgress, WatchedListener
+from capsize.run.output.progress_listener import Phase, ProgressListener, RunProgress, WatchedListener
 from capsize.run.output.record import RunRecord
 from capsize.run.output.results import check_run, preload
 from capsize.run.output.stacks import collect_under_faults
@@ -66,11 +66,12 @@ from capsize.run.plan.planner import (
     plan_for_ready_cluster,
     plan_for_running_servers,
 )
-from capsize.run.survival.experiment import SurvivalExperiment
+from capsize.run.survival.observer import Observer, unused_keys
 from capsize.run.survival.postponed_upgrade import with_upgrade_postponed
 from capsize.supervisor import SupervisedThread, Supervisor, UnexpectedEnd
 from capsize.text.progress_lines import backend_line, left_out_line, options_line, warning
 from capsize.waiter import IDLE, Waiter
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 logger = logging.getLogger(__name__)
 
@@ -120,7 +121,8 @@ class ClusterRun:
         """All messages so far."""
         self._listener = None if listener is None else WatchedListener(listener)
         self._library: LibrarySimulation | None = None
-        self.survival: SurvivalExperiment | None = None
+        self.observer: Observer | None = None
+        """Asks the queries whose answers are compared after the load, if the workload has any."""
         self._ready_s = 0.0
         self._is_bypassed = False
         self._is_quiesced = False
@@ -289,8 +291,8 @@ class ClusterRun:
         self._stack.callback(self.voters.stop)
         self.voters.start(self.first_members)
         self.poller.start()
-        if workload.query_rules:
-            self._prepare_survival()
+        if isinstance(workload, SpecWorkload) and workload.query_rules:
+            self._ask_empty_cluster(workload)
         self.recorder.phase("load")
         in_background("imports", preload)
 
@@ -300,17 +302,11 @@ class ClusterRun:
         self._cut_short_by = self._cut_short_by or "a failure of capsize"
         self.interruption.set()
 
-    def _prepare_survival(self) -> None:
-        self.survival = SurvivalExperiment(
-            self.plan,
-            self.cluster,
-            self.recorder,
-            self.clock,
-            waiter=self.waiter,
-            show=self.show_only,
-            has_crash=self.poller.detect_crashes,
-        )
-        self.survival.ask_empty_cluster()
+    def _ask_empty_cluster(self, workload: SpecWorkload) -> None:
+        """Record the answers about objects without commands. What differs there belongs to the nodes."""
+        on_round, has_crash = partial(self.show_only, Phase.FINAL_REQUESTS), self.poller.detect_crashes
+        self.observer = Observer(self.plan, self.cluster, self.recorder, self.clock, self.waiter, on_round, has_crash)
+        self.observer.ask_empty_cluster(unused_keys(workload) or [0])
 
     # -- load and faults --------------------------------------------------------------------------------------------
     def simulate_library(self, module: str) -> None:
@@ -331,7 +327,7 @@ class ClusterRun:
         if self.failure is not None:
             raise self.failure
 
-    def show(self, phase: str, waits_for: str = "", *, scenario: tuple[str, int] | None = None) -> None:
+    def show(self, phase: Phase, waits_for: str = "", *, scenario: tuple[str, int] | None = None) -> None:
         """Send the current state to the listener."""
         if self._listener is not None:
             self._listener.show(
@@ -348,7 +344,7 @@ class ClusterRun:
                 )
             )
 
-    def show_only(self, phase: str) -> None:
+    def show_only(self, phase: Phase) -> None:
         """Send a phase without clients and faults to the listener."""
         if self._listener is not None:
             elapsed_s = self.watch.now_ns() / 1e9
@@ -502,7 +498,7 @@ class ClusterRun:
                 problems = remove_cluster(self.cluster)
             else:
                 if not wait([self._removal], SHOW_REMOVAL_AFTER_S).done:
-                    self.show_only("removing the cluster")
+                    self.show_only(Phase.REMOVAL)
                 problems = self._removal.result()
         for problem in problems:
             self.log(warning(problem))

@@ -13,7 +13,7 @@ import pytest
 from rich.console import Console
 
 from capsize.cli.progress import Progress, line
-from capsize.run.output.progress_listener import RunProgress
+from capsize.run.output.progress_listener import Phase, RunProgress
 from capsize.text.progress_lines import backend_line, warning
 
 PROGRAM = """
@@ -89,7 +89,7 @@ def test_the_time_of_the_load_never_passes_its_limit(elapsed_s: float, shown: st
 
 def test_the_phases_after_the_recovery_are_one_stage_with_one_line(capsys: pytest.CaptureFixture[str]) -> None:
     with Progress() as progress:
-        for phase in ("recovery", "final reads", "last write", "collisions", "checking"):
+        for phase in (Phase.RECOVERY, Phase.FINAL_READS, Phase.FINAL_REQUESTS, Phase.CHECKING):
             progress.show(RunProgress(31, 30, phase, {}, None, None, ()))
     assert capsys.readouterr().err.split("\n")[:-1] == [
         f"          {stage}" for stage in ("recovering", "final requests", "checking the history")
@@ -98,7 +98,7 @@ def test_the_phases_after_the_recovery_are_one_stage_with_one_line(capsys: pytes
 
 @pytest.mark.parametrize("awaited", ["timers", "events"])
 def test_a_wait_for_timers_or_events_is_named(awaited: str) -> None:
-    assert awaited in line(RunProgress(31, 30, f"waiting for {awaited}", {}, None, None, ()))
+    assert awaited in line(RunProgress(31, 30, Phase(awaited), {}, None, None, ()))
 
 
 def test_the_bar_of_a_later_phase_shows_no_time() -> None:

@@ -22,6 +22,7 @@ from capsize.history.operation import Reply, freeze, thaw
 from capsize.history.recorder import Recorder
 from capsize.history.verdict import merge
 from capsize.run.survival.experiment import SurvivalExperiment
+from capsize.run.survival.observer import Observer, unused_keys
 from capsize.run.survival.steps import FAULTS
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_workload import workload_of
@@ -256,8 +257,8 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
     recorder = Recorder(folder / "history.jsonl", replicas)
     plan = SimpleNamespace(workload=workload, system=replicas, config=config)
     waiter = ReplicasWaiter(replicas)
-    experiment = SurvivalExperiment(plan, cluster, recorder, replicas, waiter=waiter, show=str, has_crash=bool)
-    experiment.ask_empty_cluster()
+    observer = Observer(plan, cluster, recorder, replicas, waiter, bool, bool)
+    observer.ask_empty_cluster(unused_keys(workload) or [0])
     _load(replicas, recorder, requests)
     for node in replicas.upgraded_first:
         cluster.switch(cluster.node(node), upgraded=True)
@@ -265,7 +266,8 @@ def run(spec, server, folder, *, requests=30, seed=1, lines=(), **config):
     for line in lines:
         recorder.nemesis(*line)
     recorder.phase("survival", nodes=NODES)
-    is_fit = experiment.run(VirtualSteps(replicas, cluster, config, recorder))
+    steps = VirtualSteps(replicas, cluster, config, recorder)
+    is_fit = SurvivalExperiment(plan, cluster, recorder, replicas, waiter=waiter, observer=observer, steps=steps).run()
     recorder.phase("interrupted" if waiter.is_cancelled else "done")
     recorder.close()
     cluster.destroy()

@@ -4,10 +4,23 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from enum import StrEnum
 from typing import Protocol
 
-WAITING_FOR_TIMERS, WAITING_FOR_EVENTS = "waiting for timers", "waiting for events"
-"""The phases in which a run waits for the timers and the watch events of a class."""
+
+class Phase(StrEnum):
+    """The phases of a run, in their order. A listener chooses its own words for them."""
+
+    SKIP_TRIAL = "skip-trial"
+    LOAD = "load"
+    RECOVERY = "recovery"
+    FINAL_READS = "final reads"
+    FINAL_REQUESTS = "final requests"
+    """All other requests after the load: last writes, and the comparison of the state."""
+    TIMERS = "timers"
+    EVENTS = "events"
+    CHECKING = "checking"
+    REMOVAL = "removing the cluster"
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,7 +29,7 @@ class RunProgress:
 
     elapsed_s: float
     time_limit_s: float
-    phase: str
+    phase: Phase
     outcomes: dict[str, int]
     leader: str | None
     term: int | None

@@ -16,6 +16,7 @@ from capsize.checker.cluster.trouble import find_troubles
 from capsize.checker.liveness.after_heal import CATCH_UP, stuck_nodes
 from capsize.checker.liveness.duty import Duty
 from capsize.checker.liveness.limits import MIN_LIMIT_S
+from capsize.checker.survival.stages import SurvivalStep
 from capsize.cluster.client import in_background
 from capsize.errors import AdapterError, BackendError
 from capsize.history.json_object import JsonObject
@@ -23,6 +24,7 @@ from capsize.history.operation import freeze
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.liveness.last_requests import LastRequests
+from capsize.run.output.progress_listener import Phase
 from capsize.run.output.results import proves_stall
 from capsize.run.output.stacks import collect_at_end
 from capsize.run.phases.final_members import record_members
@@ -30,6 +32,7 @@ from capsize.run.phases.teardown import compare_replicas, detect_starvation, rec
 from capsize.run.plan.missing_hooks import is_users_own
 from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.run.scenarios.session import Session
+from capsize.run.survival.experiment import SurvivalExperiment
 from capsize.run.survival.steps import Steps
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
@@ -64,7 +67,7 @@ class Ending:
         self._catch_up_s = session.config.recovery_timeout_s
         """How long a replica that is behind may still take."""
         self._is_history_closed = False
-        self._compares_state = session.survival is not None
+        self._compares_state = session.observer is not None
         self._was_stopped = "stopped" in session.record.metadata
         """Whether an anomaly has ended the load."""
         self._wrong_key = freeze(JsonObject(session.record.metadata).child("stopped").get("key"))
@@ -113,7 +116,7 @@ class Ending:
             for step in self.steps():
                 if step.always or not self._waiter.is_cancelled:
                     self._take(step)
-        session.show_only("checking")
+        session.show_only(Phase.CHECKING)
 
     def _take(self, step: EndingStep) -> None:
         session = self._session
@@ -136,7 +139,7 @@ class Ending:
             within_s=self._last.cluster_left_s(),
             waiter=self._waiter,
             log=session.log,
-            on_poll=lambda: session.show("recovery"),
+            on_poll=lambda: session.show(Phase.RECOVERY),
             is_hopeless=self._last.is_hopeless,
         )
 
@@ -148,7 +151,7 @@ class Ending:
             self._session.clients.end_probes()
 
     def _send_last_requests(self, *, only_failing: bool) -> None:
-        self._session.show("last write")
+        self._session.show(Phase.FINAL_REQUESTS)
         if not self._last.send(self._session.groups.current(), only_failing=only_failing):
             self._catch_up_s = 0.0  # the replicas have had their time
 
@@ -159,7 +162,7 @@ class Ending:
 
     def _let_settle(self) -> None:
         if settles_s := self._session.plan.workload.settles_s:
-            self._session.show(f"settling for {settles_s:g} s")
+            self._session.show(Phase.FINAL_REQUESTS)
             self._waiter.sleep(settles_s, "the workload to settle")
 
     def _commit_once_more(self) -> None:
@@ -180,7 +183,7 @@ class Ending:
             keys.insert(0, self._wrong_key)
         unreadable = workload.without_query(keys) if isinstance(workload, SpecWorkload) else []
         self._recorder.phase("final", one_refusal=one_refusal, **({"without_query": unreadable} if unreadable else {}))
-        session.show("final reads")
+        session.show(Phase.FINAL_READS)
         readers = session.clients.loads[-1] if session.clients.loads else session.clients.new_load()
         answered = self._recorder.outcomes["ok"]
         least_s = probes.limits.usual_s if last.has_failed else session.config.recovery_timeout_s
@@ -188,7 +191,7 @@ class Ending:
             keys,
             timeout_s=max(least_s, last.nodes_left_s()) + 0.02 * len(keys),
             waiter=self._waiter,
-            on_poll=lambda left: session.show("final reads", left),
+            on_poll=lambda left: session.show(Phase.FINAL_READS, left),
             patient=not one_refusal,
             first_within_s=last.cluster_left_s(),
             dead=lambda: probes.nodes if last.is_hopeless() else last.dead(),
@@ -235,7 +238,7 @@ class Ending:
         if plan.default_faults is None and not repeats_default:
             return
         if "status" in plan.system.capabilities() and not plan.workload.settles_s and self._scenarios.problem is None:
-            session.show("final reads", "each voter to lead and answer")
+            session.show(Phase.FINAL_READS, "each voter to lead and answer")
             session.clients.resume_probes()
             self._scenarios.look_at_every_node()
             session.clients.end_probes()
@@ -262,20 +265,29 @@ class Ending:
 
     def _compare_state(self) -> None:
         """Compare the answers of the nodes, also after a change of leader, restarts and a snapshot."""
-        session, survival = self._session, self._session.survival
-        if survival is None:
+        session, observer = self._session, self._session.observer
+        if observer is None:
             return
         if reason := self._why_no_comparison():
-            survival.skip(reason)
+            observer.begin(SurvivalStep.LOAD, skipped=reason)
             return
         if session.liveness.has_stalled or self._has_stuck_member():
             if not session.config.ignores_anomalies:
-                survival.skip("the cluster had stalled")
+                observer.begin(SurvivalStep.LOAD, skipped="the cluster had stalled")
                 return
             self._has_restarted_stalled_nodes = True
         self._recorder.phase("survival", nodes=list(session.active.names))
+        experiment = SurvivalExperiment(
+            session.plan,
+            self._cluster,
+            self._recorder,
+            session.clock,
+            waiter=self._waiter,
+            observer=observer,
+            steps=self._idle_steps,
+        )
         try:
-            self._is_fit = survival.run(self._idle_steps)
+            self._is_fit = experiment.run()
         except (AdapterError, BackendError) as error:  # the verdict on the load stands
             session.nemesis.report(f"the check of the state broke off: {error}")
         session.poller.detect_crashes()
@@ -300,8 +312,8 @@ class Ending:
         """Let old and new timers run out, and then read the events on each node."""
         if self._time_steps is None or self._why_no_comparison():
             return
-        survival = self._session.survival
-        if survival is not None and survival.is_over and not self._session.config.ignores_anomalies:
+        observer = self._session.observer
+        if observer is not None and observer.is_over and not self._session.config.ignores_anomalies:
             return
         try:
             if self._is_fit and not self._time_steps.restart_with_timers(self._idle_steps):
@@ -316,7 +328,7 @@ class Ending:
     def _send_remaining_changes(self) -> None:
         """After the comparison of the state: send each kind of change again, to each object."""
         if self._is_fit:
-            self._session.show_only("last commands")
+            self._session.show_only(Phase.FINAL_REQUESTS)
             self._session.clients.resume_probes()
             self._last.ask_for_changes()
             self._session.poller.detect_crashes()

@@ -7,6 +7,7 @@ from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.monitors.early_stop import EarlyStop
+from capsize.run.output.progress_listener import Phase
 from capsize.run.phases.load_time import LATE_S, OPEN_ENDED_SHARE_S, late_allowance_s, quiet_start_s
 from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.text.formatting import count
@@ -70,7 +71,7 @@ class LoadPhase:
             if not session.waiter.sleep(POLL_S / 2, "the first write"):
                 return
             if not load.has_written:
-                session.show("load", "the first write")
+                session.show(Phase.LOAD, "the first write")
 
     def _play_scenarios(self) -> bool:
         """Play the scenarios; return whether the load goes on afterwards."""
@@ -82,7 +83,7 @@ class LoadPhase:
         while self._elapsed_s() < quiet_start_s(config):
             if not self._goes_on(POLL_S, "the load"):
                 return False
-            session.show("load")
+            session.show(Phase.LOAD)
         if config.schedule:
             seconds = config.time_limit_s
         elif is_given(config, "time_limit_s"):
@@ -96,7 +97,7 @@ class LoadPhase:
         while scenarios.is_playing:
             if not self._goes_on(POLL_S, "the scenarios"):
                 return False
-            session.show("load", session.liveness.waits_for, scenario=scenarios.progress)
+            session.show(Phase.LOAD, session.liveness.waits_for, scenario=scenarios.progress)
         if early_stop is not None:
             early_stop.is_deferred = False
         return self._goes_on(0.0, "the scenarios") and scenarios.problem is None
@@ -136,7 +137,7 @@ class LoadPhase:
             is_late = self._elapsed_s(began_ns) > limit_s
             if not self._goes_on(min(POLL_S, left_s), "faults that are late" if is_late else "the load"):
                 return
-            session.show("load", liveness.waits_for or (self._faults_left() if is_late else ""))
+            session.show(Phase.LOAD, liveness.waits_for or (self._faults_left() if is_late else ""))
 
     def _goes_on(self, seconds: float, reason: str) -> bool:
         """Wait a moment; return False if the load must end."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Protocol
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
 from capsize.checker.survival.agreement import leaders_to_return
 from capsize.checker.survival.comparison import Result
@@ -11,7 +11,6 @@ from capsize.checker.survival.control import MAX_WATCH_S, PERIODIC_S, TICK_S, Ca
 from capsize.checker.survival.observations import Mismatch
 from capsize.checker.survival.stages import RESTARTS, WITH_COMMANDS, Settings, Stage, SurvivalStep
 from capsize.cluster.cluster import Cluster
-from capsize.cluster.node import Node
 from capsize.errors import Declined
 from capsize.history.clock import Clock
 from capsize.history.cluster.roster import Roster
@@ -21,14 +20,12 @@ from capsize.history.operation import Value, thaw
 from capsize.history.recorder import Recorder
 from capsize.run.plan.planner import RunPlan
 from capsize.run.survival.commands import Commands
-from capsize.run.survival.observer import Observer
+from capsize.run.survival.observer import Observer, unused_keys
+from capsize.run.survival.steps import Steps
 from capsize.waiter import Waiter
-from capsize.workloads.framework.spec_requests import SPARE_KEYS
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 SETTLE_S = 5.0
-UNUSED_KEYS = (SPARE_KEYS - 1, SPARE_KEYS - 2)
-"""These objects never get a command. The second one shows which fields only repeat the key."""
 FILLS = 3
 """How often empty objects get further commands."""
 FIRST_CLONES = 3
@@ -46,23 +43,8 @@ REPLACED_BY = {
 """For each step, the scenario that makes the same checks, provided that the class describes every answer."""
 
 
-class TakesSteps(Protocol):
-    """See `steps.py`, which needs the session that owns this experiment."""
-
-    def voters(self) -> list[str]: ...
-    def change_leader(self, heirs: Sequence[str]) -> dict[str, Any]: ...
-    def snapshot(self, *, may_send: bool) -> dict[str, Any]: ...
-    def restart(self, step: SurvivalStep) -> dict[str, Any]: ...
-    def upgrade(self, wait_for_service: Callable[[Node], object]) -> dict[str, Any]: ...
-
-
 class SurvivalExperiment:
-    """Call `ask_empty_cluster` before the load, and `run` or `skip` after the final reads.
-
-    `show` gets what is under way, and `has_crash` records whether a process has ended.
-    """
-
-    _steps: TakesSteps
+    """Compares the state of the idle cluster after the final reads. Its `observer` has asked the empty cluster."""
 
     def __init__(
         self,
@@ -72,15 +54,14 @@ class SurvivalExperiment:
         clock: Clock,
         *,
         waiter: Waiter,
-        show: Callable[[str], object],
-        has_crash: Callable[[], object],
+        observer: Observer,
+        steps: Steps,
     ) -> None:
         assert isinstance(plan.workload, SpecWorkload)
         self._plan, self._workload, self._cluster, self._recorder = plan, plan.workload, cluster, recorder
-        self._show = show
-        self._observer = Observer(plan, cluster, recorder, clock, waiter, show, has_crash)
-        self._commands = Commands(self._workload, self._observer.requests, clock, waiter)
-        self._unused = () if self._workload.definition.one_state else UNUSED_KEYS
+        self._observer, self._steps = observer, steps
+        self._commands = Commands(self._workload, observer.requests, clock, waiter)
+        self._unused = unused_keys(self._workload)
         self._keys: list[Value] = []
         self._taken: list[SurvivalStep] = []
         self._leaders: list[str | None] = []
@@ -88,28 +69,15 @@ class SurvivalExperiment:
         self._changes: list[Mismatch] = []
         self._fills = 0
 
-    def ask_empty_cluster(self) -> None:
-        """Record the answers about objects without commands. What differs there belongs to the nodes."""
-        self._observer.ask_empty_cluster(self._unused or [0])
-
-    def skip(self, reason: str) -> None:
-        """Record why the state is not compared."""
-        self._observer.begin(SurvivalStep.LOAD, skipped=reason)
-
-    @property
-    def is_over(self) -> bool:
-        """Whether an answer or a crash has settled the verdict, or the run was interrupted."""
-        return self._observer.is_over
-
-    def run(self, steps: TakesSteps) -> bool:
+    def run(self) -> bool:
         """Compare the nodes, and take the steps until one fails. Return whether further requests make sense."""
-        observer, self._steps = self._observer, steps
+        observer = self._observer
         with self._recorder.live.timeline() as timeline:
             exempt = Roster(timeline).excused()
             scenarios = [each for each in timeline.faults.values() if each.step == SCENARIO and each.landed]
         reached = {each.name for each in scenarios}
         if all(node.name in exempt for node in self._cluster.client_nodes):
-            self.skip(f"no node could be asked: {exempt[min(exempt)].reason}")
+            observer.begin(SurvivalStep.LOAD, skipped=f"no node could be asked: {exempt[min(exempt)].reason}")
             return False
         self._keys = list(dict.fromkeys([0, *reversed(self._recorder.keys.values())]))
         replaced = [step for step, name in REPLACED_BY.items() if name in reached and self._workload.is_fully_modelled]
@@ -192,7 +160,6 @@ class SurvivalExperiment:
 
     def _take(self, step: SurvivalStep, **facts: Any) -> Stage | None:
         """Take a step, and begin its stage; None if there is nothing to compare."""
-        self._show("the next step that the state must survive")
         observer, requests = self._observer, self._recorder.outcomes.total()
         try:
             facts |= self._perform(step)
@@ -245,7 +212,6 @@ class SurvivalExperiment:
         return True
 
     def _send_further(self) -> Stage:
-        self._show("sending further commands")
         with_state = {query.key for query in self._observer.queries_with_state()}
         keys = self._commands.send_further(sorted(self._keys, key=lambda key: key not in with_state))
         self._observer.ask_about(keys)
@@ -275,7 +241,6 @@ class SurvivalExperiment:
         return self._observer.is_over or bool(self._pending(Cause.STEP))
 
     def _control(self, changes: Sequence[Mismatch], most: int | None) -> None:
-        self._show("an answer has changed; sending the commands of its object again")
         clones = self._commands.build_clones(changes, most)
         self._observer.ask_about([clone["key"] for clone in clones])
         self._watch(clones)

@@ -17,7 +17,6 @@ from capsize.checker.survival.stages import (
     RESTARTS,
     SETTINGS,
     STEP,
-    STEP_NAMES,
     WITH_COMMANDS,
     Answers,
     Refusal,
@@ -39,14 +38,21 @@ from capsize.run.survival.modelled import ModelledAnswers
 from capsize.run.survival.recorded import RecordedRequests
 from capsize.seed import stream
 from capsize.waiter import Waiter
+from capsize.workloads.framework.spec_requests import SPARE_KEYS
+from capsize.workloads.framework.spec_workload import SpecWorkload
 
 MAX_QUERIES = 500
 MIN_PAUSE_S, MAX_PAUSE_S = 0.2, 2.0
 """Between two rounds. The pause grows with the length of the stage."""
+UNUSED_KEYS = (SPARE_KEYS - 1, SPARE_KEYS - 2)
+"""The second one shows which fields only repeat the key."""
 
 
 class Observer:
-    """`ask_empty_cluster` and `begin` work at any time; all else needs `start`."""
+    """`ask_empty_cluster` and `begin` work at any time; all else needs `start`.
+
+    `has_crash` records whether a process has ended.
+    """
 
     def __init__(
         self,
@@ -55,11 +61,11 @@ class Observer:
         recorder: Recorder,
         clock: Clock,
         waiter: Waiter,
-        show: Callable[[str], object],
+        on_round: Callable[[], object],
         has_crash: Callable[[], object],
     ) -> None:
         self._plan, self._recorder, self._clock = plan, recorder, clock
-        self._waiter, self._show, self._has_crash = waiter, show, has_crash
+        self._waiter, self._on_round, self._has_crash = waiter, on_round, has_crash
         self._asker = Asker(cluster, plan.workload.query_rules, plan.config.timeout_s, waiter, recorder)
         self.requests = RecordedRequests(self._asker, recorder, plan.workload)
         self._start_s = max(plan.system.start_timeout_s, ELECTIONS * plan.config.recovery_timeout_s)
@@ -209,7 +215,7 @@ class Observer:
         """Ask again and again, at least once, until the verdict is certain or the time is over."""
         reason = "a clone to change" if stage.is_experiment else "answers to settle"
         while True:
-            self._show(_activity(stage))
+            self._on_round()
             self._seen.add_round(self._ask(is_judged=not stage.is_experiment))
             if (stage.last.errors and self._has_crash()) or self._crashes() > self._earlier_crashes:
                 self._has_crashed = True
@@ -248,7 +254,6 @@ def _answering(answers: Answers, query: Invocation) -> list[str]:
     return [node for node, answer in answers.get(query, {}).items() if not isinstance(answer, Refusal)]
 
 
-def _activity(stage: Stage) -> str:
-    if stage.is_experiment:
-        return "an answer has changed; watching whether it does that by itself"
-    return f"comparing the state after {STEP_NAMES[stage.step]}"
+def unused_keys(workload: SpecWorkload) -> tuple[int, ...]:
+    """Return the objects that never get a command."""
+    return () if workload.definition.one_state else UNUSED_KEYS

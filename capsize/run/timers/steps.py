@@ -9,7 +9,7 @@ from capsize.history.operation import Value
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.run.clients.worker import close_clients
 from capsize.run.cluster_run import ClusterRun
-from capsize.run.output.progress_listener import WAITING_FOR_EVENTS, WAITING_FOR_TIMERS
+from capsize.run.output.progress_listener import Phase
 from capsize.run.survival.steps import Steps
 from capsize.run.timers.deadlines import DeadlineExperiment
 from capsize.run.timers.objects import TimedObjects
@@ -50,7 +50,7 @@ class TimeSteps:
             self._workload.script_objects(TRIAL_KEYS)
         if not self._has_skips:
             return None
-        session.show_only("trying a skip of time")
+        session.show_only(Phase.SKIP_TRIAL)
         self._await_poll()
         result = try_skip(self._objects, session.nemesis.skip_time)
         if result.follows:
@@ -65,7 +65,7 @@ class TimeSteps:
         """Let the watchers of the load get their last events, on the streams that were open during the faults."""
         workers, nodes = self._session.clients.loads[-1].workers, self._nodes()
         if self._workload.watchers.has_answers:
-            self._session.show(WAITING_FOR_EVENTS)
+            self._session.show(Phase.EVENTS)
             watching = {number: worker for number, worker in enumerate(workers) if worker.node in nodes}
             CatchUp(self._objects, self._workload.watchers, watching).run()
 
@@ -98,7 +98,7 @@ class TimeSteps:
             session.recorder.nemesis(LINE, {FOLLOWS_SKIPS: True})
         session.recorder.phase(PHASE, restarted=self._restarted)
         if self._workload.delays:
-            session.show_only(WAITING_FOR_TIMERS)
+            session.show_only(Phase.TIMERS)
         self._objects.is_served = True
         self._experiment.run(self._workload.live_objects())
 
@@ -107,7 +107,7 @@ class TimeSteps:
         workload, objects = self._workload, self._objects
         if not workload.has_watches or objects.has_anomaly:
             return
-        self._session.show_only(WAITING_FOR_EVENTS)
+        self._session.show_only(Phase.EVENTS)
         timed = list(dict.fromkeys(target.key for target in self._experiment.targets))
         keys: list[Value] = [0, *workload.watchers.latest_keys()[-LOAD_OBJECTS:]]
         keys += timed[:: len(timed) // WATCHED_OBJECTS + 1]

@@ -15,6 +15,7 @@ from capsize.errors import Declined
 from capsize.history.operation import Invocation
 from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.survival import experiment as module
+from capsize.run.survival.observer import UNUSED_KEYS
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 NODES = ("n1", "n2", "n3")
@@ -52,9 +53,6 @@ class Parts:
         self.comparison = Mock()
 
     # -- the observer
-    def ask_empty_cluster(self, keys):
-        self.asked_first = list(keys)
-
     def start(self, settings, without):
         self.settings = settings
 
@@ -141,7 +139,7 @@ class Parts:
 def run(monkeypatch):
     def run(**behaviour):
         parts = Parts(**behaviour)
-        for name in ("Observer", "Commands", "Causes", "Roster"):
+        for name in ("Commands", "Causes", "Roster"):
             monkeypatch.setattr(module, name, lambda *_: parts)
         monkeypatch.setattr(module, "leaders_to_return", lambda *_: None)
         monkeypatch.setattr(module, "repeat_s", lambda *_: 5.0)
@@ -170,9 +168,8 @@ def run(monkeypatch):
             )
             for name, landed in parts.scenarios.items()
         }
-        experiment = module.SurvivalExperiment(plan, cluster, recorder, None, waiter=None, show=str, has_crash=bool)
-        experiment.ask_empty_cluster()
-        parts.is_fit = experiment.run(parts)
+        experiment = module.SurvivalExperiment(plan, cluster, recorder, None, waiter=None, observer=parts, steps=parts)
+        parts.is_fit = experiment.run()
         return parts
 
     return run
@@ -310,8 +307,8 @@ def test_the_settings_have_the_declared_delays_and_the_uncertain_objects(run, up
 
 def test_an_unused_object_is_compared_too_unless_the_server_has_one_state(run):
     keyed, single = run(), run(one_state=True)
-    assert (keyed.asked_first, keyed.asked) == (list(module.UNUSED_KEYS), [keyed.settings.unused, 0, 2, 1])
-    assert (single.asked_first, single.settings.unused) == ([0], None)
+    assert keyed.asked == [UNUSED_KEYS[0], 0, 2, 1]
+    assert (keyed.settings.unused, single.settings.unused) == (UNUSED_KEYS[0], None)
 
 
 def test_further_commands_prefer_objects_with_state(run):

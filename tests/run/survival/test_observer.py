@@ -107,13 +107,13 @@ FOREVER = 1e9
 
 class IdleCluster:
     def __init__(self, spec, path, monkeypatch, *, without=(), keys=(0,)):
-        self.waiter, self.has_crash, self.shown = VirtualWaiter(), False, []
+        self.waiter, self.has_crash = VirtualWaiter(), False
         self.nodes, self.recorder, workload = Nodes(self.waiter), Recorder(path, self.waiter), workload_of(spec)(1, 1)
         monkeypatch.setattr(module, "Asker", lambda *_: self.nodes)
         config = RunConfig(seed=1, recovery_timeout_s=RECOVERY_S)
         plan = SimpleNamespace(workload=workload, config=config, system=SimpleNamespace(start_timeout_s=0))
         self.observer = module.Observer(
-            plan, None, self.recorder, self.waiter, self.waiter, self.shown.append, lambda: self.has_crash
+            plan, None, self.recorder, self.waiter, self.waiter, bool, lambda: self.has_crash
         )
         self.observer.start(Settings(SETTLE_S, CATCH_UP_S, workload.query_rules, UNUSED), without=without)
         self.observer.ask_about(keys)
@@ -279,7 +279,6 @@ def test_the_answers_of_an_experiment_are_only_watched(start, done_s, seconds):
     idle.observer.watch_until(control, lambda: control.watched_s >= done_s, 5)
     assert (idle.recorded(), control.last.unexplained) == ([0, 0, 0], {})
     assert idle.waiter.times.to_json()["run"] == {"a clone to change": about(seconds)}
-    assert idle.shown[0] != idle.shown[-1]
 
 
 @pytest.mark.parametrize(
