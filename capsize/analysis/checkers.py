@@ -11,7 +11,7 @@ import shlex
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from capsize.analysis import coverage_gaps, library_verdict, raft_checks, scenario_checklist
+from capsize.analysis import coverage_gaps, library_verdict, raft_checks, scenario_checklist, scenario_results
 from capsize.analysis.conclusion import CheckResults
 from capsize.analysis.evidence import Evidence
 from capsize.analysis.simulation import invariants as simulated_invariants
@@ -212,7 +212,7 @@ CHECKERS: Mapping[str, Row] = {
     "alarms": Row(_check_alarms),
     "library": Row(lambda evidence: [library_verdict.check_library(evidence.folder)]),
     "upgrade": Row(lambda evidence: describe_upgrade(evidence.run, evidence.timeline, evidence.nodes)),
-    scenario_checklist.FIGURE: Row(lambda evidence: scenario_checklist.list_scenarios(evidence.timeline, evidence.run)),
+    scenario_results.FIGURE: Row(lambda evidence: scenario_checklist.list_scenarios(evidence.timeline, evidence.run)),
     "untested": Row(_list_untested),
     "simulated-health": Row(simulated=check_simulated_health),
     "applied-checks": Row(simulated=list_checks),

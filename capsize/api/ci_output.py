@@ -58,7 +58,6 @@ def of_run(
     config: RunConfig, finished: Finished | None, seconds: float, error: object = "", *, ignore: Sequence[str] = ()
 ) -> Result:
     """Return the result of a run; without `finished`, the `error` that kept it from running."""
-    from capsize.analysis.ignoring import Ignored
     from capsize.report.ci_result import Result
     from capsize.report.text import landed_counts, operations_of
 
@@ -75,8 +74,38 @@ def of_run(
         folder=str(finished.folder),
         report=str(finished.report or ""),
         facts=[*facts, ("operations", f"{operations_of(finished.verdict):,}"), ("faults landed", landed)],
-        ignored=Ignored.of(finished.verdict, ignore).passes,
+        ignored=finished.ignored(ignore).passes,
+        scenarios=_of_scenarios(finished, result.suite, ignore),
     )
+
+
+def _of_scenarios(finished: Finished, suite: str, ignore: Sequence[str]) -> list[Result]:
+    """Return the result of each scenario, and of each failure that belongs to none."""
+    from capsize.analysis.scenario_results import Outcome
+    from capsize.history.verdict import Axis, Finding, Verdict
+    from capsize.report.checklist import IGNORED, checklist, only_scenarios
+    from capsize.report.ci_result import Result
+
+    ignored, results = finished.ignored(ignore), list[Result]()
+    clusters = {cluster.folder.name: cluster for cluster in finished.clusters}
+    for row in checklist([finished.verdict], is_ignored=bool(ignored.names) and not ignored.left):
+        cluster, scenario = clusters.get(row.folder or "", finished), row.result
+        config = cluster.config if scenario.name is None else only_scenarios(cluster.config, [scenario.name])
+        result = Result(f"{suite}.scenarios", row.name, seconds=scenario.seconds, repeat=config.command())
+        result = replace(result, folder=str(cluster.folder), report=str(cluster.report or ""))
+        if scenario.outcome == Outcome.FAILED:
+            problem = f"{scenario.anomaly}: {scenario.reason}"
+            result = replace(result, verdict=cluster.verdict, problem=problem, anomaly=scenario.anomaly)
+        elif scenario.outcome == Outcome.UNKNOWN:
+            result = replace(result, verdict=Verdict("run", {Axis.COVERAGE: Finding("unknown", (row.remark,))}))
+        elif scenario.outcome == Outcome.PASSED:
+            result = replace(result, verdict=Verdict("run", {Axis.SAFETY: Finding(True)}))
+        else:
+            result = replace(
+                result, skipped=f"{row.word}{':' if scenario.outcome == Outcome.MISSED else ''} {row.remark}"
+            )
+        results.append(replace(result, ignored=row.word == IGNORED))
+    return results
 
 
 def _write(listener: Listener, path: Path, text: str, flag: str, *, append: bool = False) -> None:

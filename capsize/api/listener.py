@@ -26,6 +26,9 @@ class Listener:
     def show(self, progress: RunProgress) -> None:
         """Receive the state of a real run, a few times a second: its `phase`, `elapsed_s` and `leader`."""
 
+    def cluster_failed(self, run: Finished) -> None:
+        """Receive the `verdict` and `folder` of an invalid cluster, before the run goes on with a new one."""
+
     def finished(self, run: Finished) -> None:
         """Receive the `verdict` and `folder` of a real run while its cluster is still being removed."""
 

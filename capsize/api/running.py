@@ -10,7 +10,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Unpack
 
-from capsize.analysis.ignoring import Ignored
 from capsize.api import ci_output
 from capsize.api.arguments import AnyPath, Names, name_list, optional_path
 from capsize.api.listener import Listener, called_by
@@ -81,10 +80,12 @@ def run_once(
         argv=argv,
         listener=listener,
         on_finished=deliver,
+        on_failure=listener.cluster_failed,
+        ignore=ignore,
         library_module=LIBRARY_MODULE,
     )
     return Run(
-        exit_code=Ignored.of(finished.verdict, ignore).exit_code,
+        exit_code=finished.ignored(ignore).exit_code,
         verdict=finished.verdict,
         folder=finished.folder.absolute(),
         report=finished.report and finished.report.absolute(),

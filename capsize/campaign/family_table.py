@@ -26,7 +26,7 @@ def count_families(runs: Iterable[Finished]) -> list[FamilyRow]:
     """Return the rows of each system that had a run with default faults; families that landed come first."""
     by_system: dict[str, list[Finished]] = {}
     for run in runs:
-        by_system.setdefault(run.config.system, []).append(run)
+        by_system.setdefault(run.config.system, []).extend(run.clusters or [run])
     return [row for own in by_system.values() if any(run.families for run in own) for row in _count(own)]
 
 

@@ -39,7 +39,7 @@ from capsize.run.plan.planner import (
     supports_workload,
 )
 from capsize.run.plan.upgrade import require_upgrade_fault
-from capsize.run.runner import Finished, run
+from capsize.run.runner import Finished, OnFinished, run
 from capsize.text.formatting import terminal_line
 from capsize.text.progress_lines import WarningLine, left_out_line, warning
 from capsize.workloads.framework.loading import default_workload
@@ -65,7 +65,7 @@ class RunOutcome:
     @property
     def ignored(self) -> Ignored | None:
         """What --ignore makes of its verdict; None if it could not run."""
-        return None if self.finished is None else Ignored.of(self.finished.verdict, self.ignore)
+        return None if self.finished is None else self.finished.ignored(self.ignore)
 
     @property
     def exit_code(self) -> int:
@@ -172,16 +172,19 @@ def execute(
     listener: ProgressListener,
     open_backend: ClusterFactory = create_cluster,
     workers: Workers | None = None,
+    ignore: Sequence[str] = (),
+    on_failure: OnFinished | None = None,
 ) -> Iterator[RunOutcome]:
     """Execute all runs, and yield their outcomes in order. Ends after an interrupted run.
 
-    A run that fails to start is an outcome, too: the next one may work.
+    A run that fails to start is an outcome, too: the next one may work. `on_failure` gets each invalid cluster
+    after which a run in this process goes on.
     """
     workers = workers or InProcess()
     if not configs:
         return
     file = CampaignFile(root, configs[0].seed, argv, len(configs))
-    task = OneRun(root, tuple(argv), file.name, listener, open_backend)
+    task = OneRun(root, tuple(argv), file.name, listener, open_backend, tuple(ignore), on_failure)
     tried = {config.system: Tried() for config in configs}
     has_noted = False
     with interruptible() as interruption:
@@ -210,17 +213,23 @@ def execute(
                 traceback.print_exc()
                 outcome = RunOutcome(config, None, CapsizeError(f"unexpected error: {in_words(error)}"))
             else:
-                # A worker wrote the run into another store
-                folder = root / finished.folder.parent.name / finished.folder.name
-                report = finished.report and folder / finished.report.name
-                outcome = RunOutcome(config, replace(finished, folder=folder, report=report))
-                if not has_noted and may_have_shared(folder, workers.size):
+                finished = _moved_to(root, finished)
+                outcome = RunOutcome(config, finished, ignore=ignore)
+                if not has_noted and may_have_shared(finished.folder, workers.size):
                     has_noted = True
                     listener.log(PARALLEL_NOTE)
                 with suppress(StoreError):
-                    for sentence in tried[config.system].add_faults(folder):
-                        listener.log(left_out_line(sentence) if config.has_default_faults else warning(sentence))
+                    for cluster in finished.clusters or [finished]:
+                        for sentence in tried[config.system].add_faults(cluster.folder):
+                            listener.log(left_out_line(sentence) if config.has_default_faults else warning(sentence))
             yield replace(outcome, page=file.add(outcome))
+
+
+def _moved_to(root: Path, finished: Finished) -> Finished:
+    """Return the run with its paths in this store: a worker may have written it into another."""
+    folder = root / finished.folder.parent.name / finished.folder.name
+    clusters = tuple(_moved_to(root, cluster) for cluster in finished.clusters)
+    return replace(finished, folder=folder, report=finished.report and folder / finished.report.name, clusters=clusters)
 
 
 def _with_skipped_faults(config: RunConfig, tried: Tried) -> RunConfig:
@@ -257,10 +266,12 @@ class OneRun:
     campaign: str
     listener: ProgressListener
     open_backend: ClusterFactory
+    ignore: tuple[str, ...] = ()
+    on_failure: OnFinished | None = None
 
     def __reduce__(self) -> tuple[Any, ...]:
         """In another process the run shows only warnings: the progress of several runs would be mixed up."""
-        return OneRun, (self.root, self.argv, self.campaign, _OnlyWarnings(), self.open_backend)
+        return OneRun, (self.root, self.argv, self.campaign, _OnlyWarnings(), self.open_backend, self.ignore)
 
     def execute(self, config: RunConfig) -> Finished:
         """Execute the run; raises CapsizeError if it cannot start."""
@@ -271,6 +282,8 @@ class OneRun:
             listener=self.listener,
             open_backend=self.open_backend,
             campaign=self.campaign,
+            on_failure=self.on_failure,
+            ignore=self.ignore,
             library_module=LIBRARY_MODULE,
         )
 
@@ -305,6 +318,8 @@ class CampaignFile:
         row: dict[str, Any] = {"repeat": outcome.config.command(), "exit_code": outcome.exit_code}
         if outcome.finished is not None:
             row["folder"] = outcome.finished.folder.relative_to(self.root).as_posix()
+            if clusters := outcome.finished.clusters:
+                row["clusters"] = [cluster.folder.relative_to(self.root).as_posix() for cluster in clusters]
             self._finished.append(outcome.finished)
             self._data["families"] = [asdict(family) for family in count_families(self._finished)]
         else:

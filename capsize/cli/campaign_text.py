@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from itertools import groupby
+from pathlib import Path
 
 from capsize.analysis.coverage_gaps import Note
 from capsize.campaign.family_table import count_families
 from capsize.campaign.matrix import RunOutcome
-from capsize.cli.commands.run import hunt_command, shrink_command
+from capsize.cli.commands.run import as_text, hunt_command, shrink_command
 from capsize.config import RunConfig
 from capsize.diagnosis.known_bugs import matches
 from capsize.report.checklist import checklist_lines, has_played
+from capsize.report.run_failures import has_closing
 from capsize.report.stored_run import StoredRun
 from capsize.report.text import (
     checked_lines,
@@ -34,19 +36,31 @@ MAX_UNDECIDED = 3
 
 
 def ending(
-    outcomes: Sequence[RunOutcome], planned: int, code: int, repeat: str, notes: Sequence[Note | str], given: RunConfig
+    outcomes: Sequence[RunOutcome],
+    planned: int,
+    code: int,
+    repeat: str,
+    notes: Sequence[Note | str],
+    given: RunConfig,
+    shown: Collection[Path] = (),
 ) -> list[str]:
-    """Return the last lines of a campaign; the first of them is its verdict. `given` has the user's options."""
+    """Return the last lines of a campaign; the first of them is its verdict. `given` has the user's options.
+
+    `shown` are the clusters whose failures have been printed already.
+    """
     several = len({outcome.config.system for outcome in outcomes}) > 1
     report = [f"  report  {relative(outcome.page)}" for outcome in outcomes[-1:] if outcome.page is not None]
     if code == 1:
-        return _failure(outcomes, planned, report, several=several)
+        return _failure(outcomes, planned, report, shown, several=several)
     verdicts = [outcome.finished.verdict for outcome in outcomes if outcome.finished is not None]
-    totals = f"{len(verdicts)} of {planned} runs", f"{operations_of(*verdicts):,} operations", faults_landed(*verdicts)
+    runs = [outcome.finished for outcome in outcomes if outcome.finished is not None]
+    parts = [cluster.verdict for run in runs for cluster in run.clusters or [run]]
+    totals = f"{len(verdicts)} of {planned} runs", f"{operations_of(*parts):,} operations", faults_landed(*parts)
     passed = code == 0 and any(verdict.valid is False for verdict in verdicts)
     lines = [first_line("IGNORED" if passed else VERDICT_BY_CODE.get(code, "ERROR"), "campaign", *totals)]
-    lines += [*checked_lines(*verdicts), *checklist_lines(*verdicts)] if code == 0 else []
-    lines += [f"  known   {match}" for match in matches(a for verdict in verdicts for a in verdict.anomalies)]
+    lines += checked_lines(*verdicts) if code == 0 else []
+    lines += checklist_lines(*verdicts, is_ignored=passed)
+    lines += [f"  known   {match}" for match in matches(a for verdict in parts for a in verdict.anomalies)]
     undecided = [outcome for outcome in outcomes if outcome.exit_code != 0]
     for outcome in undecided[:MAX_UNDECIDED]:
         lines.append(f"  {run_line(outcome, several=several)}")
@@ -67,8 +81,13 @@ def ending(
     return list(map(terminal_line, [*lines, *report, last]))
 
 
-def _failure(outcomes: Sequence[RunOutcome], planned: int, report: Sequence[str], *, several: bool) -> list[str]:
-    """Return the summary of the first run that failed, and one line on the others that did not pass."""
+def _failure(
+    outcomes: Sequence[RunOutcome], planned: int, report: Sequence[str], shown: Collection[Path], *, several: bool
+) -> list[str]:
+    """Return the summary of the first run that failed, and one line on the others that did not pass.
+
+    Each failed run with several scenarios has its screens and its checklist instead.
+    """
     from capsize.report.summary import summarize
     from capsize.report.summary_text import failure_lines
 
@@ -82,10 +101,18 @@ def _failure(outcomes: Sequence[RunOutcome], planned: int, report: Sequence[str]
     ]
     failed = f"{sum(outcome.exit_code == 1 for outcome in outcomes)} of {planned} failed"
     last = wrapped("  runs    ", f"{failed}; also {', '.join(others)}" if others else failed, 1)
-    last += [*wrapped("  ignored ", str(first.ignored or "")), *report]
-    summary = summarize(StoredRun.with_verdict(run.verdict, StoredRun.read(run.folder).facts), folder=run.folder)
-    last.append(f"  next    {shrink_command(run.folder, first.ignored)}")
-    return failure_lines(summary, f"campaign · {_name(first, several=several)} · seed {run.config.seed}", last)
+    blocks: list[str] = []
+    if not has_closing(run.verdict):
+        summary = summarize(StoredRun.with_verdict(run.verdict, StoredRun.read(run.folder).facts), folder=run.folder)
+        end = [*last, *wrapped("  ignored ", str(first.ignored or "")), *report]
+        end.append(f"  next    {shrink_command(run.folder, first.ignored)}")
+        facts = f"campaign · {_name(first, several=several)} · seed {run.config.seed}"
+        blocks.append("\n".join(failure_lines(summary, facts, end)))
+    for outcome in outcomes:
+        if outcome.exit_code == 1 and outcome.finished is not None and has_closing(outcome.finished.verdict):
+            more = [*last, *report] if outcome is first else []
+            blocks.append(as_text(outcome.finished, outcome.ignore, shown=shown, more=more))
+    return "\n\n".join(blocks).split("\n")
 
 
 def _result(outcome: RunOutcome) -> str:

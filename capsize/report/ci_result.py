@@ -29,10 +29,19 @@ class Result:
     """Words for the table: seed, operations, faults …"""
     ignored: bool = False
     """Whether `--ignore` lets this invalid run pass."""
+    skipped: str | None = None
+    """Why a scenario proves nothing: it was missed, or played without evidence."""
+    problem: str | None = None
+    """What is wrong with a scenario. The verdict is that of its cluster, which may have other problems."""
+    anomaly: str | None = None
+    scenarios: Sequence[Result] = ()
+    """The result of each scenario of a run."""
 
     @property
     def word(self) -> str:
-        """valid, invalid, ignored, unknown or error."""
+        """valid, invalid, ignored, unknown, skipped or error."""
+        if self.skipped is not None:
+            return "skipped"
         if self.ignored:
             return "ignored"
         return "error" if self.verdict is None else validity_name(self.verdict.valid)
@@ -40,6 +49,8 @@ class Result:
     @property
     def headline(self) -> str:
         """The first problem in one line, or ""."""
+        if (own := self.skipped or self.problem) is not None:
+            return visible(own, 600)
         if self.verdict is None or self.verdict.valid is not False or not self.verdict.anomalies:
             return visible(next(iter(self.reasons()), ""), 600)
         root_cause, others = find_root_cause(self.verdict), len(self.verdict.anomalies) - 1
@@ -49,5 +60,7 @@ class Result:
 
     def reasons(self) -> list[str]:
         """Return all problems in lines, the most severe first."""
+        if self.skipped is not None:
+            return []
         lines = [self.error] if self.verdict is None else problems(self.verdict, in_full=MAX_EXPLAINED, rest="")
         return [visible(line, 2000) for line in lines]

@@ -39,6 +39,7 @@ def markdown(results: Sequence[Result], *, title: str, repeat: str = "", note: s
             lines += ["", f"<details><summary>{SIGNS[result.word]} {_in_html(result.name)}</summary>", "", "<pre>"]
             lines += [_in_html(line) for line in reasons]
             lines += ["", _in_html(result.repeat), "</pre>", "</details>"]
+        lines += _scenario_table(result)
     if note:
         lines += ["", plain(note)]
     if repeat:
@@ -47,6 +48,23 @@ def markdown(results: Sequence[Result], *, title: str, repeat: str = "", note: s
     if len(text) > MAX_CHARACTERS:
         text = text[:MAX_CHARACTERS].rsplit("\n", 1)[0] + "\n</pre></details>\n\nShortened: GitHub limits the length.\n"
     return text
+
+
+def _scenario_table(result: Result) -> list[str]:
+    if not result.scenarios:
+        return []
+    fold = "<details open>" if result.word == "invalid" else "<details>"
+    lines = [
+        "",
+        f"{fold}<summary>Scenarios: {_in_html(result.name)}</summary>",
+        "",
+        "| | scenario | |",
+        "|---|---|---|",
+    ]
+    for each in result.scenarios:
+        sign = SIGNS.get(each.word, "–")
+        lines.append(f"| {sign} {each.word} | {plain(each.name)} | {plain(each.headline)} |")
+    return [*lines, "", "</details>"]
 
 
 def plain(text: str) -> str:

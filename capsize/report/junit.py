@@ -1,7 +1,7 @@
-"""JUnit XML for Jenkins, GitLab, GitHub and other CI systems: one test case for each run.
+"""JUnit XML for Jenkins, GitLab, GitHub and other CI systems: one test case for each run, and for each scenario.
 
 An invalid run is a failure. An unknown verdict and a run that could not start are errors, so neither is green.
-A run that passes by `--ignore` is skipped.
+A run that passes by `--ignore` is skipped. So is a scenario that was missed, or played without evidence.
 XML has no escape for control characters; they are written as in JSON.
 """
 
@@ -17,16 +17,18 @@ from capsize.text.formatting import visible
 
 def junit_xml(results: Sequence[Result], *, name: str) -> str:
     """Return the XML document for `results`."""
-    words = Counter(result.word for result in results)
+    cases = [case for result in results for case in (result, *result.scenarios)]
+    words = Counter(case.word for case in cases)
     totals = {
-        "tests": str(len(results)),
+        "tests": str(len(cases)),
         "failures": str(words["invalid"]),
         "errors": str(words["unknown"] + words["error"]),
         "time": f"{sum(result.seconds for result in results):.3f}",
     }
     root = Element("testsuites", {"name": visible(name, 200), **totals})
-    suite = SubElement(root, "testsuite", {"name": visible(name, 200), "skipped": str(words["ignored"]), **totals})
-    for result in results:
+    skipped = str(words["ignored"] + words["skipped"])
+    suite = SubElement(root, "testsuite", {"name": visible(name, 200), "skipped": skipped, **totals})
+    for result in cases:
         case = SubElement(
             suite,
             "testcase",
@@ -44,10 +46,10 @@ def junit_xml(results: Sequence[Result], *, name: str) -> str:
         if result.word in ("invalid", "unknown", "error"):
             tag = "failure" if result.word == "invalid" else "error"
             anomalies = () if result.verdict is None else result.verdict.anomalies
-            kind = anomalies[0].name if anomalies else result.word
+            kind = result.anomaly or (anomalies[0].name if anomalies else result.word)
             body = SubElement(case, tag, {"type": visible(kind, 100), "message": result.headline or result.word})
             body.text = "\n".join(result.reasons())
-        if result.word == "ignored":
+        if result.word in ("ignored", "skipped"):
             SubElement(case, "skipped", {"message": result.headline}).text = "\n".join(result.reasons())
         if result.report:
             SubElement(case, "system-out").text = visible(f"report {result.report}", 4000)

@@ -111,13 +111,13 @@ def render(
     workload: str,
     seed: int,
     report: Path | None,
-    repeat: str,
+    repeat: str | None,
     next_step: str | None = None,
     folder: Path | None = None,
     run: Mapping[str, Any] | None = None,
     notes: Sequence[str] = (),
 ) -> str:
-    """Return the whole text, without a last newline. Its last line is `next_step`, or else the command `repeat`.
+    """Return the whole text, without a last newline. Its last line is `next_step`, or else `repeat`, if given.
 
     `folder` has the run's files, and `run` is the content of its run.json. `notes` are further lines.
     """
@@ -127,7 +127,8 @@ def render(
     ending += [*slow_probe_lines(verdict), *of_client]
     if report is not None:
         ending.append(f"  report  {relative(report)}")
-    ending.append(f"  repeat  {repeat}" if next_step is None else f"  next    {next_step}")
+    if next_step is not None or repeat is not None:
+        ending.append(f"  repeat  {repeat}" if next_step is None else f"  next    {next_step}")
     if verdict.valid is False:
         from capsize.report.stored_run import StoredRun
         from capsize.report.summary import summarize

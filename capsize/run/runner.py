@@ -1,30 +1,36 @@
-"""One run, from a config to a verdict: load and faults by a schedule, then the checkers and the report."""
+"""One run, from a config to a verdict: load and faults by a schedule, then the checkers and the report.
+
+A run goes on after a failure if `further_clusters.py` says so. Each cluster then has its own folder and verdict.
+"""
 
 from __future__ import annotations
 
 import gc
 import itertools
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 
-from capsize.analysis.scenario_checklist import SECOND_CLUSTER
+from capsize.analysis.ignoring import Ignored
+from capsize.analysis.scenario_checklist import CLUSTER
 from capsize.config import RunConfig
-from capsize.errors import CapsizeError, Refused
+from capsize.errors import CapsizeError, Refused, StoreError
 from capsize.history import store
+from capsize.history.cluster.schedule_steps import begun_scenarios
 from capsize.history.verdict import Verdict
+from capsize.nemesis.scenario import Scenario
 from capsize.run.cluster_run import ClusterRun
-from capsize.run.interrupts import EndedEarly, Interrupted, interruptible
+from capsize.run.further_clusters import EndedCluster, FurtherClusters, NextCluster
+from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
 from capsize.run.output.progress_listener import ProgressListener
 from capsize.run.output.record import RunRecord
-from capsize.run.output.results import write_reports
+from capsize.run.output.results import add_clusters, write_reports
 from capsize.run.phases.ending import Ending
 from capsize.run.phases.load_phase import LoadPhase
 from capsize.run.plan.named_faults import keeps_skips, require_named_faults
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.scenarios.player import ScenarioPlayer
-from capsize.run.second_cluster import second_config, summarize
 from capsize.run.timers.steps import TimeSteps
 from capsize.text.progress_lines import warning
 
@@ -39,7 +45,7 @@ _run_numbers = itertools.count(1)
 
 @dataclass(frozen=True, slots=True)
 class Finished:
-    """A finished run with its verdict."""
+    """A finished run with its verdict. If it took several clusters, this is the one that gives the verdict."""
 
     config: RunConfig
     """Its command repeats the run; `--faults default` is still in it."""
@@ -54,6 +60,16 @@ class Finished:
     """For a default run of a campaign: each family of faults, with the reason if it is impossible."""
     given: RunConfig | None = None
     """The user's options, without those that were generated for this run."""
+    clusters: tuple[Finished, ...] = ()
+    """All clusters of the run in their order, including this one; empty if there was only one."""
+    is_continued: bool = False
+    """Whether it ended early, and a further cluster has played the rest."""
+
+    def ignored(self, ignore: Sequence[str]) -> Ignored:
+        """Return what `--ignore` makes of the verdict, with the names that any cluster showed."""
+        names = (name for each in self.clusters or [self] for name in Ignored.of(each.verdict, ignore).names)
+        ignored = Ignored.of(self.verdict, ignore, is_continued=self.is_continued)
+        return replace(ignored, names=tuple(dict.fromkeys(names)))
 
 
 OnFinished = Callable[[Finished], object]
@@ -68,24 +84,39 @@ def run(
     open_backend: ClusterFactory | None = None,
     campaign: str = "",
     on_finished: OnFinished | None = None,
+    on_failure: OnFinished | None = None,
+    ignore: Sequence[str] = (),
     library_module: str | None = None,
     is_generated: bool = False,
 ) -> Finished:
     """Run one test and return it with its verdict; `campaign` is the name of its campaign, if it has one.
 
-    `on_finished` gets it earlier: before the cluster is gone, which may take long. `library_module` is the program
-    that simulates the system's Raft library beside a run with default faults (`library_process.py`). `is_generated`
-    says that capsize chose the faults of `config`, so that the run may do without them.
+    `on_finished` gets it earlier: before the last cluster is gone, which may take long. `on_failure` gets each invalid
+    cluster after which the run goes on. A failure that `ignore` names gives the verdict only if nothing else is wrong.
+    `library_module` is the program that simulates the system's Raft library beside a run with default faults
+    (`library_process.py`). `is_generated` says that capsize chose the faults of `config`, so that the run may do
+    without them.
 
     Raises CapsizeError if there is nothing to check, for example for an unknown fault or an unavailable backend. After
     Ctrl-C or SIGTERM, the run heals, checks what it recorded, and cleans up.
     """
-    attempt = partial(_attempt, config, root, argv, listener, open_backend, campaign, on_finished, library_module)
-    try:
-        return attempt(is_generated=is_generated, trial=None)
-    except _CannotSkip as error:  # no clock can be turned back, so the run needs a new cluster
-        trial = error.with_traceback(None)
-    return attempt(is_generated=is_generated, trial=trial)
+    clusters = FurtherClusters(config, ignore)
+    runner = _Runner(clusters, root, argv, listener, open_backend, campaign, library_module, is_generated)
+    planned = clusters.first
+    with interruptible() as interruption:
+        interruption.gentle = True  # each cluster has its own, which ends this one
+        while True:
+            with ExitStack() as removal:
+                following = runner.play(planned, interruption, removal)
+                if following is None:
+                    finished = runner.conclude(interruption.by)
+                    if on_finished is not None:
+                        on_finished(finished)
+                    break
+                if (last := runner.report_last()).verdict.valid is False and on_failure is not None:
+                    on_failure(last)
+            planned = following
+        return replace(finished, interrupted=interruption.by)
 
 
 class _CannotSkip(Exception):
@@ -96,94 +127,155 @@ class _CannotSkip(Exception):
         self.reason, self.folder = reason, folder
 
 
-def _attempt(
-    config: RunConfig,
-    root: Path,
-    argv: Sequence[str],
-    listener: ProgressListener | None,
-    open_backend: ClusterFactory | None,
-    campaign: str,
-    on_finished: OnFinished | None,
-    library_module: str | None,
-    *,
-    is_generated: bool,
-    trial: _CannotSkip | None,
-) -> Finished:
-    with interruptible() as interruption:
+class _Runner:
+    """Runs the clusters of one run, one after the other."""
+
+    def __init__(
+        self,
+        clusters: FurtherClusters,
+        root: Path,
+        argv: Sequence[str],
+        listener: ProgressListener | None,
+        open_backend: ClusterFactory | None,
+        campaign: str,
+        library_module: str | None,
+        is_generated: bool,
+    ) -> None:
+        self._clusters, self._root, self._argv, self._listener = clusters, root, argv, listener
+        self._open_backend, self._campaign = open_backend or create_cluster, campaign
+        self._library_module, self._is_generated = library_module, is_generated
+        self._no_skips: str | None = None
+        self._finished: list[Finished] = []
+        self._session: ClusterRun | None = None
+        """The latest cluster that has a verdict."""
+        self._reported: set[Path] = set()
+
+    def play(self, planned: NextCluster, interruption: Interruption, removal: ExitStack) -> NextCluster | None:
+        """Run and check one cluster, and return the next one. `removal` gets the clean-up.
+
+        Raises CapsizeError only for the first cluster: what the earlier ones have found must not be lost.
+        """
+        clusters = self._clusters
+        if clusters.ended and interruption.by:
+            clusters.give_up(f"the run was interrupted ({interruption.by})")
+            return None
+        if planned.purpose is not None:
+            self._log(f"go on     cluster {planned.number} plays {planned.purpose}")
+        try:
+            ended = self._attempt_twice(planned, removal)
+        except CapsizeError as error:
+            if not clusters.ended:
+                raise
+            problem = f"cluster {planned.number} did not run: {error}"
+            self._log(warning(problem))
+            if not (planned.is_again and isinstance(error, Refused)):  # other options may rule a scenario out
+                clusters.give_up(problem)
+            return None
+        return clusters.after(ended, signal=interruption.by)
+
+    def _attempt_twice(self, planned: NextCluster, removal: ExitStack) -> EndedCluster:
+        try:
+            return self._attempt(planned, removal, trial=None)
+        except _CannotSkip as error:  # no clock can be turned back, so the run needs a new cluster
+            trial = error.with_traceback(None)
+        removal.close()
+        self._no_skips = trial.reason
+        return self._attempt(planned, removal, trial=trial)
+
+    def _attempt(self, planned: NextCluster, removal: ExitStack, *, trial: _CannotSkip | None) -> EndedCluster:
+        interruption, config = removal.enter_context(interruptible()), planned.config
         try:
             if next(_run_numbers) % RUNS_PER_COLLECTION == 0:
                 gc.collect()
-            plan = replace(plan_run(config), no_skips=None if trial is None else trial.reason)
-            record = RunRecord(plan, root, argv=argv, campaign=campaign)
-            session = ClusterRun(plan, record, listener=listener, interruption=interruption)
-            session.open(open_backend or create_cluster)
+            plan = replace(plan_run(config), no_skips=self._no_skips, assignment=planned.assignment)
+            record = RunRecord(plan, self._root, argv=self._argv, campaign=self._campaign)
+            session = ClusterRun(plan, record, listener=self._listener, interruption=interruption)
+            session.open(self._open_backend)
         except Interrupted as interrupted:
             raise EndedEarly(
                 f"interrupted by {interrupted.by} before the load began; nothing was recorded, nothing is left running"
             ) from None
-        try:
-            scenarios = ScenarioPlayer(session)
-            is_named = plan.default_faults is None and not is_generated
-            if is_named:
-                require_named_faults(plan, session.record)
-            _try_skip(session, trial, must_keep=is_named and keeps_skips(plan))
-            if plan.default_faults is not None and library_module is not None:
-                session.simulate_library(library_module)
-            with session.advise_on_errors(), session.surviving_bugs():
-                LoadPhase(session, scenarios).run()
-                if plan.default_faults is not None:
-                    _make_unstarted_faults_optional(session)
-                elif is_generated and not config.schedule:  # the steps of a schedule say which of them are optional
-                    record.update(kinds=[])
-            Ending(session, scenarios).run()
-            second = _play_on_second_cluster(session, root, listener, open_backend)
-            with session.advise_on_errors():
-                verdict = session.check(remove=True)
-            with session.waiter.measure("the reports"):
-                report = write_reports(record.folder, session.log)
-            finished = Finished(
-                plan.config,
-                record.folder,
-                verdict,
-                report,
-                interruption.by,
-                session.plan.fault_names,
-                record.metadata.get("families"),
-                config,
+        removal.callback(session.close)
+        if any(each.verdict.valid is False for each in self._finished):
+            self._link_latest()
+        scenarios = ScenarioPlayer(session)
+        load = LoadPhase(session, scenarios)
+        if self._clusters.may_take_several:
+            names = dict.fromkeys(step.kind for step in session.plan.schedule.steps if isinstance(step.fault, Scenario))
+            record.update(**{CLUSTER: {"number": planned.number, "scenarios": [*names], "is_again": planned.is_again}})
+        is_named = plan.default_faults is None and not self._is_generated
+        if is_named:
+            require_named_faults(plan, record)
+        _try_skip(session, trial, must_keep=is_named and keeps_skips(plan))
+        if plan.default_faults is not None and self._library_module is not None and planned.number == 1:
+            session.simulate_library(self._library_module)
+        with session.advise_on_errors(), session.surviving_bugs():
+            load.run()
+            if self._clusters.goes_on and not load.has_begun_faults and not interruption.by:
+                _leave_rest_to_next_cluster(session, scenarios)
+            elif plan.default_faults is not None:
+                _make_unstarted_faults_optional(session)
+            elif self._is_generated and not config.schedule:  # the steps of a schedule say which of them are optional
+                record.update(kinds=[])
+        Ending(session, scenarios).run()
+        with session.advise_on_errors():
+            verdict = session.check(remove=True)
+        faults, families = session.plan.fault_names, record.metadata.get("families")
+        self._finished.append(Finished(plan.config, record.folder, verdict, None, "", faults, families, config))
+        self._session = session
+        has_faults_left = (
+            plan.default_faults is not None and planned.assignment.has_faults and not load.has_begun_faults
+        )
+        return EndedCluster(planned, plan.config, record.folder, verdict, load.load_s, has_faults_left)
+
+    def report_last(self) -> Finished:
+        """Write the reports of the latest cluster, and return it."""
+        last = self._finished[-1] = replace(
+            self._with_report(self._finished[-1]), is_continued=self._clusters.ended[-1].is_continued
+        )
+        return last
+
+    def conclude(self, interrupted: str) -> Finished:
+        """Return the cluster that gives the verdict, with the checklist of the whole run in its files."""
+        clusters, finished, session = self._clusters, self._finished, self._session
+        assert session is not None
+        index = clusters.deciding
+        if index < len(finished) - 1 and finished[-1].folder not in self._reported:
+            self.report_last()
+        deciding = finished[index]
+        if len(finished) > 1 or clusters.unfinished is not None:
+            update = session.record.update if deciding.folder == session.record.folder else None
+            verdict = add_clusters(deciding.folder, deciding.verdict, clusters.to_json(), clusters.unfinished, update)
+            deciding = replace(
+                deciding, verdict=verdict, is_continued=deciding.is_continued and not clusters.unfinished
             )
-            if second is not None and second.verdict.valid is False and verdict.valid is not False:
-                finished = replace(second, given=config)
-            if second is not None:
-                store.link_latest(finished.folder)
-            if on_finished is not None:
-                on_finished(finished)
-        finally:
-            session.close()
-        return replace(finished, interrupted=interruption.by)
+            self._link_latest()
+        deciding = finished[index] = self._with_report(deciding)
+        every = tuple(finished) if len(finished) > 1 else ()
+        return replace(deciding, interrupted=interrupted, given=finished[0].given, clusters=every)
+
+    def _with_report(self, finished: Finished) -> Finished:
+        assert self._session is not None
+        self._reported.add(finished.folder)
+        with self._session.waiter.measure("the reports"):
+            return replace(finished, report=write_reports(finished.folder, self._session.log))
+
+    def _link_latest(self) -> None:
+        with suppress(StoreError):  # the start of each cluster has warned of it
+            store.link_latest(self._finished[self._clusters.deciding].folder)
+
+    def _log(self, text: str) -> None:
+        if self._listener is not None:
+            self._listener.log(text)
 
 
-def _play_on_second_cluster(
-    session: ClusterRun, root: Path, listener: ProgressListener | None, open_backend: ClusterFactory | None
-) -> Finished | None:
-    """Start a second run for the scenarios that snapshots kept from reaching their state.
-
-    The first run's run.json records which of them the second run reached.
-    """
-    if (config := second_config(session)) is None:
-        return None
-    session.log(f"again     {', '.join(config.faults)}, on a second cluster with the adapter's own options")
-    try:
-        second = run(config, root, listener=listener, open_backend=open_backend, is_generated=True)
-    except CapsizeError as error:
-        problem = f"the second cluster did not run: {error}"
-        session.warn(problem)
-        if not isinstance(error, Refused):
-            session.record.update(**{SECOND_CLUSTER: {"problem": problem}})
-        return None
-    if second.interrupted:
-        session.interruption.by = second.interrupted
-    session.record.update(**{SECOND_CLUSTER: summarize(second.verdict, second.folder.name)})
-    return second
+def _leave_rest_to_next_cluster(session: ClusterRun, scenarios: ScenarioPlayer) -> None:
+    """Let the verdict on a cluster that ended early require only what it has begun."""
+    record = session.record
+    with session.recorder.live.timeline() as timeline:
+        begun = {scenario.name for scenario in begun_scenarios(timeline)}
+    cluster = {**record.metadata[CLUSTER], "is_early": True, "problem": scenarios.problem}
+    record.update(kinds=[kind for kind in record.metadata["kinds"] if kind in begun], **{CLUSTER: cluster})
 
 
 def _try_skip(session: ClusterRun, earlier: _CannotSkip | None, *, must_keep: bool) -> None:

@@ -22,8 +22,7 @@ from capsize.campaign.matrix import RunOutcome, execute, matrix, replace_unusabl
 from capsize.campaign.workers import open_workers
 from capsize.cli import options
 from capsize.cli.campaign_text import ending, run_line, table
-from capsize.cli.commands.run import as_data
-from capsize.cli.progress import Progress
+from capsize.cli.commands.run import RunOutput, as_data
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.history.verdict import most_severe_code
 from capsize.run.interrupts import interruptible
@@ -94,7 +93,8 @@ def campaign(
     )
     argv = sys.argv if "seed" in base.given else [*sys.argv, "--seed", str(base.seed)]
     several = len({config.system for config in configs}) > 1
-    with Progress(quiet=quiet) as progress, open_workers(workers, progress.log, clusters=configs) as pool:
+    progress = RunOutput(quiet=quiet, as_json=as_json, ignore=ignore)
+    with progress, open_workers(workers, progress.log, clusters=configs) as pool:
         progress.log(backend_line(where(configs)))
         if "://" not in workers:
             configs = replace_unusable_workloads(configs, base, progress.log)
@@ -103,7 +103,16 @@ def campaign(
         began = time.monotonic()
         with interruptible() as interruption:
             interruption.gentle = True
-            for ended in execute(configs, store, argv=argv, listener=progress, workers=pool):
+            ends = execute(
+                configs,
+                store,
+                argv=argv,
+                listener=progress,
+                workers=pool,
+                ignore=ignore,
+                on_failure=progress.cluster_failed,
+            )
+            for ended in ends:
                 outcome = replace(ended, ignore=ignore)
                 outcomes.append(outcome)
                 seconds = time.monotonic() - began
@@ -128,7 +137,7 @@ def campaign(
         print(json.dumps(_data(outcomes, code, repeat) | {"notes": list(map(str, notes))}))
     else:
         details = table(outcomes, notes, several=several) if verbose else []
-        print("\n".join([*details, *ending(outcomes, len(configs), code, repeat, notes, base)]))
+        print("\n".join([*details, *ending(outcomes, len(configs), code, repeat, notes, base, progress.shown)]))
     return code
 
 

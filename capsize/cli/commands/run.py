@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,6 +20,7 @@ from capsize.config import RunConfig, SchedulePattern, replay_limit_s, words_of
 from capsize.errors import CapsizeError
 from capsize.history.store import SCHEDULE
 from capsize.report.text import note_lines, render
+from capsize.text.formatting import count
 from capsize.text.paths import relative
 from capsize.text.wrapping import wrapped
 from capsize.workloads.registry import WORKLOADS
@@ -74,12 +75,25 @@ class RunOutput(Progress):
         super().__init__(quiet=quiet)
         self._as_json, self._command, self._ignore = as_json, command, ignore
         self._last_line: str | None = None
+        self.shown: set[Path] = set()
+        """The clusters whose failure has been printed."""
+
+    def cluster_failed(self, run: Finished) -> None:
+        if self._as_json:
+            return
+        if self._live is not None:  # unlike after `answer`, the progress is drawn again
+            self._live.update("", refresh=True)
+            self._live.stop()
+        self._answer(f"{_failure_screen(run, self._ignore)}\n")
+        self.shown.add(run.folder)
+        if self._live is not None:
+            self._live.start()
 
     def finished(self, run: Finished) -> None:
         if self._as_json:
             self.answer(json.dumps(as_data(run, self._ignore) | {"command": self._command}))
         else:
-            text, _, self._last_line = as_text(run, self._ignore, run.given).rpartition("\n")
+            text, _, self._last_line = as_text(run, self._ignore, run.given, self.shown).rpartition("\n")
             self.answer(text)
 
     def print_last_line(self) -> None:
@@ -88,12 +102,72 @@ class RunOutput(Progress):
             self.answer(self._last_line)
 
 
-def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | None = None) -> str:
-    """Return the text for stdout. `given` has the user's options, without those that were generated for this run."""
+def as_text(
+    finished: Finished,
+    ignore: Sequence[str] = (),
+    given: RunConfig | None = None,
+    shown: Collection[Path] = (),
+    more: Sequence[str] = (),
+) -> str:
+    """Return the text for stdout. `given` has the user's options, without those that were generated for this run.
+
+    `shown` are the clusters whose screens have been printed already. `more` are lines to follow a checklist.
+    """
+    from capsize.report.run_failures import has_closing
+
+    clusters = [each for each in finished.clusters or [finished] if each.folder not in shown]
+    if has_closing(finished.verdict):
+        screens = [_failure_screen(each, ignore) for each in clusters if each.verdict.valid is False]
+        return "\n\n".join([*screens, "\n".join(_closing(finished, ignore, given, more))])
+    others = [each for each in clusters if each.verdict.valid is False and each.folder != finished.folder]
+    return "\n\n".join([*(_failure_screen(each, ignore) for each in others), _verdict_text(finished, ignore, given)])
+
+
+def _failure_screen(cluster: Finished, ignore: Sequence[str]) -> str:
+    """Return the screen of one invalid cluster, in a run that ends with a checklist."""
+    from capsize.report.stored_run import StoredRun
+
+    names = ", ".join(cluster.ignored(ignore).names)
+    return render(
+        cluster.verdict,
+        workload=cluster.config.workload,
+        seed=cluster.config.seed,
+        report=cluster.report,
+        repeat=None,
+        folder=cluster.folder,
+        run=StoredRun.read(cluster.folder).facts,
+        notes=wrapped("  ignored ", names),
+    )
+
+
+def _closing(finished: Finished, ignore: Sequence[str], given: RunConfig | None, more: Sequence[str]) -> list[str]:
+    """Return the end of an invalid run with several scenarios: their results, the failures, and what to do next."""
+    from capsize.report.checklist import retest_commands
+    from capsize.report.run_failures import closing_lines, next_lines
+    from capsize.report.stored_run import StoredRun
+
+    config, verdict, ignored = finished.config, finished.verdict, finished.ignored(ignore)
+    facts = [
+        config.workload,
+        f"seed {config.seed}",
+        count(len(finished.clusters), "cluster") if finished.clusters else "",
+    ]
+    lines = closing_lines(verdict, finished.folder, facts, is_ignored=bool(ignored.names) and not ignored.left)
+    lines += [*wrapped("  ignored ", str(ignored)), *more]
+    if ignored.exit_code == 1:
+        retests = retest_commands(verdict, StoredRun.read(finished.folder).facts)
+        return [*lines, *next_lines(retests, shrink_command(finished.folder, ignored), ignore)]
+    if ignored.exit_code == 0:
+        asked = given or config
+        return [*lines, f"  next    {_continue_command(finished, asked, ignore) or hunt_command(asked, ignore)}"]
+    return [*lines, f"  repeat  {_repeat(config, ignore)}"]
+
+
+def _verdict_text(finished: Finished, ignore: Sequence[str], given: RunConfig | None) -> str:
     from capsize.report.stored_run import StoredRun
 
     config, run = finished.config, StoredRun.read(finished.folder)
-    ignored = Ignored.of(finished.verdict, ignore)
+    ignored = finished.ignored(ignore)
     notes = wrapped("  ignored ", str(ignored))
     if again := _earlier_failure(finished):
         notes += note_lines("this seed gave INVALID before with the same faults, and one valid run can be luck")
@@ -117,18 +191,15 @@ def as_text(finished: Finished, ignore: Sequence[str] = (), given: RunConfig | N
 def _continue_command(finished: Finished, asked: RunConfig, ignore: Sequence[str]) -> str | None:
     """Return the command that plays the scenarios for which the run had no time; None if there are none.
 
-    After a default run with a time limit, that is the same run without the limit: only it may start a second cluster.
+    After a default run with a time limit, that is the same run without the limit: only it tries other options.
     """
-    from capsize.config import RunConfig, SchedulePattern
-    from capsize.report.checklist import scenarios_left
+    from capsize.report.checklist import only_scenarios, scenarios_left, without_time_limit
 
     if not (left := scenarios_left(finished.verdict)):
         return None
-    config = asked
     if asked.is_open_ended or not asked.has_default_faults:
-        config = replace(finished.config, faults=tuple(left), schedule="", then={}, pattern=SchedulePattern())
-    given = tuple(name for name in config.given if name != "time_limit_s")
-    return _repeat(replace(config, time_limit_s=RunConfig(seed=0).time_limit_s, given=given), ignore)
+        return _repeat(only_scenarios(finished.config, left), ignore)
+    return _repeat(without_time_limit(asked), ignore)
 
 
 def shrink_command(folder: Path, ignored: Ignored | None) -> str:
@@ -204,7 +275,7 @@ def as_data(finished: Finished, ignore: Sequence[str] = ()) -> dict[str, Any]:
     """Return the verdict and the paths of a run, for --json."""
     from capsize.diagnosis.root_cause import find_root_cause
 
-    ignored = Ignored.of(finished.verdict, ignore)
+    ignored = finished.ignored(ignore)
     return finished.verdict.to_json() | {
         "command": "run",
         "cause": find_root_cause(finished.verdict).sentence or None,
@@ -214,4 +285,16 @@ def as_data(finished: Finished, ignore: Sequence[str] = ()) -> dict[str, Any]:
         "repeat": _repeat(finished.config, ignore),
         "ignored": list(ignored.names),
         "exit_code": ignored.exit_code,
+        **({"clusters": [_cluster_data(each) for each in finished.clusters]} if finished.clusters else {}),
+    }
+
+
+def _cluster_data(cluster: Finished) -> dict[str, Any]:
+    from capsize.diagnosis.root_cause import find_root_cause
+
+    return {
+        "valid": cluster.verdict.valid,
+        "cause": find_root_cause(cluster.verdict).sentence or None,
+        "folder": str(cluster.folder),
+        "report": None if cluster.report is None else str(cluster.report),
     }

@@ -34,7 +34,6 @@ from capsize.history.json_object import JsonObject
 from capsize.history.operation import OUTCOME_CODES
 from capsize.history.store import HISTORY, REPORT, SCHEDULE, STACKS
 from capsize.history.verdict import Anomaly
-from capsize.report.checklist import checklist
 from capsize.report.client_text import unknown_reply_notes
 from capsize.report.crash_points import point_table
 from capsize.report.html.anomaly.drawings import Drawings, draw, tried
@@ -45,6 +44,7 @@ from capsize.report.html.imported import time_text
 from capsize.report.html.kept_files import kept_data, kept_stacks
 from capsize.report.html.key_orders import key_orders
 from capsize.report.html.logs import shown_logs
+from capsize.report.html.scenario_table import scenario_spans, scenario_table
 from capsize.report.html.sources import TEMPLATES, joined_sources
 from capsize.report.html.summary.first_screen import heading_of
 from capsize.report.html.summary.scene import scenes_of
@@ -163,6 +163,7 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
     clues.append(("Note", suspect_client(verdict, run.facts)))
     for sentence, replies in unknown_reply_notes(verdict):
         clues += [("Note", sentence), *(("Unknown reply", reply) for reply in replies)]
+    data = page_data(history, rows, faults, nodes, anomalies, drawings, orders, run.facts)
     style = joined_sources(STYLES)
     script = f"(() => {{\n'use strict';\n{joined_sources(SCRIPTS)}\n}})();"
     page = partial(
@@ -170,15 +171,15 @@ def render(folder: Path, files: Files | None = None, history: History | None = N
         style=Markup(style),
         script=Markup(script),
         script_hash=base64.b64encode(hashlib.sha256(script.encode()).digest()).decode(),
-        data=Markup(embedded(page_data(history, rows, faults, nodes, anomalies, drawings, orders, run.facts))),
+        data=Markup(embedded(data | {"scenarios": scenario_spans(run, history)})),
         title=visible(f"{run.word or 'unknown'} · {workload} · {folder.name}", 200),
         folder=folder.name,
         heading=heading_of(run, summary, history, faults, shown),
         summary=summary,
         known_bugs=matches(order),
         diagnosis=[(visible(label, 80), shown(text)) for label, text in clues if text],
+        scenarios=tried(partial(scenario_table, run, faults), notes, "The scenarios are not listed"),
         unchecked=[
-            *(f"{label}: {text}" for label, text in checklist([verdict])),
             *survival_notes(verdict),
             *timer_notes(verdict),
             *unchecked(verdict),

@@ -202,8 +202,10 @@ class Catalogue:
                 return None
             data = JsonObject()
         for run in data.children("runs"):
-            if row := self.row_at(run.text("folder")):
-                rows.append(row)
+            if found := [
+                row for folder in run.texts("clusters") or [run.text("folder")] if (row := self.row_at(folder))
+            ]:
+                rows += found
             elif "error" in run:
                 failed.append((name_text(run.get("repeat"), 2000), name_text(run.get("error"), 1000)))
         owner = ProcessIdentity.parse(data.text("owner"))

@@ -34,6 +34,10 @@ class LoadPhase:
         self._session, self._config, self._scenarios = session, session.config, scenarios
         self._early_stop: EarlyStop | None = None
         self._began_ns = 0
+        self.has_begun_faults = False
+        """Whether the load went on after the scenarios."""
+        self.load_s = 0.0
+        """How long the load has lasted, once it is over."""
 
     def run(self) -> None:
         """Start the load, follow the schedule, and heal everything."""
@@ -45,11 +49,15 @@ class LoadPhase:
         self._wait_for_first_write()
         self._began_ns = session.watch.now_ns()
         session.liveness.start()
-        if self._stops_at_anomaly():
+        if self._stops_at_anomaly() or (session.plan.assignment.ends_at_failure and workload.model is not None):
             self._early_stop = EarlyStop(session.recorder.live, workload.judges())
             self._early_stop.start()
         try:
             if self._play_scenarios():
+                self.has_begun_faults = True
+                if self._early_stop is not None and not self._stops_at_anomaly():
+                    self._early_stop.stop()
+                    self._early_stop = None
                 load.resume()
                 self._follow_faults()
         finally:
@@ -59,7 +67,7 @@ class LoadPhase:
         return (self._session.watch.now_ns() - (self._began_ns if since_ns is None else since_ns)) / 1e9
 
     def _stops_at_anomaly(self) -> bool:
-        """Return whether the first anomaly ends the load. By default it does if the run's length is left open."""
+        """Return whether an anomaly ends the random load, too. By default it does if the run's length is left open."""
         config = self._config
         is_default = config.is_open_ended and not config.ignores_anomalies
         return config.stop_at_anomaly or (is_default and self._session.plan.workload.model is not None)
@@ -88,6 +96,7 @@ class LoadPhase:
             seconds = config.time_limit_s
         elif is_given(config, "time_limit_s"):
             seconds = config.time_limit_s - quiet_start_s(config) - session.plan.random_share_s
+            seconds -= session.plan.assignment.spent_s
         else:
             seconds = OPEN_ENDED_SCENARIOS_S
         early_stop = self._early_stop
@@ -105,11 +114,12 @@ class LoadPhase:
     def _random_s(self) -> float:
         """Return how long the random load lasts from now on."""
         config, steps = self._config, self._session.plan.schedule.steps
-        if not self._scenarios.has_scenarios:
+        assignment = self._session.plan.assignment
+        if not self._scenarios.has_scenarios and assignment.scenarios is None:
             return config.time_limit_s
         if all(isinstance(step.fault, Scenario) for step in steps):
             return 0.0
-        left_s = config.time_limit_s - self._elapsed_s()
+        left_s = config.time_limit_s - assignment.spent_s - self._elapsed_s()
         if config.schedule:
             return max(left_s, min(config.time_limit_s, OPEN_ENDED_SHARE_S))
         return max(left_s if is_given(config, "time_limit_s") else 0.0, self._session.plan.random_share_s)
@@ -161,6 +171,7 @@ class LoadPhase:
 
     def _end(self) -> None:
         session, config, load_s = self._session, self._config, self._elapsed_s()
+        self.load_s = load_s
         with session.waiter.measure("the last heal"):
             self._scenarios.stop()
             session.quiesce()
@@ -168,7 +179,8 @@ class LoadPhase:
             self._early_stop.stop()
             if config.stop_at_anomaly and (problem := self._early_stop.warning()):
                 session.log(warning(problem))
-        if "stopped" in session.record.metadata:  # a cluster that the bug has broken could take minutes more
+        # A cluster that the bug has broken could take minutes more. To pass with --ignore, it must end properly.
+        if "stopped" in session.record.metadata and (config.stop_at_anomaly or not config.ignores_anomalies):
             ending_s = ENDING_S + session.plan.system.election_s + session.plan.workload.settles_s
             if not config.stop_at_anomaly:  # a single run is worth its final reads, even after split votes
                 ending_s += session.probes.limits.usual_s

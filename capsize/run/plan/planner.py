@@ -44,6 +44,7 @@ from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan import requirements, scenarios, time_faults
 from capsize.run.plan.aim import ACROSS_UPGRADE, RESTART_ALL, AimedScenarios, check_aim, choose_scenarios
+from capsize.run.plan.assignment import Assignment
 from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults
 from capsize.run.plan.missing_hooks import join_left_out
 from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
@@ -84,6 +85,8 @@ class RunPlan:
     """The options whose values capsize chose instead of the adapter's defaults."""
     aimed: AimedScenarios = field(default_factory=AimedScenarios)
     """The scenarios of --aim, once the backend is known."""
+    assignment: Assignment = field(default_factory=Assignment)
+    """What this cluster plays of a default run."""
 
     @property
     def faults(self) -> tuple[type[Fault], ...]:
@@ -165,7 +168,9 @@ def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
 
 
 def _plan_aim(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> RunPlan:
-    """Return the plan with the scenarios that --aim stands for."""
+    """Return the plan with the scenarios that --aim stands for. Only the first cluster of a run plays them."""
+    if plan.assignment.scenarios is not None:
+        return plan
 
     def explain(name: str) -> str:
         if has_groups:
@@ -197,7 +202,10 @@ def _plan_defaults(plan: RunPlan, backend: Backend, *, has_groups: bool = False)
     unplayable = _list_unplayable(plan, backend, has_groups=has_groups)
     names, left_out = _choose_default_faults(plan, backend, unplayable)
     recipe = default_recipe(plan.config, plan.system, plan.workload, _playable(plan, unplayable), choose(names))
-    return _build(replace(plan, fault_names=names, left_out=left_out, unplayable=unplayable), recipe)
+    if not plan.assignment.has_faults:
+        names = ()
+    plan = replace(plan, fault_names=names, left_out=left_out, unplayable=unplayable)
+    return _build(plan, plan.assignment.narrow(recipe))
 
 
 def _list_unplayable(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> dict[str, str]:

@@ -8,8 +8,9 @@ from __future__ import annotations
 import contextlib
 import math
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from capsize.cluster.loading.find import load
 from capsize.config import DEFAULT, DefaultRun, RunConfig
@@ -17,6 +18,12 @@ from capsize.errors import UsageError
 from capsize.seed import stream
 
 Possible = Callable[[RunConfig], bool]
+
+UNITS = {
+    "ms": (0.001, "s"), "m": (60.0, "s"), "h": (3600.0, "s"),
+    "b": (1.0, "b"), "kb": (1e3, "b"), "mb": (1e6, "b"), "gb": (1e9, "b"),
+}  # fmt: skip
+"""The factor by which a unit becomes another, so that values can be compared."""
 
 
 def generate_settings(config: RunConfig, possible: Possible) -> RunConfig:
@@ -47,28 +54,71 @@ def generate_default_settings(config: RunConfig, run: DefaultRun, possible: Poss
         if name in kept or len(values) < 2 or not _is_size_or_time(values):
             continue
         if config.faults == (DEFAULT,):
-            value = forcing.get(name, _smallest(values[1:]))
+            value = forcing.get(name, _smallest(values))
         else:
             value = stream(config.seed, "option", name).choice(values[1:])
         config = _try_option(config, name, value, possible)
     return config
 
 
+def vary_snapshots(config: RunConfig, given: Collection[str], possible: Possible, *, more: bool) -> dict[str, str]:
+    """Return other values for the sizes and times of `config`, with which the system takes more or fewer snapshots.
+
+    No adapter says which option that is, so all go to their smallest value, or to their largest. Those in `given` stay.
+    The result is empty if `config` has these values already.
+    """
+    varied: dict[str, str] = {}
+    for name, values in load(config.system).drawn.items():
+        if name in given or len(values) < 2 or not _is_size_or_time(values):
+            continue
+        current = config.options.get(name, values[0])
+        value = _smallest((*values, current)) if more else _largest(values)
+        with contextlib.suppress(UsageError):
+            if value != current and possible(replace(config, options={**config.options, **varied, name: value})):
+                varied[name] = value
+    return varied
+
+
 def _smallest(values: Sequence[str]) -> str:
     """Return the value with the smallest number: with short logs and timeouts, rare events come soonest.
 
-    Numbers in different units cannot be compared. The unit of the last one counts, as lists end with their extreme.
+    Of values that cannot be compared, the last one counts, as lists end with their extreme.
 
-    >>> _smallest(("20", "100")), _smallest(("10s", "always")), _smallest(("1s", "500ms")), _smallest(("always",))
+    >>> _smallest(("20", "100")), _smallest(("2m", "10s", "always")), _smallest(("500ms", "1s")), _smallest(("always",))
     ('20', '10s', '500ms', 'always')
     """
-    numbers = {value: match for value in values if (match := re.search(r"\d+(\.\d+)?", value))}
-    if not numbers:
+    sizes = {value: size for value in values if (size := _size_of(value))}
+    if not sizes:
         return values[-1]
-    units = {value: value.replace(match[0], "", 1) for value, match in numbers.items()}
-    comparable = [value for value, unit in units.items() if unit == list(units.values())[-1]]
-    # Zero usually switches a feature off.
-    return min(comparable, key=lambda value: float(numbers[value][0]) or math.inf)
+    unit = list(sizes.values())[-1].unit
+    return min((value for value, size in sizes.items() if size.unit == unit), key=lambda value: sizes[value].amount)
+
+
+def _largest(values: Sequence[str]) -> str:
+    """Return the value with the largest number; the default, which comes first, if that has none.
+
+    >>> _largest(("20", "1000")), _largest(("0", "1000000")), _largest(("2m", "10s")), _largest(("", "snapCount=100"))
+    ('1000', '0', '2m', '')
+    """
+    sizes = {value: size for value in values if (size := _size_of(value))}
+    if values[0] not in sizes:
+        return values[0]
+    unit = sizes[values[0]].unit
+    return max((value for value, size in sizes.items() if size.unit == unit), key=lambda value: sizes[value].amount)
+
+
+class _Size(NamedTuple):
+    amount: float
+    unit: str
+    """All of the value but its number."""
+
+
+def _size_of(value: str) -> _Size | None:
+    """Return the first number in a value. Zero usually switches a feature off, so it counts as infinite."""
+    if (match := re.search(r"(\d+(?:\.\d+)?)([A-Za-z]*)", value)) is None:
+        return None
+    factor, unit = UNITS.get(match[2].lower(), (1.0, match[2]))
+    return _Size(float(match[1]) * factor or math.inf, value.replace(match[0], unit, 1))
 
 
 def _is_size_or_time(values: Sequence[str]) -> bool:

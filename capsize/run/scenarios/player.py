@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import logging
 from collections.abc import Callable
@@ -139,13 +140,15 @@ class ScenarioPlayer:
             line = {"id": number, "step": SCENARIO, "fault": step.fault.to_json()}
             recording = Recording(self._run.recorder, step.kind, line)
             self._left = sum(later.nth == step.nth for _, later in steps[index + 1 :])
+            is_late = step.optional and number > max(required, default=0) and self._waiter.now_s() >= until_s
+            if not (is_late or self._waiter.is_cancelled or self.problem is not None):
+                self._await_recovery(number)
             is_over = self._waiter.is_cancelled or self.problem is not None
-            may_be_left = step.optional and number > max(required, default=0)
-            if is_over or (may_be_left and self._waiter.now_s() >= until_s):
+            if is_over or is_late:
                 pointless = self._session.pointless.get(current_name(step.kind), NO_TIME)
                 reason = (self.problem or ENDED) if is_over else pointless
                 if step.nth == 0:
-                    recording.skip(reason, left=reason == NO_TIME)
+                    recording.skip(reason, left=reason == NO_TIME, ended=is_over)
                 continue
             function = type(step.fault).function or FUNCTIONS[current_name(step.fault.word)]
             self._session.rng = stream(self._run.plan.schedule.seed, "scenario", step.kind, step.nth)
@@ -153,6 +156,11 @@ class ScenarioPlayer:
             self._play(recording, number, function, step.duration_s or MAX_PLAY_S, tries=TRIES)
             if has_anomaly():
                 self._waiter.cancel()
+
+    def _await_recovery(self, number: int) -> None:
+        """Wait for all voters before a scenario begins: a node that stays behind is no result of that scenario."""
+        with contextlib.suppress(NotLanded), self._session.playing(None, number, self._waiter):
+            self._await_whole_cluster()
 
     def _choose_subject(self, step: Step) -> None:
         session, target = self._session, step.fault.target

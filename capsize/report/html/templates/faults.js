@@ -4,6 +4,7 @@ const MAX_NAMED = 12;
 function faultAt(x, y) {                                // the band under a point of the board, -1 if none
   const lane = Math.floor((y - AXIS) / BAND);
   if (x < gutter()) return -1;
+  if (y < AXIS) return scenarioAt(x, y);
   if (view.quiet) return hitAt(x, y);
   return bands.findLastIndex((band) => band.lane === lane && x >= band.left - 2 && x <= band.right + 2);
 }

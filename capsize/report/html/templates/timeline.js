@@ -3,7 +3,8 @@ const board = document.getElementById('board');
 const NODE = 31;                                        // 3..20 the role, 21..28 the commit index
 const RELEASE = 15;                                     // below that, what the node runs, if the run has an upgrade
 const LANE = 17;
-const AXIS = raw.phases.length ? 34 : 22;
+const SPANS = raw.scenarios.length ? 20 : 0;            // the scenarios, between the phases and the times
+const AXIS = (raw.phases.length ? 34 : 22) + SPANS;
 const BAND = 17;
 const ROOM = 620;                                       // for the board; beyond it, the last shared lanes of a node are thin
 const fullRows = [];                                    // {kind: 'node' | 'lane', node, lane, y, h}
@@ -117,10 +118,12 @@ function paintHead(pen, width, head) {
   axis(pen, left, width, AXIS - 4, head, AXIS - 11);
   pen.fillStyle = ink.muted;
   if (bands.length && !view.quiet) pen.fillText('faults', 4, AXIS + BAND / 2);
+  if (SPANS) pen.fillText('scenario', 4, AXIS - 29);
   pen.save();
   pen.beginPath();
   pen.rect(left, 0, width - left, head);
   pen.clip();
+  paintScenarios(pen, width);
   raw.phases.forEach(([t, name], k) => {
     const x = xOf(t, width);
     const until = Math.min(raw.phases[k + 1]?.[0] ?? Infinity, raw.experiments.find(([, end]) => end > t)?.[0] ?? Infinity);
@@ -160,6 +163,28 @@ function paintHead(pen, width, head) {
     band.right = Math.max(x1, from + pen.measureText(text).width);      // a click on its name counts, too
   }
   pen.restore();
+}
+
+function paintScenarios(pen, width) {                   // a named span for each; a click selects it
+  const y = AXIS - 37;
+  for (const [start, end, name, result] of raw.scenarios) {
+    const x0 = Math.max(gutter(), xOf(start, width));
+    const x1 = Math.min(width, Math.max(xOf(end, width), xOf(start, width) + 3));
+    if (x1 <= x0) continue;
+    const hasFailed = result === 'failed' || result === 'ignored';
+    pen.fillStyle = hasFailed ? ink.accent : ink.line;
+    pen.fillRect(x0, y, x1 - x0 - 1, 16);
+    pen.fillStyle = hasFailed ? ink.card : result === 'passed' ? ink.ink : ink.muted;
+    const label = `${hasFailed ? '✗ ' : ''}${name}`;
+    const shorter = Array.from({ length: Math.max(0, label.length - 3) }, (_, k) => `${label.slice(0, label.length - 1 - k)}…`);
+    pen.fillText(fitting(pen, x1 - x0 - 6, result === 'passed' ? label : `${label}: ${result}`, label, ...shorter), x0 + 3, y + 8.5);
+  }
+}
+
+function scenarioAt(x, y) {                             // the band of the span under a point of the board, -1 if none
+  if (!SPANS || y < AXIS - 37 || y > AXIS - 21) return -1;
+  const span = raw.scenarios.find(([start, end]) => start <= tOf(x) && tOf(x) <= end);
+  return span ? bands.findIndex((band) => band.start === span[0] && band.name === span[2]) : -1;
 }
 
 function paintFaultShades(pen, width) {

@@ -1,0 +1,152 @@
+"""The result of each scenario of a run, as the figure `scenarios` of its verdict has them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import MISSING, dataclass, fields
+from enum import StrEnum
+from typing import Any
+
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Verdict
+
+FIGURE = "scenarios"
+NO_TIME = "no time was left"
+
+
+class Outcome(StrEnum):
+    """If a scenario was played several times, the outcome that comes first here counts."""
+
+    FAILED = "failed"
+    UNKNOWN = "unknown"
+    PASSED = "passed"
+    WITHOUT_EVIDENCE = "without-evidence"
+    MISSED = "missed"
+
+
+class Unplayed(StrEnum):
+    """Why a missed scenario was not played."""
+
+    NO_TIME = "no-time"
+    ENDED = "ended"
+    """Its cluster ended first."""
+    IMPOSSIBLE = "impossible"
+
+
+@dataclass(frozen=True, slots=True)
+class ScenarioResult:
+    """One line of the checklist. `name` is None for a failure that belongs to no scenario."""
+
+    name: str | None
+    outcome: Outcome
+    reason: str | None = None
+    """Why it failed, is unknown, or was missed."""
+    cluster: int = 1
+    seconds: float = 0.0
+    is_reached: bool = False
+    unplayed: Unplayed | None = None
+    lacks: tuple[str, ...] = ()
+    """The fields of `status`, or "disk", that would have shown its state."""
+    crashed_at: tuple[str, ...] = ()
+    crash_points: tuple[str, ...] = ()
+    is_hidden: bool = False
+    """Whether snapshots have hidden its state."""
+    wants_snapshots: bool = False
+    anomaly: str | None = None
+    """The name of its failure, as `--ignore` takes it. Failures with the same name are grouped."""
+    known_bug: str | None = None
+    is_before_faults: bool = False
+    """Whether its failure came before the cluster's first fault."""
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the fields that differ from their defaults."""
+        values = {each.name: getattr(self, each.name) for each in fields(self)}
+        kept = [each.name for each in fields(self) if each.default is MISSING or values[each.name] != each.default]
+        return {name: list(values[name]) if isinstance(values[name], tuple) else values[name] for name in kept}
+
+    @classmethod
+    def from_json(cls, stored: JsonObject) -> ScenarioResult:
+        """Return what `to_json` wrote. An outcome of a later release counts as unknown."""
+        return cls(
+            stored.text("name") or None,
+            next((each for each in Outcome if each == stored.text("outcome")), Outcome.UNKNOWN),
+            stored.text("reason") or None,
+            stored.whole("cluster") or 1,
+            stored.number("seconds") or 0.0,
+            stored.get("is_reached") is True,
+            next((each for each in Unplayed if each == stored.text("unplayed")), None),
+            tuple(stored.texts("lacks")),
+            tuple(stored.texts("crashed_at")),
+            tuple(stored.texts("crash_points")),
+            stored.get("is_hidden") is True,
+            stored.get("wants_snapshots") is True,
+            stored.text("anomaly") or None,
+            stored.text("known_bug") or None,
+            stored.get("is_before_faults") is True,
+        )
+
+
+def combine(results: Iterable[ScenarioResult]) -> list[ScenarioResult]:
+    """Return one result for each scenario, in the order of their first results, and then the failures without one.
+
+    Of equal outcomes the later one counts, unless the scenario was not played that time.
+    """
+    best: dict[str, ScenarioResult] = {}
+    nameless: list[ScenarioResult] = []
+    for result in results:
+        if result.name is None:
+            nameless.append(result)
+        elif result.name not in best or _rank(result) <= _rank(best[result.name]):
+            best[result.name] = result
+    return [*best.values(), *nameless]
+
+
+def _rank(result: ScenarioResult) -> tuple[int, bool]:
+    return list(Outcome).index(result.outcome), result.unplayed is not None
+
+
+def figure_of(results: Sequence[ScenarioResult]) -> dict[str, Any]:
+    """Return the keys of the figure that list scenarios."""
+    unreached = [each for each in results if each.name is not None and not each.is_reached]
+    tried = [each for each in unreached if each.unplayed in (None, Unplayed.ENDED)]
+    return {
+        "reached": [each.name for each in results if each.is_reached],
+        "not_reached": {each.name: each.reason or describe_lack(each.lacks) for each in tried},
+        "left": [each.name for each in unreached if each.unplayed == Unplayed.NO_TIME],
+        "impossible": {each.name: each.reason for each in unreached if each.unplayed == Unplayed.IMPOSSIBLE},
+        "results": [each.to_json() for each in results],
+    }
+
+
+def describe_lack(lacks: Sequence[str]) -> str:
+    """Return what would give a scenario its evidence.
+
+    >>> describe_lack(["last_index", "base_index", "disk"])
+    'without evidence: that needs last_index and base_index in the status, and --disk fuse'
+    """
+    in_status = " and ".join(name for name in lacks if name != "disk")
+    needs = [f"{in_status} in the status"] if in_status else []
+    needs += ["--disk fuse"] if "disk" in lacks else []
+    return f"without evidence: that needs {', and '.join(needs)}"
+
+
+def results_of(verdict: Verdict) -> list[ScenarioResult]:
+    """Return the checklist of a verdict."""
+    figure = JsonObject.of(verdict.figures.get(FIGURE))
+    if "results" in figure:
+        return list(map(ScenarioResult.from_json, figure.children("results")))
+    return results_of_lists(figure, is_valid=verdict.valid is True)
+
+
+def results_of_lists(figure: Mapping[str, Any], *, is_valid: bool) -> list[ScenarioResult]:
+    """Return the results in a figure of release 0.10, which does not say which scenario has failed."""
+    lists = JsonObject.of(figure)
+    outcome, reason = (Outcome.PASSED, None) if is_valid else (Outcome.UNKNOWN, "reached, but the run is not valid")
+    results = [ScenarioResult(name, outcome, reason, is_reached=True) for name in lists.texts("reached")]
+    results += [ScenarioResult(name, Outcome.MISSED, str(why)) for name, why in lists.child("not_reached").items()]
+    results += [
+        ScenarioResult(name, Outcome.MISSED, NO_TIME, unplayed=Unplayed.NO_TIME) for name in lists.texts("left")
+    ]
+    for name, why in lists.child("impossible").items():
+        results.append(ScenarioResult(name, Outcome.MISSED, str(why), unplayed=Unplayed.IMPOSSIBLE))
+    return results

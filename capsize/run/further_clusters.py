@@ -1,0 +1,227 @@
+"""Decides what a run plays on further clusters: what a failure has left, and what needs other options.
+
+Each cluster is a run of its own in the store. One of them gives the verdict, and its run.json lists them all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from capsize.analysis.ignoring import Ignored
+from capsize.analysis.scenario_checklist import NONE_REACHED
+from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, combine, results_of
+from capsize.config import DEFAULT, RunConfig, is_given
+from capsize.history.verdict import Verdict, validity_name
+from capsize.nemesis.faults import find
+from capsize.nemesis.scenario import Scenario
+from capsize.run.plan.assignment import Assignment
+from capsize.run.plan.planner import supports_workload
+from capsize.run.plan.settings import vary_snapshots
+from capsize.text.formatting import count
+
+MAX_ALIKE = 3
+"""A server that fails in the same way on so many clusters in a row, before any fault, would fail on all others."""
+MAX_NAMED = 4
+
+
+@dataclass(frozen=True, slots=True)
+class NextCluster:
+    """A cluster that is yet to be started."""
+
+    config: RunConfig
+    assignment: Assignment
+    number: int = 1
+    purpose: str | None = None
+    """What a further cluster is for, in words."""
+    is_again: bool = False
+    """Whether it only plays scenarios again, with other options."""
+
+
+@dataclass(frozen=True, slots=True)
+class EndedCluster:
+    """A cluster with its verdict. `config` has the options that capsize chose."""
+
+    planned: NextCluster
+    config: RunConfig
+    folder: Path
+    verdict: Verdict
+    load_s: float
+    has_faults_left: bool
+    """Whether it ended before its random faults began."""
+    is_continued: bool = False
+    """Whether the next cluster has played what this one left."""
+
+    @property
+    def left(self) -> list[str]:
+        """The scenarios that it did not play, because it ended first."""
+        return [each.name for each in results_of(self.verdict) if each.name and each.unplayed == Unplayed.ENDED]
+
+
+def _may_take_several(config: RunConfig) -> bool:
+    """Return whether a run goes on after a failure: a default run does, and one of several scenarios, once each."""
+    if config.schedule:
+        return False
+    if config.has_default_faults or len(config.faults) < 2 or is_given(config, "time_limit_s"):
+        return config.faults == (DEFAULT,)
+    return all(
+        name not in (DEFAULT, "none") and issubclass(find(name, flag="--faults"), Scenario) for name in config.faults
+    )
+
+
+class FurtherClusters:
+    """Start `first`. Pass each cluster that has ended to `after`, and start the one that it returns."""
+
+    def __init__(self, config: RunConfig, ignore: Sequence[str] = ()) -> None:
+        self._given, self._ignore = config, ignore
+        self.may_take_several = _may_take_several(config)
+        self.goes_on = self.may_take_several and not config.stop_at_anomaly
+        """Whether a new cluster follows one that has ended early."""
+        self.ended: list[EndedCluster] = []
+        self.unfinished: str | None = None
+        """Why no further cluster played what was left."""
+        self._varied: set[bool] = set()
+        """The values of `more` with which the snapshots have been varied."""
+        self._passes_failures = False
+        """Whether an ignored bug shows on every cluster, so that the next one must go on in spite of it."""
+
+    @property
+    def first(self) -> NextCluster:
+        """The first cluster."""
+        ends_at_failure = self.goes_on and self._ends_at_failure(has_faults=self._given.has_default_faults)
+        return NextCluster(self._given, Assignment(ends_at_failure=ends_at_failure))
+
+    def _ends_at_failure(self, *, has_faults: bool) -> bool:
+        """With --ignore the run may yet pass, so some cluster must get to its end: the one with the random faults."""
+        return not self._given.ignores_anomalies or (has_faults and not self._passes_failures)
+
+    def after(self, cluster: EndedCluster, *, signal: str = "") -> NextCluster | None:
+        """Return the next cluster; None if the run is over. `signal` is the one that has interrupted the run."""
+        self.ended.append(cluster)
+        has_left = bool(cluster.left) or cluster.has_faults_left
+        if not self.may_take_several or (not self.goes_on and (has_left or cluster.verdict.valid is False)):
+            return None
+        if not signal:
+            return self._continuation(cluster) if has_left else self._repetition()
+        if has_left or self._repetition() is not None:
+            self.give_up(f"the run was interrupted ({signal})")
+        return None
+
+    def give_up(self, reason: str) -> None:
+        """Note that a further cluster is needed, but does not run."""
+        self.unfinished = reason
+
+    def _continuation(self, cluster: EndedCluster) -> NextCluster | None:
+        anomaly, last = self._repeated_failure(), self.ended[-MAX_ALIKE:]
+        if anomaly is not None and not self._is_ignored(cluster):
+            self.give_up(f"{MAX_ALIKE} new clusters in a row had {anomaly} before any fault")
+            return None
+        if anomaly is not None and not self._passes_failures:
+            self._passes_failures = True
+        elif len(last) == MAX_ALIKE and not any(map(_has_advanced, last)):
+            self.give_up(f"{MAX_ALIKE} new clusters in a row ended before they had completed a scenario")
+            return None
+        left, has_faults = cluster.left, cluster.has_faults_left
+        spent_s = sum(each.load_s for each in self.ended)
+        has_failed = any(self._exit_code(each) == 1 for each in self.ended)
+        if has_failed and is_given(self._given, "time_limit_s") and spent_s >= self._given.time_limit_s:
+            self.give_up(f"the time limit of {self._given.time_limit_s:g} s was over")
+            return None
+        self.ended[-1] = replace(cluster, is_continued=True)
+        config = cluster.planned.config
+        if not config.has_default_faults:
+            config = replace(config, faults=tuple(left))
+        assignment = Assignment(frozenset(left), has_faults, self._ends_at_failure(has_faults=has_faults), spent_s)
+        parts = [*([_list_names(left)] if left else []), *(["the random faults"] if has_faults else [])]
+        return NextCluster(config, assignment, len(self.ended) + 1, ", and then ".join(parts), cluster.planned.is_again)
+
+    def _repeated_failure(self) -> str | None:
+        """Return the anomaly that each of the last clusters had before any fault, if there is one."""
+        last = self.ended[-MAX_ALIKE:]
+        if len(last) < MAX_ALIKE:
+            return None
+        failures = [{each.anomaly for each in results_of(cluster.verdict) if each.is_before_faults} for cluster in last]
+        return min(filter(None, failures[0].intersection(*failures)), default=None)
+
+    def _repetition(self) -> NextCluster | None:
+        """Return a cluster for the scenarios that may reach their state with fewer snapshots, or with more."""
+        if not self._given.is_open_ended:
+            return None
+        first = self.ended[0].config
+        results = combine(result for cluster in self.ended for result in results_of(cluster.verdict))
+        for more in (False, True):
+            names = [each.name for each in results if each.name and _needs_other_snapshots(each, more=more)]
+            if more in self._varied or not names:
+                continue
+            self._varied.add(more)
+            if options := vary_snapshots(first, {*self._given.options, *first.then}, supports_workload, more=more):
+                config = replace(first, options={**first.options, **options}, then={})
+                assignment = Assignment(frozenset(names), False, self._ends_at_failure(has_faults=False))
+                values = " ".join(f"{name}={value}" for name, value in options.items())
+                purpose = f"{_list_names(names)} again, with {values}"
+                return NextCluster(config, assignment, len(self.ended) + 1, purpose, is_again=True)
+        return None
+
+    def _is_ignored(self, cluster: EndedCluster) -> bool:
+        ignored = Ignored.of(cluster.verdict, self._ignore)
+        return bool(ignored.names) and not ignored.left
+
+    def _exit_code(self, cluster: EndedCluster) -> int:
+        """Return what one cluster means for the run. A default run may miss a scenario, and also miss it again."""
+        doubts = [reason for axis in cluster.verdict.axes for reason, _ in cluster.verdict.reasons(axis)]
+        if doubts == [NONE_REACHED]:
+            return 0
+        return Ignored.of(cluster.verdict, self._ignore, is_continued=cluster.is_continued).exit_code
+
+    @property
+    def deciding(self) -> int:
+        """The index of the cluster that gives the verdict: the first that failed, is unknown, or passes by --ignore."""
+        severity = {1: 0, 2: 1, 0: 2}
+        ranks = [(severity[self._exit_code(each)], each.verdict.valid is not False) for each in self.ended]
+        return ranks.index(min(ranks))
+
+    def to_json(self) -> list[dict[str, Any]]:
+        """Return `clusters` of run.json."""
+        return [
+            {
+                "number": cluster.planned.number,
+                "folder": cluster.folder.name,
+                "verdict": validity_name(cluster.verdict.valid),
+                "is_ignored": self._is_ignored(cluster),
+                "options": dict(cluster.config.options),
+                "reason": _first_doubt(cluster.verdict),
+                "results": [result.to_json() for result in results_of(cluster.verdict)],
+            }
+            for cluster in self.ended
+        ]
+
+
+def _has_advanced(cluster: EndedCluster) -> bool:
+    """Return whether a cluster has completed one of its scenarios, or shown a failure in one."""
+    assigned = cluster.planned.assignment.scenarios
+    done = [each for each in results_of(cluster.verdict) if each.name and each.unplayed is None]
+    done = [each for each in done if assigned is None or each.name in assigned]
+    return any(each.outcome != Outcome.UNKNOWN or each.is_reached for each in done)
+
+
+def _needs_other_snapshots(result: ScenarioResult, *, more: bool) -> bool:
+    """Without evidence, it is open whether a scenario had the snapshots that it needs, or was hidden by them."""
+    if result.outcome not in (Outcome.MISSED, Outcome.WITHOUT_EVIDENCE):
+        return False
+    if result.is_hidden or result.wants_snapshots:
+        return result.wants_snapshots if more else result.is_hidden
+    if result.outcome == Outcome.MISSED or result.name is None:
+        return False
+    kind = find(result.name)
+    return issubclass(kind, Scenario) and kind.snapshots is more
+
+
+def _first_doubt(verdict: Verdict) -> str | None:
+    reasons = (reason for finding in verdict.axes.values() for reason in finding.because)
+    return next(reasons, None) if verdict.valid == "unknown" else None
+
+
+def _list_names(names: Sequence[str]) -> str:
+    return ", ".join(names) if len(names) <= MAX_NAMED else count(len(names), "scenario")
