@@ -14,16 +14,16 @@ from capsize import api
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "reference" / "python.md"
 MARK = "<!-- tools/api_page.py writes the rest of this page from the code. -->\n"
-EXTENSION_MODULES = (
-    "spec",
-    "adapter",
-    "workloads",
-    "nemesis",
-    "testing",
-    "checker.models",
-    "checker.transactions",
-    "history.logs",
-)
+WITH_A_PAGE = {
+    "spec": "[The Spec class](spec.md)",
+    "workloads": "[Add a workload](../how-to/extend.md)",
+    "nemesis": "[Add a fault](../how-to/extend.md)",
+    "testing": "[Test from pytest](../how-to/pytest.md)",
+    "checker.models": "[Models](models.md)",
+    "checker.transactions": "[Transactions](transactions.md)",
+    "history.logs": "[The log format](log-format.md#a-function-for-any-log)",
+}
+"""The modules for extending capsize that another page explains. This one only lists their names."""
 
 
 def definition(value: Any) -> Any:
@@ -78,6 +78,15 @@ def module_section(name: str) -> str:
     return "\n".join(lines)
 
 
+def names_table() -> str:
+    """Return a row for each module that has a page, with the names that it exports."""
+    lines = ["`help()` describes each of these names.", "", "| module | names | see |", "|---|---|---|"]
+    for name, link in WITH_A_PAGE.items():
+        names = ", ".join(f"`{exported}`" for exported in import_module(f"capsize.{name}").__all__)
+        lines.append(f"| `capsize.{name}` | {names} | {link} |")
+    return "\n".join(lines)
+
+
 def page() -> str:
     """Return the text of the page: what stands before the mark, and the sections."""
     values = {name: getattr(api, name) for name in api.__all__}
@@ -87,7 +96,7 @@ def page() -> str:
     ]
     parts += ["## Classes"]
     parts += [f"### `{name}`\n\n{class_section(value)}" for name, value in values.items() if inspect.isclass(value)]
-    parts += ["## Modules for extending capsize", *(module_section(f"capsize.{name}") for name in EXTENSION_MODULES)]
+    parts += ["## Modules for extending capsize", names_table(), module_section("capsize.adapter")]
     return PAGE.read_text(encoding="utf-8").partition(MARK)[0] + MARK + "\n" + "\n\n".join(parts) + "\n"
 
 
