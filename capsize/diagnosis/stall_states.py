@@ -86,14 +86,17 @@ def describe_states(timeline: Timeline, anomaly: Anomaly, members: Mapping[str, 
             has_answered.add(answer.node)
     final = (JsonObject.of(line.value).child("answers") for line in timeline.lines(FINAL_MEMBERS))
     named, stalled = JsonObject.of(members) or next(final, JsonObject()), stalled_nodes(anomaly)
-    alike: dict[str, list[str]] = {}
+    alike: dict[str, dict[str, list[str]]] = {}
     for node in sorted(statuses, key=lambda node: (node not in stalled, node)):
-        if node not in has_answered:
-            alike.setdefault("no status", []).append(node)
-            continue
-        role = statuses[node].text("role")
-        alike.setdefault(_state(node, statuses[node], named.child(node)), []).append(f"{node} {role}".strip())
-    return [f"{joined(nodes)}: {state}" if state else joined(nodes) for state, nodes in alike.items()]
+        state, role = "no status", ""
+        if node in has_answered:
+            state, role = _state(node, statuses[node], named.child(node)), statuses[node].text("role")
+        alike.setdefault(state, {}).setdefault(role, []).append(node)
+    lines: list[str] = []
+    for state, by_role in alike.items():
+        nodes = joined([" ".join([*names, role]).strip() for role, names in by_role.items()])
+        lines.append(f"{nodes}: {state}" if state else nodes)
+    return lines
 
 
 def _answers(timeline: Timeline, until_ns: int) -> list[_Answer]:

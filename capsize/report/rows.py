@@ -308,7 +308,7 @@ def _without_small_steps(
 ) -> list[RecordedFault]:
     """Leave out scenarios, their changes of leader, and the many cuts and delays by which they arrange their state.
 
-    A cut stays if it lasted during a row of the proof, or if it is its scenario's longest one around a suspect.
+    A cut or delay stays if it lasted during a row of the proof, or is its scenario's longest one around a suspect.
     """
 
     def end_ns(fault: RecordedFault) -> int:
@@ -321,10 +321,10 @@ def _without_small_steps(
         if not is_cut(fault):
             return fault.step is None or (fault.step != SCENARIO and fault.name != "lead")
         lasts = any(fault.start_ns <= row.time_ns and _start_ns(row) <= end_ns(fault) for row in proof)
-        return lasts or longest.get(fault.within) is fault
+        return lasts or longest.get((fault.within, fault.facts.layer)) is fault
 
     by_length = sorted(filter(is_cut, struck), key=lambda fault: end_ns(fault) - fault.start_ns)
-    longest = {fault.within: fault for fault in by_length if {*fault.targets} & {*suspects}}
+    longest = {(fault.within, fault.facts.layer): fault for fault in by_length if {*fault.targets} & {*suspects}}
     return list(filter(is_needed, struck))
 
 

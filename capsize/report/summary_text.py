@@ -16,7 +16,7 @@ from capsize.text.wrapping import WIDTH, wrapped
 HEIGHT = 15
 MIN_ROWS, USUAL_ROWS = 2, 5
 """The usual rows get their room before further sentences and lines of logs do."""
-MAX_LOGGED = 3
+MIN_LOGGED, MAX_LOGGED = 2, 3
 MAX_LINES_EACH = 3
 MAX_STATE_LINES = 4
 MAX_WHO, MIN_TEXT = 28, 20
@@ -38,14 +38,18 @@ def body_lines(summary: Summary, height: int) -> list[str]:
     title = _title(summary)
     # The line of the story has the scenario's event.
     summary = replace(summary, all_rows=tuple(row for row in summary.all_rows if row.kind != "scenario"))
-    conclusion = _conclusion(summary, height - len(title) - MIN_ROWS - 1)
+    conclusion = _conclusion(summary, height - len(title) - MIN_ROWS - 1 - len(_states(summary.states, 0)))
     room = height - len(title) - len(conclusion)
     needed = min(USUAL_ROWS, sum(row.rank <= Rank.LOSS_OF_STATE for row in summary.all_rows) + 1, len(summary.all_rows))
     spare = room - needed - (1 if len(summary.all_rows) > needed else 0)
     reasons = _fitting(INDENT, summary.reasons, spare)
     quotes = summary.logged[:MAX_LOGGED] if height <= HEIGHT else summary.logged
     for_group = sum(line.kind == "group" for line in summary.observed)
-    logged = _fitting("  logged  ", list(map(str, quotes)), spare - len(reasons) - for_group)
+    states = _states(summary.states, spare - len(reasons) - for_group - len(quotes[:MIN_LOGGED]))
+    reasons += states
+    # The nodes' states take the room of rows rather than that of the first lines of logs.
+    least = min(MIN_LOGGED, room - len(reasons) - MIN_ROWS - 1) if states else 0
+    logged = _fitting("  logged  ", list(map(str, quotes)), max(spare - len(reasons) - for_group, least))
     observed: list[str] = []
     for line in summary.observed:
         if (left := spare - len(reasons) - len(logged) - len(observed)) > 0:
@@ -56,6 +60,14 @@ def body_lines(summary: Summary, height: int) -> list[str]:
     summary = replace(summary, max_rows=room if fits else max(MIN_ROWS, min(room - 1, MAX_ROWS)))
     rows = _table(summary, " ".join([*title, *reasons, *observed]))
     return [*title, *rows, *reasons, *observed, *logged, *conclusion]
+
+
+def _states(states: Sequence[str], room: int) -> list[str]:
+    """Return the nodes' states, each on its line if there is room. They get at least two lines."""
+    room = min(max(room, 2), MAX_STATE_LINES)
+    if len(states) <= room:
+        return _fitting(INDENT, states, room)
+    return wrapped(INDENT, "; ".join(states), room)
 
 
 def _fitting(label: str, texts: Sequence[str], room: int) -> list[str]:
@@ -80,11 +92,11 @@ def _title(summary: Summary) -> list[str]:
 
 
 def _conclusion(summary: Summary, room: int) -> list[str]:
-    """Return the nodes' states, caveat, story, crash point, possible cause, a known bug, and the other anomalies.
+    """Return caveat, story, crash point, possible cause, a known bug, and the other anomalies.
 
     A note that does not fit into `room` lines is left to the report.
     """
-    notes = [_fitting(INDENT, summary.states, MAX_STATE_LINES)]
+    notes: list[list[str]] = []
     if summary.caveat is not None:
         notes.append(wrapped("  caveat  ", summary.caveat))
     if summary.story is not None:

@@ -27,6 +27,8 @@ from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.text.joining import joined
 
 NAME = "replicas"
+SHOWN_DIGITS = 12
+"""A sentence has only the start of long digests, if that tells them apart."""
 STILL_S = 5.0
 """Seconds without progress after which a replica that is behind counts as stuck, not as slow."""
 NodeDigest = tuple[str, str]
@@ -143,7 +145,11 @@ def _diverged(at: int, groups: Sequence[Sequence[NodeDigest]], answers: Mapping[
         rest = [node for alike in groups for node, _ in alike if node not in wrong]
         do = "holds" if len(wrong) == 1 else "hold"
         first = f"{joined(wrong)} {do} other data than {joined(rest)}, although all had applied the same entries"
-    states = "; ".join(f"{', '.join(node for node, _ in alike)}: {alike[0][1]}" for alike in groups)
+    digests = [str(alike[0][1]) for alike in groups]
+    if len({digest[:SHOWN_DIGITS] for digest in digests}) == len(digests):
+        digests = [f"{digest[:SHOWN_DIGITS]}…" if len(digest) > 2 * SHOWN_DIGITS else digest for digest in digests]
+    names = (", ".join(node for node, _ in alike) for alike in groups)
+    states = "; ".join(f"{nodes}: {digest}" for nodes, digest in zip(names, digests, strict=True))
     because = (
         f"{first}: {states}.",
         "Their digests were taken after all faults were healed and the final reads were answered.",

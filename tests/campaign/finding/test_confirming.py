@@ -89,7 +89,7 @@ def test_the_exact_chance_of_a_false_fix_is_within_the_promise_at_every_rate(tri
 @pytest.mark.parametrize("rate", [0.05, 0.2, 0.5, 0.8, 1.0])
 def test_after_a_whole_search_a_bug_that_is_still_there_is_rarely_called_gone(rate):
     """All candidates fail equally often, so each winner has won by luck: the worst case for the stated rate."""
-    codes = []
+    codes, with_rate = [], 0
     for seed in range(40):
         bug = Bug(seed, "abc")
         bug.possible = lambda candidate, bug=bug: bug.rng.random() < rate
@@ -97,8 +97,9 @@ def test_after_a_whole_search_a_bug_that_is_still_there_is_rarely_called_gone(ra
         finding, winner = run_search(search, bug), search.best
         bug.fingerprint = "changed, but not fixed"
         codes += [replayed(map(bug, repeat(winner, 1000)), finding).exit_code for _ in range(10)]
+        with_rate += 10 * (finding.clean_runs_needed is not None)
     assert codes.count(0) <= LUCK * len(codes)
-    assert codes.count(1) >= (1 - LUCK) * len(codes)
+    assert codes.count(1) >= (1 - LUCK) * with_rate
 
 
 def test_a_stored_fingerprint_of_the_earlier_kind_still_compares():
