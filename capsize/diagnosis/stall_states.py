@@ -86,17 +86,20 @@ def describe_states(timeline: Timeline, anomaly: Anomaly, members: Mapping[str, 
             has_answered.add(answer.node)
     final = (JsonObject.of(line.value).child("answers") for line in timeline.lines(FINAL_MEMBERS))
     named, stalled = JsonObject.of(members) or next(final, JsonObject()), stalled_nodes(anomaly)
+    lists = {node: _members(named.child(node)) for node in statuses if node in has_answered}
+    common = next(iter(lists.values())) if len(set(lists.values())) == 1 else None
     alike: dict[str, dict[str, list[str]]] = {}
     for node in sorted(statuses, key=lambda node: (node not in stalled, node)):
         state, role = "no status", ""
         if node in has_answered:
-            state, role = _state(node, statuses[node], named.child(node)), statuses[node].text("role")
+            state = ", ".join(filter(None, [_state(node, statuses[node]), None if common else lists[node]]))
+            role = statuses[node].text("role")
         alike.setdefault(state, {}).setdefault(role, []).append(node)
     lines: list[str] = []
     for state, by_role in alike.items():
         nodes = joined([" ".join([*names, role]).strip() for role, names in by_role.items()])
         lines.append(f"{nodes}: {state}" if state else nodes)
-    return lines
+    return [*lines, f"each names the {common}"] if common else lines
 
 
 def _answers(timeline: Timeline, until_ns: int) -> list[_Answer]:
@@ -123,13 +126,16 @@ def _updated(earlier: JsonObject, status: JsonObject) -> JsonObject:
     return JsonObject({**kept, **status})
 
 
-def _state(node: str, status: JsonObject, members: JsonObject) -> str:
+def _state(node: str, status: JsonObject) -> str:
     parts = [] if (term := status.whole("term")) is None else [f"term {term}"]
     if leader := status.text("leader") or (node if status.text("role") == "leader" else None):
         parts.append(f"leader {leader}")
     parts += [f"{word} {index}" for name, word in INDEXES.items() if (index := status.whole(name)) is not None]
-    if "voters" in members:
-        parts.append(f"voters {_names(members.texts('voters'))}")
+    return ", ".join(parts)
+
+
+def _members(members: JsonObject) -> str:
+    parts = [f"voters {_names(members.texts('voters'))}"] if "voters" in members else []
     if learners := members.texts("learners"):
         parts.append(f"learners {_names(learners)}")
     return ", ".join(parts)

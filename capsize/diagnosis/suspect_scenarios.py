@@ -20,6 +20,8 @@ class SuspectScenario(NamedTuple):
 
     scenario: RecordedFault
     was_over: bool
+    is_idle: bool = False
+    """Whether it was running, but had neither made the object nor begun a fault."""
 
 
 def shown_ns(anomaly: Anomaly) -> int | None:
@@ -71,7 +73,8 @@ def suspect_scenarios(
     active = [each for each in current if each in maker or _has_begun_a_fault(timeline, each, at_ns)]
     likely = [*active, *(each for each in maker or user if each in hit), *hit[:1]]
     ordered = [*likely, *current, *maker, *hit, *hit_others]
-    return [SuspectScenario(each, each not in current) for each in {id(each): each for each in ordered}.values()]
+    unique = {id(each): each for each in ordered}.values()
+    return [SuspectScenario(each, each not in current, each in current and each not in active) for each in unique]
 
 
 def _lasts_until(scenario: RecordedFault, time_ns: int) -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from capsize.config import GIVEN
+from capsize.diagnosis.root_cause.consequences import DISKS
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.health_figures import HealthFigures
@@ -58,6 +59,8 @@ def early_failure_caveat(verdict: Verdict, run: Mapping[str, Any], history: Hist
 
 
 def _clients_saw_before(anomaly: Anomaly, time_ns: int, timeline: Timeline) -> bool:
+    if anomaly.name in DISKS:  # the disks show these, and no client does
+        return False
     if (end_ns := JsonObject(anomaly.details).child("stall").whole("end_ns")) is not None:
         return end_ns < time_ns and not timeline.had_no_leader(end_ns, end_ns)
     answers_ns = [op.return_ns for op in anomaly.operations if op.return_ns is not None and op.outcome == "ok"]

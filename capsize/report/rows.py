@@ -101,6 +101,8 @@ def rows_of(
         *_fault_rows(proof, suspects, traces, start_ns, end_ns, exposed, exposure),
         *_leader_rows(proof, traces, start_ns, end_ns),
     ]
+    if exposure is not None and "stall" in anomaly.details:
+        around += _fault_before(proof, suspects, traces, range(exposure.own.start, start_ns))
     if "timer" in anomaly.details:  # a fault that was over before the timer began cannot have touched it
         lasting = faults_between(Timeline.of(traces.history).intended(), start_ns, start_ns)
         since_ns = min((fault.start_ns for fault in lasting), default=start_ns)
@@ -111,7 +113,7 @@ def rows_of(
             for time_ns, nodes in last_restarts(Timeline.of(traces.history))
             if start_ns <= time_ns <= end_ns
         ]
-    around = list(dict.fromkeys(around))
+    around = list({replace(row, rank=Rank.OTHER): row for row in around}.values())
     # In the same instant of a simulation, a fault follows the event that triggered it, and begins a stall.
     return sorted([*around, *proof] if is_outage(anomaly) else [*proof, *around], key=lambda row: row.time_ns)
 
@@ -301,6 +303,13 @@ def _fault_rows(
         # Nodes still answer while capsize prepares to end them.
         time_ns = (fault.time_ns("inject") or fault.start_ns) if fault.facts.state == "down" else fault.start_ns
         yield Row(time_ns, "fault", _fault_text(fault, suspects, traces.history.timed), nodes, rank, role)
+
+
+def _fault_before(proof: Sequence[Row], suspects: Collection[str], traces: Traces, period: range) -> list[Row]:
+    """Return the last fault on a suspect in the period before a stall. Its end is often what starts the stall."""
+    faults = _fault_rows(proof, suspects, traces, period.start, period.stop, exposure=Exposure(period, period))
+    own = [row for row in faults if row.rank < Rank.OTHER and {*row.nodes} & {*suspects}]
+    return [replace(row, rank=Rank.LOSS_OF_STATE) for row in own[-1:]]
 
 
 def _without_small_steps(

@@ -208,7 +208,7 @@ def _with_node(summary: Summary, run: StoredRun, traces: Traces) -> Summary:
         summary = replace(summary, states=tuple(describe_states(timeline, example, run.facts.child(MEMBERS))))
         progress = list(progress_rows(example, summary.history))
         summary = _with_rows(summary, traces, stalled_nodes(example) if progress else (), exposure, progress)
-        return _with_further_rows(_with_crash(summary), story_rows(story))
+        return _with_further_rows(_with_crash(summary, exposure.own.start), story_rows(story))
     if not _is_answer(example):
         return _with_further_rows(_with_crash(_with_rows(summary, traces)), story_rows(story))
     node = answering.of_anomaly(example)
@@ -315,7 +315,7 @@ def _with_rows(
     return replace(summary, proof=None if is_evident else summary.proof, reasons=())
 
 
-def _with_crash(summary: Summary) -> Summary:
+def _with_crash(summary: Summary, since_ns: int = 0) -> Summary:
     """Add the crash point of the nodes that went wrong; if none is singled out, of any node of the example."""
     proof = [row for row in summary.all_rows if row.is_wrong or row.rank == Rank.PROOF]
     nodes = {node for row in proof if row.is_wrong for node in row.nodes}
@@ -323,7 +323,7 @@ def _with_crash(summary: Summary) -> Summary:
         nodes = {*facts_of(summary.example).nodes, *(node for row in proof for node in row.nodes)}
     until_ns = max((row.time_ns for row in proof), default=summary.history.last_ns)
     right_ns = None if summary.example is None else last_right_ns(summary.example.operations)
-    crash = describe_crash(Timeline.of(summary.history), nodes or summary.nodes, until_ns, right_ns)
+    crash = describe_crash(Timeline.of(summary.history), nodes or summary.nodes, until_ns, right_ns, since_ns=since_ns)
     return replace(summary, crash=crash)
 
 

@@ -42,7 +42,7 @@ def test_the_screen_names_the_scenario_and_the_event():
 
 
 def test_a_scenario_is_named_before_it_has_reached_its_state():
-    assert summary_of(scenario(1, "restart", 8, 16, reached=False)).story.sentence == (
+    assert summary_of(scenario(1, "restart", 8, 16, key=7, reached=False)).story.sentence == (
         f"restart ({SCENARIOS['restart'].says().lower()}): n2 {LED}"
     )
 
@@ -59,6 +59,11 @@ def test_without_scenarios_the_last_event_of_the_node_is_named(name, probed, wor
     others = numbered("kill", "n2", 2, 3), numbered("kill", "n3", 4, 5), numbered("kill", "n2", 20, 21)
     story = summary_of(numbered(name, "n2", 10, 11, probed=probed), *others).story
     assert story[:2] == ("node", f"n2 {words} at 10.000 s, and {LED}")
+
+
+def test_a_scenario_that_has_only_begun_is_not_described():
+    story = summary_of(scenario(1, "restart", 14, 16, reached=False)).story
+    assert story.sentence == f"restart, before any fault of it: n2 {LED}"
 
 
 def test_a_first_leader_to_which_nothing_happened_has_no_story():
@@ -141,7 +146,7 @@ def status(at_s, node, index, role="follower"):
 
 
 def stall_summary(*parts, **run):
-    stall = {"name": "node-stalled", "nodes": ["n3"], "start_ns": 50 * S, "end_ns": 60 * S}
+    stall = {"name": "node-stalled", "nodes": ["n3"], "start_ns": 50 * S, "end_ns": 60 * S, "final": False}
     anomaly = Anomaly("node-stalled", ("n3 took no write.",), details={"nodes": ["n3"], "stall": stall})
     verdict = Verdict("run", {Axis.LIVENESS: Finding(False)}, (anomaly,))
     stored = replace(StoredRun.with_verdict(verdict), facts=JsonObject(run))
@@ -164,6 +169,17 @@ def test_a_stall_begins_at_the_last_progress_and_shows_where_each_node_stood():
         "n2 leader: term 2, leader n2, applied 900, commit 900, last 901, voters n1 n2 n3",
     )
     assert all(any(state in each for each in failure_lines(summary, "", [])) for state in summary.states)
+
+
+def test_a_stall_shows_the_fault_just_before_it_and_nothing_much_older():
+    summary = stall_summary(crash(30, "n3"), numbered("pause-disk", "n3", 46, 49.9))
+    assert summary.crash is None
+    assert [row.text for row in summary.rows if row.kind == "fault"] == ["pause-disk until 49.900 s"]
+
+
+def test_a_restart_is_not_named_if_the_node_has_since_acknowledged_the_write_that_it_lacks():
+    story = summary_of(request(9, "n1", "read"), numbered("kill", "n2", 10, 11), written_s=14).story
+    assert story.sentence == f"n2 {LED}"
 
 
 def test_a_node_has_no_last_progress_if_the_others_stood_still_too():

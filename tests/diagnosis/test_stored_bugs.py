@@ -17,7 +17,12 @@ EXPECTED = {
     "rqlite-cas-twice": ["cas 5176 to 5191 → no match", "n1, n3 lose-replies"],
     "rqlite-snapshot-not-restored": ["kill-again", "n1 has a state of its own"],
     "redisraft-empty-log-unknown": ["n4 and n5", "kill-catching-up", "NOCLUSTER", "Failed to read log file header"],
-    "redisraft-empty-log-invalid": ["kill-", "at index 0 since 15.995 s", "n3 3 × ", "Failed to read log file header"],
+    "redisraft-empty-log-invalid": [
+        "kill-catching-up",
+        "at index 0 since 15.995 s",
+        "n3 4 × ",
+        "Failed to read log file header",
+    ],
     "toydb-replicas-diverge": ["cas 5990 to 6005", "new leader", "read → 5990"],
     "toydb-follower-panics": ["kill-catching-up", "12.182 s", "panicked at src/raft/node.rs:469", "424 × [ERROR]"],
 }

@@ -54,6 +54,7 @@ def test_the_client_is_no_suspect_of_a_stall_without_a_leader():
         (STALL, 30, RUN, True),
         (STALL, 15, RUN, False),
         (STALE, None, {}, False),
+        (Anomaly("acknowledged-before-durable", ("not synced",), (READ,)), 30, RUN, False),
         (Anomaly("crashed", ("n1 crashed",)), None, RUN, False),
     ],
 )
