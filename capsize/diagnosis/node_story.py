@@ -85,7 +85,7 @@ def _title(suspect: SuspectScenario, *, has_state: bool) -> str:
     from capsize.nemesis.scenario import built_in_scenario
 
     name = f"after {suspect.scenario.name}" if suspect.was_over else suspect.scenario.name
-    if suspect.is_idle:
+    if suspect.is_idle and not has_state:
         return f"{name}, before any fault of it"
     if has_state or (kind := built_in_scenario(suspect.scenario.name)) is None:
         return name
