@@ -75,6 +75,8 @@ class Cluster:
         """The adapter with the options of `--then`, prepared like `system`."""
         self.upgraded: set[str] = set()
         """The nodes that belong to `then` now."""
+        self.prepared = frozenset[str]()
+        """The needs of faults for which the nodes were started."""
         self.last_polls: dict[str, Poll] = {}
         """The latest answer of each node, to any caller of `polls`; none after a request that failed."""
         self._starting = {node.name: threading.Lock() for node in nodes}
@@ -147,6 +149,7 @@ class Cluster:
         Raises Refused with the name of a node that cannot have such a fault.
         """
         wanted = needs & {"clients", "clock", "monotonic", "skip", "pressure"}
+        self.prepared = wanted
         if wanted:
             for error in self.at_once(lambda node: node.prepare(wanted)).values():
                 if isinstance(error, Exception):

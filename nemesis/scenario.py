@@ -17,6 +17,7 @@ from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe
 from capsize.nemesis.old_names import current_name
+from capsize.nemesis.parts import Combination, is_generated_name
 from capsize.nemesis.target import Target
 
 QUEUE = "scenarios"
@@ -38,6 +39,13 @@ class Scenario(Fault):
     """True if it needs snapshots, False if they can hide what it looks for, and None if they do not matter."""
     request_ids: ClassVar[bool] = False
     """Whether it needs a server that recognises request ids."""
+    faults: ClassVar[tuple[str, ...]] = ()
+    """The faults that it cannot do without. It may inject another one only if `Session.can` allows that."""
+    takes_quorum: ClassVar[bool] = False
+    takes_target: ClassVar[bool] = True
+    """Whether it is about one node that a step can choose."""
+    parts: ClassVar[Combination | None] = None
+    """For a generated scenario, what it consists of."""
     function: ClassVar[Callable[..., object] | None] = None
     """For a user's own scenario, the function of the session."""
 
@@ -74,95 +82,195 @@ def _kind(name: str, description: str, **attributes: Any) -> type[Scenario]:
     return kind
 
 
+NEEDS: Mapping[str, tuple[str, ...]] = {
+    "kill": ("processes",),
+    "crash-point": ("processes", "fuse"),
+    "pause-process": ("processes",),
+    "pause-process:isolated": ("processes", "network"),
+    "power-loss": ("power",),
+    "partition": ("network",),
+    "lose-replies": ("network",),
+    "shape": ("shape",),
+    "pause-disk": ("disks",),
+    "full-disk": ("disks",),
+    "slow-disk:fsync": ("fuse",),
+    "fail-operation": ("processes", "fuse"),
+    "remove-member": ("processes",),
+    "wipe-rejoin": ("processes",),
+}
+"""What the faults of scenarios need of a backend. Their classes say the same, but they are imported after this file."""
+MEMBER_HOOKS = ("members", "add_member", "remove_member")
+
+
 def _scenario(
     name: str,
     description: str,
-    *needs: str,
+    *faults: str,
     hooks: Collection[str] = ("status",),
     nodes: int = MIN_VOTERS,
-    snapshots: bool | None = None,
-    request_ids: bool = False,
+    **more: Any,
 ) -> tuple[str, type[Scenario]]:
-    facts = {"needs": frozenset(needs), "hooks": frozenset(hooks), "nodes": nodes, "snapshots": snapshots}
-    return name, _kind(name, description, request_ids=request_ids, **facts)
+    """Return a row of `SCENARIOS`. `faults` are those that it cannot do without; `more` are further attributes."""
+    needs = frozenset(need for fault in faults for need in NEEDS[fault])
+    all_hooks = frozenset(hooks).union(MEMBER_HOOKS if "remove-member" in faults else ())
+    return name, _kind(name, description, faults=faults, needs=needs, hooks=all_hooks, nodes=nodes, **more)
+
+
+def _generated(parts: str, name: str | None = None, description: str | None = None) -> tuple[str, type[Scenario]]:
+    """Return the row of the generated scenario `parts`, perhaps under a name of its own."""
+    combination = Combination.parse(parts)
+    values = combination.values
+    loses_tail = combination.who == "leader" and combination.away == "cut"
+    return _scenario(
+        name or parts,
+        description or combination.says(),
+        *dict.fromkeys(fault for value in values for fault in value.faults),
+        nodes=max(value.nodes for value in values),
+        snapshots=True if combination.meanwhile == "snapshot" else False if loses_tail else None,
+        takes_quorum=any(value.takes_quorum for value in values),
+        takes_target=combination.who != "founder",
+        parts=combination,
+    )
 
 
 SCENARIOS: Mapping[str, type[Scenario]] = dict(
     [
-        _scenario("no-fault", "Send long, varied sequences, and requests that collide", hooks=(), nodes=1),
-        _scenario("restart", "Let a node replay its log, and then lead", "processes", nodes=1, snapshots=False),
-        _scenario("restart:power", "Cut the power of all nodes during writes, three times", "power", hooks=(), nodes=1),
-        _scenario("new-leader", "Ask a new leader about entries whose commit it does not know", "network"),
-        _scenario("old-leader:deaf", "Let a leader's last entries commit without it while its clients wait", "network"),
         _scenario(
-            "old-leader:paused", "Pause a leader, replace it, and ask it when it wakes up", "network", "processes"
+            "no-fault", "Send long, varied sequences, and requests that collide", hooks=(), nodes=1, takes_target=False
         ),
-        _scenario("installed-snapshot", "Let a snapshot replace a node's older state", "network", snapshots=True),
+        _scenario("restart", "Let a node replay its log, and then lead", "kill", nodes=1, snapshots=False),
+        _scenario(
+            "restart:power",
+            "Cut the power of all nodes during writes, three times",
+            "power-loss",
+            hooks=(),
+            takes_target=False,
+            nodes=1,
+            takes_quorum=True,
+        ),
+        _scenario("new-leader", "Ask a new leader about entries whose commit it does not know", "partition"),
+        _scenario(
+            "old-leader:deaf", "Let a leader's last entries commit without it while its clients wait", "partition"
+        ),
+        _scenario(
+            "old-leader:paused",
+            "Pause a leader, replace it, and ask it when it wakes up",
+            "pause-process",
+            "pause-process:isolated",
+            "partition",
+        ),
+        _generated(
+            "follower/cut/snapshot/few/plain/leads", "installed-snapshot", "Let a snapshot replace a node's older state"
+        ),
         _scenario(
             "restart:snapshot",
             "Restart a node from a snapshot that it took while objects changed",
-            "processes",
+            "kill",
             nodes=1,
             snapshots=True,
         ),
         _scenario(
             "resent-commands",
             "Send commands again with their ids: to a new leader, and after a snapshot and a restart",
-            "network",
-            "processes",
+            "partition",
+            "kill",
             snapshots=True,
             request_ids=True,
         ),
         _scenario("second-term", "Let a former leader follow while objects change, and lead again", snapshots=False),
-        _scenario("lagging-follower", "Ask a follower about changes that it has missed", "network"),
-        _scenario("old-leader:cut-off", "Cut a leader off; its last entries never commit", "network", snapshots=False),
+        _generated(
+            "follower/cut/commands/few/plain/answers",
+            "lagging-follower",
+            "Ask a follower about changes that it has missed",
+        ),
+        _generated(
+            "leader/cut/commands/few/plain/leads",
+            "old-leader:cut-off",
+            "Cut a leader off; its last entries never commit",
+        ),
         _scenario(
             "lost-tail",
             "Overwrite a node's uncommitted entries, and then restart it",
-            "network",
-            "processes",
+            "partition",
+            "kill",
             snapshots=False,
         ),
         _scenario(
-            "forwarding-follower", "Lose the leader's replies to the requests that a follower forwards", "network"
+            "forwarding-follower",
+            "Lose the leader's replies to the requests that a follower forwards",
+            "lose-replies",
+            "partition",
         ),
         _scenario(
             "snapshot-crash",
             "Crash a node between the file operations of its own snapshots",
-            "processes",
-            "fuse",
+            "kill",
+            "crash-point",
             nodes=1,
             snapshots=True,
         ),
-        _scenario(
+        _generated(
+            "follower/cut/snapshot/few/crash/leads",
             "snapshot-crash:received",
             "Crash a node between the file operations of a snapshot that it receives",
-            "network",
-            "processes",
-            "fuse",
-            snapshots=True,
         ),
         _scenario(
-            "broken-transfer", "Break off and delay a snapshot while the leader stays", "network", snapshots=True
+            "broken-transfer", "Break off and delay a snapshot while the leader stays", "partition", snapshots=True
         ),
-        _scenario("lost-tail:figure-8", "Play Figure 8 of the Raft paper", "network", "shape", snapshots=False),
+        _scenario(
+            "lost-tail:figure-8",
+            "Play Figure 8 of the Raft paper",
+            "partition",
+            "shape",
+            snapshots=False,
+            takes_quorum=True,
+        ),
         _scenario(
             "join",
             "Let an empty node join, and start for the first time while there is no leader",
-            "network",
-            "processes",
-            hooks=("status", "members", "add_member", "remove_member"),
+            "kill",
+            "wipe-rejoin",
+            "remove-member",
+            "partition",
+            takes_quorum=True,
         ),
-        _scenario("failing-disk", "Let the writes of a majority fail, and restart it", "disks", "processes", nodes=1),
+        _scenario(
+            "failing-disk",
+            "Let the writes of a majority fail, and restart it",
+            "kill",
+            "full-disk",
+            nodes=1,
+            takes_quorum=True,
+        ),
+        _scenario(
+            "restart:slow-disk",
+            "Restart all nodes on slow disks while queries wait",
+            "kill",
+            "slow-disk:fsync",
+            nodes=1,
+            takes_target=False,
+            takes_quorum=True,
+        ),
+        _generated("leader/stuck-disk/commands/few/plain/votes"),
+        _generated("follower/paused/snapshot/few/plain/votes"),
+        _generated("leader/late/commands/few/plain/answers"),
+        _generated("leader/cut/commands/hundreds/plain/leads"),
+        _generated("leader/slow-apply/commands/few/plain/answers"),
+        _generated("follower/removed/election/few/plain/leads"),
     ]
 )
-"""In the order of a default run: those that find the worst bugs come first."""
+"""Those of a default run, in its order: the ones that find the worst bugs come first."""
 
 
 @cache
 def built_in_scenario(name: str) -> type[Scenario] | None:
-    """Return capsize's scenario of this name, or None. Under an old name, it keeps that name as its `word`."""
+    """Return capsize's scenario of this name, or None. Under an old name, it keeps that name as its `word`.
+
+    Raises UsageError for a name that has the form of a generated scenario, but is none.
+    """
     kind = SCENARIOS.get(current_name(name))
+    if kind is None and is_generated_name(name):
+        return _generated(name)[1]
     if kind is None or kind.word == name:
         return kind
     alias = cast("type[Scenario]", type(name, (kind,), {"__module__": __name__, "__doc__": kind.__doc__}))

@@ -24,11 +24,13 @@ from capsize.checker.checker import broken, checked
 from capsize.checker.cluster.alarms import check_alarms
 from capsize.checker.cluster.crashed import check_crashes
 from capsize.checker.cluster.durability import check_durability
+from capsize.checker.cluster.expectations import check_expectations
 from capsize.checker.cluster.health import Health
 from capsize.checker.cluster.members import check_members
 from capsize.checker.cluster.observations import check_observations
 from capsize.checker.cluster.polled_status import PolledState
 from capsize.checker.cluster.readmission import check_readmission
+from capsize.checker.cluster.refusals import check_refusals
 from capsize.checker.cluster.repeated_answers import check_repeated_answers
 from capsize.checker.cluster.replaced_leaders import was_asked
 from capsize.checker.cluster.replica_digests import ReplicaDigests
@@ -198,6 +200,8 @@ CHECKERS: Mapping[str, Row] = {
     "replicas": Row(lambda evidence: [ReplicaDigests().check(evidence.history, evidence.budget)]),
     "survival": Row(_check_survival),
     "readmission": Row(lambda evidence: [check_readmission(evidence.history)]),
+    "refusals": Row(lambda evidence: check_refusals(evidence.timeline)),
+    "expectations": Row(lambda evidence: check_expectations(evidence.timeline)),
     "members": Row(_check_members),
     "progress": Row(_check_progress),
     WORKLOAD: Row(_check_workload, simulated=_check_simulated_operations),

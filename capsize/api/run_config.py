@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import Field, fields, is_dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypedDict, TypeVar, cast
@@ -27,7 +27,7 @@ class RunOptions(TypedDict, total=False):
     system: AnyPath | type
     bin: AnyPath
     workload: str | type
-    faults: Names | Sequence[str | type]
+    faults: Names | Sequence[str | Callable[..., object]]
     skip_faults: Names
     skip_operations: Names
     aim: Names
@@ -97,7 +97,7 @@ def _convert(keyword: str, value: Any, annotation: str) -> object:
     if keyword in ("system", "workload") and isinstance(value, type):
         return name_of(value, keyword=keyword)
     if keyword == "faults" and isinstance(value, list | tuple):
-        value = [name_of(fault, keyword=keyword) if isinstance(fault, type) else fault for fault in value]
+        value = [name_of(fault, keyword=keyword) if callable(fault) else fault for fault in value]
     is_number, is_names = _is_number(value), _is_names(value)
     if annotation == "tuple[str, ...]" and is_names:
         return fault_list(value)

@@ -128,6 +128,7 @@ ROWS = (
     Row("memory-error", "memory error", "A sanitizer saw a use of freed, uninitialised or out-of-bounds memory."),
     Row("undefined-behavior", "undefined behavior", "A sanitizer reported undefined behavior in a server."),
     Row("violation", "broken rule", "A simulated node reported that it broke one of its own rules."),
+    Row("expectation-failed", "", "A condition that a scenario has stated with `expect` was false."),
     Row("member-refused", "stuck membership",
         meaning="The system had a leader, but did not take back a member that had been removed."),
     Row("members-differ", SPLIT, stage=Stage.PROMISES,

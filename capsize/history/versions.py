@@ -41,6 +41,8 @@ NEMESIS_LINES = {
     "time-check": 6,
     "crash-point:power": 6,
     "part-ended": 7,
+    "expectation": 8,
+    "refused-query": 8,
 }
 """By `f`, the version of a history with such a line. A fault that rolls back counts from its first line, because
 capsize may be killed before the rollback is recorded."""

@@ -10,25 +10,34 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from capsize.run.scenarios.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
-    from capsize.run.scenarios.session import Session
+    from capsize.run.scenarios.objects import Objects
+    from capsize.run.scenarios.recorded_client import Answer, NotDone, NotKnown, RecordedClient
+    from capsize.run.scenarios.session import ExpectationFailed, Session
     from capsize.testing.findings import replay_test
     from capsize.testing.fixture import ClusterUnderTest, LiveHistory
-    from capsize.testing.recorded_client import Answer, NotDone, NotKnown, RecordedClient
 
 __all__ = [
     "Answer",
     "ClusterUnderTest",
+    "ExpectationFailed",
     "InjectedFault",
     "LiveHistory",
     "ManualNemesis",
     "NotDone",
     "NotKnown",
     "NotLanded",
+    "Objects",
     "RecordedClient",
     "Session",
     "replay_test",
 ]
-_MODULES = ("testing.fixture", "run.scenarios.manual_nemesis", "testing.recorded_client", "testing.findings")
+_MODULES = (
+    "testing.fixture",
+    "run.scenarios.session",
+    "run.scenarios.manual_nemesis",
+    "run.scenarios.recorded_client",
+    "testing.findings",
+)
 
 
 def __getattr__(name: str) -> Any:

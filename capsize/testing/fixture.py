@@ -9,7 +9,6 @@ from pathlib import Path
 from capsize.checker.budget import Budget
 from capsize.cluster.cluster import Cluster
 from capsize.cluster.node import Node
-from capsize.cluster.system import System
 from capsize.config import RunConfig
 from capsize.history import load_history
 from capsize.history.columns import History
@@ -22,7 +21,6 @@ from capsize.run.output.results import write_reports
 from capsize.run.phases.ending import Ending
 from capsize.run.plan.planner import ClusterFactory, create_cluster, plan_run
 from capsize.run.scenarios.session import Session
-from capsize.testing.recorded_client import RecordedClient
 from capsize.workloads import Workload
 
 
@@ -63,7 +61,6 @@ class ClusterUnderTest(Session):
         super().__init__(self.session)
         self.report: Path | None = None
         """The page of the run, once `finish` has written it."""
-        self._clients = 0
 
     # -- what a test uses ---------------------------------------------------------------------------------------
     @property
@@ -76,23 +73,10 @@ class ClusterUnderTest(Session):
         """The cluster itself. Actions through it are not recorded."""
         return self.session.cluster
 
-    @property
-    def system(self) -> System:
-        """The adapter, with its optional hooks: `capsize.system.snapshot(node)`."""
-        return self.cluster.system
-
     def followers(self) -> tuple[Node, ...]:
         """Return all nodes but the current leader."""
         leader = self.leader()
         return tuple(node for node in self.nodes if node is not leader)
-
-    def client(self, node: Node | str | None = None) -> RecordedClient:
-        """Return a new client, pinned to `node`. Without `node`, clients take the nodes in turn."""
-        serving = self.session.cluster.client_nodes
-        pinned = serving[self._clients % len(serving)] if node is None else node
-        name = self.node(pinned).name if isinstance(pinned, str) else pinned.name
-        self._clients += 1
-        return RecordedClient(self.session.clients.new_client(name), self.session.plan.workload)
 
     # -- life cycle ----------------------------------------------------------------------------------------------
     def open(self, open_place: ClusterFactory = create_cluster) -> None:

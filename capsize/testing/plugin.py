@@ -127,6 +127,8 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
     """Check the history after the test function has returned or raised, while its cluster still runs."""
     try:
         result = yield
+        if (cluster := item.stash.get(CLUSTER, None)) is not None:
+            cluster.raise_unnoticed()
     except BaseException as error:
         cluster = item.stash.get(CLUSTER, None)
         if cluster is None:

@@ -155,6 +155,7 @@ class LastChecks:
             since_ns = value.whole("since_ns") or 0
             down = Vitals(self._timeline, since_ns, line.time_ns).down
             for node in sorted(stuck_nodes(value) - self._excused - reported - down):
+                reported.add(node)  # a scenario may have waited for it before the end of the run did
                 stall = Stall(LEFT_BEHIND, (node,), since_ns, line.time_ns, final=True, goal=value.whole("goal"))
                 last_write_ns = service.writes.last_served_ns([node], line.time_ns)
                 recovered_ns = service.majorities.recovered_ns([node], since_ns, last_write_ns)

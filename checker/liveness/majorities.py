@@ -24,6 +24,8 @@ NOTICED_NS = 2_000_000_000
 MAX_NODES = 13
 """In larger clusters no majority is searched while links are cut, because the search tries all subsets."""
 NEVER = 1 << 62
+ARRANGED_ELECTION = "election"
+"""The step in which a scenario waits for an election that only the step's target can win."""
 
 Link = tuple[str, str]
 """Sender and receiver."""
@@ -75,6 +77,7 @@ class Majorities:
         self._crashes = [(line.time_ns, str(line.value.get("node"))) for line in timeline.lines("crash")]
         self._unknown = [span for fault in self._faults for span in _unknown_times(fault)]
         self._unknown += [(time_ns - NOTICED_NS, time_ns) for time_ns, _ in self._crashes]
+        self._unknown += _waits_for_passive_voters(timeline)
         self._edges = {0, *self.roster.changes_ns, *(edge for span in self._unknown for edge in span)}
 
     def periods(self, end_ns: int, min_ns: int = 0) -> list[Period]:
@@ -175,6 +178,25 @@ class Majorities:
             if other in stalled:
                 conditions.add(STALLED_DISK)
         return Period(start_ns, end_ns, majority, effects, frozenset(conditions), tuple(side))
+
+
+def has_stood(timeline: Timeline, node: str) -> bool:
+    """Return whether a node has ever reported that it is a candidate or the leader."""
+    roles = (status.role for status in timeline.statuses if status.node == node)
+    return any(each.node == node for each in timeline.leaders) or any(role in ("candidate", "leader") for role in roles)
+
+
+def _waits_for_passive_voters(timeline: Timeline) -> Iterator[Span]:
+    """Yield the times in which capsize had arranged that only a voter could win that never stands, as some may.
+
+    Each lasts until the cuts of that election are healed.
+    """
+    cuts = [each for each in timeline.faults.values() if each.facts.state == "cut"]
+    for step in timeline.faults.values():
+        is_election = step.step is not None and step.name == ARRANGED_ELECTION
+        if is_election and not any(has_stood(timeline, node) for node in step.targets):
+            ends_ns = [each.over_ns or NEVER for each in (step, *cuts) if each.start_ns <= step.start_ns]
+            yield step.start_ns, max(ends_ns)
 
 
 def steady_effect(fault: RecordedFault) -> Effect | None:

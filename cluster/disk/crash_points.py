@@ -36,7 +36,9 @@ ON_NAMES = {
     fuse.RMDIR: ("delete", 0),
 }
 """The verb of each request, and where its names begin."""
-WRITE_FLAGS_AT = 20
+WRITE_FLAGS_AT, WRITE_DATA_AT = 20, 40
+MAX_WRITTEN = 4 << 20
+"""The most bytes that are recorded for one kind of file."""
 MAX_RECENT = 6
 ANY_TARGET = " to **"
 """Added to the recorded name of a rename, it matches any target."""
@@ -105,9 +107,13 @@ class CrashPoints:
         self._recent: deque[FileOperation] = deque(maxlen=8 * MAX_RECENT)
         self._cached: dict[tuple[int, int, object], FileOperation] = {}
         """By opcode, thread and file name. Their counts are not in `_counts` yet."""
+        self.written: dict[str, bytearray] | None = None
+        """While writes are recorded: the bytes that each kind of file has got, in their order."""
 
     def note(self, opcode: int, inode: Inode, body: memoryview, thread: int) -> FileOperation | None:
         """Count a change that is about to be executed; return its operation if a trap waits for it."""
+        if self.written is not None and opcode == WRITE:
+            self._keep_data(self.written, inode, body)
         if opcode == WRITE and body[WRITE_FLAGS_AT] & WRITE_CACHE:
             return None
         key = opcode, thread, inode.where if opcode in ON_CONTENTS else (inode.where, bytes(body))
@@ -125,6 +131,11 @@ class CrashPoints:
         operation.count += 1
         self._recent.append(operation)
         return operation if operation.is_armed else None
+
+    def _keep_data(self, written: dict[str, bytearray], inode: Inode, body: memoryview) -> None:
+        data = written.setdefault(self._kinds.of(_path(inode)), bytearray())
+        if len(data) < MAX_WRITTEN:
+            data += body[WRITE_DATA_AT:]
 
     def is_servers_call(self, opcode: int, body: memoryview, thread: int) -> bool:
         """Return whether a change is a system call of the server, and neither capsize's nor a mapped page's.

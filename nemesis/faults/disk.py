@@ -12,11 +12,12 @@ from typing import Any, ClassVar
 
 from capsize.cluster.agent.results import DiskProbe, PowerCut
 from capsize.cluster.node import Node
+from capsize.errors import UsageError
 from capsize.nemesis.active import STATES, ActiveFaults, Errors, State
 from capsize.nemesis.fault import Fault, Plan, Probe, Situation, Skip, StateFault, preset, probe_each
 from capsize.nemesis.faults.process import probe_gone, probe_running, reboot_if_down
 from capsize.nemesis.target import Target
-from capsize.nemesis.trigger import Failpoint
+from capsize.nemesis.trigger import VERBS, Failpoint
 
 HEAL_WAIT_S = 5.0
 """The first fsync after a heal writes everything that was waiting."""
@@ -56,6 +57,14 @@ def _end_failing(active: ActiveFaults, node: Node) -> None:
     reboot_if_down(active, node)
 
 
+def _restart_after_failure(active: ActiveFaults, node: Node) -> None:
+    """Restart the server, as an operator would: after an error of its disk, it may rightly stop working."""
+    node.disk.fail_operation(None)
+    node.kill(wait_s=2.0)
+    active.start(node)
+
+
+STATES["failing"] = State(undo=_restart_after_failure, disk=True, gone=True, ends=True)
 STATES["frozen"] = State(do=lambda _, node: node.disk.freeze(), undo=lambda _, node: node.disk.thaw(), disk=True)
 STATES["slow"] = State(undo=lambda _, node: node.disk.thaw(), disk=True)
 STATES["full"] = State(do=lambda _, node: node.disk.fill(), undo=_drain, disk=True, gone=True, ends=True)
@@ -192,6 +201,40 @@ class FailFsync(DiskFault):
             return count > 0, {"failed": count}
 
         return probe_each(plan.targets, active, failed, EFFECT_WAIT_S)
+
+
+@dataclass(frozen=True)
+class FailOperation(DiskFault):
+    """Make one write, sync or rename fail, then restart the node.
+
+    The call returns EIO and has no effect. The server may exit, but must lose nothing that it has acknowledged.
+    """
+
+    operation: str = "write **"
+    """The next operation that matches fails. It is named like a crash point, without "before"."""
+    within_s: float = EFFECT_WAIT_S
+    """How long the probe waits for that operation."""
+
+    word = "fail-operation"
+    state = "failing"
+    needs = frozenset({"processes", "fuse"})
+    hits = ("leader", "one")
+
+    def __post_init__(self) -> None:
+        verb, _, file = self.operation.partition(" ")
+        if verb not in VERBS or not file:
+            expected = f"expected one of {', '.join(VERBS)} and a file, such as 'rename *.tmp'"
+            raise UsageError(f"operation of the fault fail-operation is {self.operation!r}; {expected}")
+
+    def inject(self, number: int, plan: Plan, active: ActiveFaults) -> Errors:
+        return active.hold(self.state, number, plan.targets, lambda node: node.disk.fail_operation(self.operation))
+
+    def probe(self, plan: Plan, active: ActiveFaults) -> Probe:
+        def failed(name: str) -> tuple[bool, Any]:
+            operation = active.node(name).disk.failed_operation()
+            return operation is not None, {"failed": operation}
+
+        return probe_each(plan.targets, active, failed, self.within_s)
 
 
 @dataclass(frozen=True)

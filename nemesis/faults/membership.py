@@ -52,8 +52,11 @@ def _still_joining(active: ActiveFaults) -> list[str]:
     return sorted(rejoining.difference(active.admin.voters() or ())) if rejoining else []
 
 
-def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WITHIN_S) -> None:
-    """Add `node` to the members again: as a new, empty one if it was wiped, or exited after its removal."""
+def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WITHIN_S, voting: bool = True) -> None:
+    """Add `node` to the members again: as a new, empty one if it was wiped, or exited after its removal.
+
+    Without `voting`, such a node gets no further request after its start, so it stays a learner if it is one.
+    """
     name, rejoining = node.name, active.notes(MembershipNotes).rejoining
     if not node.process().alive:
         wiped = active.held("wiped", name) or active.admin.is_emptied(name)
@@ -64,8 +67,9 @@ def readmit(active: ActiveFaults, node: Node, *, within_s: float = READMITTED_WI
             active.admin.add(name, within_s=within_s, voting=False)
             rejoining.add(name)
         active.restart_unless_killed(node, but=active.holder("wiped", name))  # that fault killed it itself
-    active.admin.add(name, within_s=within_s)
-    rejoining.discard(name)
+    if voting:
+        active.admin.add(name, within_s=within_s)
+        rejoining.discard(name)
 
 
 def _is_removed(active: ActiveFaults, name: str) -> bool:

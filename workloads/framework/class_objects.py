@@ -80,8 +80,10 @@ class ClassObjects:
     def command(self, key: int) -> Invocation | None:
         return next(self._commands(key, self._weights, 1), None)
 
-    def change(self, key: int) -> Iterator[Invocation]:
+    def change(self, key: int, *, rare: bool = False) -> Iterator[Invocation]:
         names = [name for name, weight in self._weights.items() if weight]
+        if rare:
+            names = sorted(names, key=self._weights.__getitem__)[: (len(names) + 1) // 2]
         turn = names[next(self._turns) % len(names)] if names else None
         return self._commands(key, {name: 1 if name == turn else OUT_OF_TURN for name in names}, 1)
 

@@ -14,6 +14,7 @@ from capsize.history.cluster.script_lines import UNSCRIPTED
 from capsize.history.operation import Invocation, Outcome, Value
 from capsize.seed import stream
 from capsize.workloads.framework.workload import Workload
+from capsize.workloads.large import SIZES
 
 FIRST_KEY, FIRST_VALUE = 2_000_000, 600_000_000
 """The first key and value of scenarios. The random load uses smaller ones."""
@@ -47,6 +48,7 @@ class _Key:
     value: Value = None
     """The register's value after the last successful command."""
     is_in_doubt: bool = False
+    multiple_of: int = 1
 
 
 class KeyObjects:
@@ -99,6 +101,15 @@ class KeyObjects:
         each = self._keys[key]
         return UNSCRIPTED if each.event is None else f"{each.event}:{each.method}"
 
+    def enlarge(self, keys: Sequence[int]) -> None:
+        """Give these keys only numbers for which the workload `large` sends its longest texts."""
+        for key in keys:
+            self._keys[key].multiple_of = max(SIZES)
+
+    def _number(self, key: int) -> int:
+        """Return a value that no request has had."""
+        return next(number for number in self._numbers if number % self._keys[key].multiple_of == 0)
+
     def filling(self, key: int) -> Iterator[Invocation]:
         for _ in range(FILL - 1):
             yield from self._one(key, self._choose(key))
@@ -113,7 +124,7 @@ class KeyObjects:
         """Return a request of one of the `methods`."""
         return next(iter(self.queries(key)) if f in self._workload.reads else self._one(key, f), None)
 
-    def change(self, key: int) -> Iterator[Invocation]:
+    def change(self, key: int, *, rare: bool = False) -> Iterator[Invocation]:
         return self._one(key, self._choose(key))
 
     def addition(self, key: int) -> Iterator[Invocation]:
@@ -122,7 +133,7 @@ class KeyObjects:
             yield from self._one(key, self._choose(key, without="delete"))
             return
         # The first cas fails. If the server applied it again, or after the second one, it would succeed.
-        following = next(self._numbers)
+        following = self._number(key)
         yield Invocation("cas", key, (following, next(self._numbers)))
         yield Invocation("cas", key, (each.value, following))
 
@@ -169,7 +180,7 @@ class KeyObjects:
 
     def _one(self, key: int, f: str | None) -> Iterator[Invocation]:
         """Yield the command `f`. A cas of an empty register is a write, unless the clients can create keys."""
-        each, number = self._keys[key], next(self._numbers)
+        each, number = self._keys[key], self._number(key)
         if f == "cas" and each.value is None and not getattr(self._workload, "creates", False):
             f = each.commands[0] if each.commands[0] != "cas" else None
         values: dict[str, Value] = {

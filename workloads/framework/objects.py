@@ -39,8 +39,8 @@ class ObjectSource(Protocol):
         """Return one command, which most likely changes the object."""
         ...
 
-    def change(self, key: int) -> Iterable[Invocation]:
-        """Yield a command, or two that belong together. Any kind of command can be chosen."""
+    def change(self, key: int, *, rare: bool = False) -> Iterable[Invocation]:
+        """Yield a command, or two that belong together. Any kind of command can be chosen, or a `rare` one."""
         ...
 
     def addition(self, key: int) -> Iterable[Invocation]:

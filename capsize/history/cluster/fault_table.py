@@ -159,6 +159,7 @@ FAULT_TABLE: Mapping[str, FaultFacts] = {
     "slow-disk:followers": _SLOW_DISK,
     "slow-disk:write": _SLOW_DISK,
     "fail-fsync": _FAILING_DISK,
+    "fail-operation": _FAILING_DISK,
     "full-disk": _FAILING_DISK,
     "dead-disk": _FAILING_DISK,
     "power-loss": _POWER_LOSS,

@@ -131,7 +131,7 @@ class LastRequests:
         if not self._has_written:
             self._ask_for_duties(is_wanted)
             return True
-        caught_up = in_background("members", partial(self._wait_for_members, excused_members))
+        caught_up = in_background("members", lambda: not self.wait_for_members(excused_members))
         followers = [each for each in writes if probes.writes.has_served_as_follower(each.node)]
         of_nodes = {Duty(node=each.node): [each] for each in followers if each.node not in self._excused}
         for each in followers:
@@ -306,8 +306,8 @@ class LastRequests:
         return self._end_ns(duty.own_nodes, since_ns, self._node_s)
 
     # -- members -----------------------------------------------------------------------------------------------------
-    def _wait_for_members(self, excused: Collection[str]) -> bool:
-        """Wait until every node has the index that the leader has now; return False if one has not in time.
+    def wait_for_members(self, excused: Collection[str]) -> list[str]:
+        """Wait until every node has the index that the leader has now; return those that have not in time.
 
         A missed poll changes nothing. A node that gave a status before, and now neither gives one nor serves, is
         behind. Followers may learn of a commit only with the next entry, so the leader then gets more writes.
@@ -315,7 +315,7 @@ class LastRequests:
         probes = self._probes
         found = self._find_goal()
         if found is None:
-            return True
+            return []
         leader, goal = found
         since_ns = self._now_ns()
         behind: dict[str, tuple[int | None, int]] = dict.fromkeys(probes.nodes, (None, since_ns))  # index, since when
@@ -339,13 +339,13 @@ class LastRequests:
                 probes.measure(probes.nodes)
                 probes.write_beside([leader])
             if not self._waiter.sleep(RETRY_S if is_slow else POLL_S, "a node to catch up"):
-                return True
+                return []
         now_ns = self._now_ns()
         lagging = {
             node: {"at": at, "still_s": round((now_ns - at_ns) / 1e9, 1)} for node, (at, at_ns) in behind.items()
         }
         probes.record(CATCH_UP, {"leader": leader, "goal": goal.index, "since_ns": since_ns, "behind": lagging})
-        return not behind
+        return list(behind)
 
     def _find_goal(self) -> tuple[str, Goal] | None:
         """Return the leader, and the index that it has now."""

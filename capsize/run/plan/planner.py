@@ -37,7 +37,7 @@ from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.faults.upgrade import Upgrade
 from capsize.nemesis.old_names import current_name
-from capsize.nemesis.scenario import SCENARIOS, Scenario
+from capsize.nemesis.scenario import SCENARIOS, Scenario, built_in_scenario
 from capsize.nemesis.schedule import Schedule, parse, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import BecomesLeader
@@ -52,6 +52,7 @@ from capsize.run.plan.run_recipes import default_recipe, named_recipe, scenarios
 from capsize.run.plan.upgrade import blaming_then, check_upgrades, explain_upgrade, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
+from capsize.workloads.framework.objects import has_objects
 
 SEVERAL_GROUPS = "the cluster has several Raft groups"
 
@@ -176,7 +177,7 @@ def _plan_aim(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> R
         if has_groups:
             return SEVERAL_GROUPS
         if name == RESTART_ALL:
-            reason = scenarios.explain_no_objects(plan.config, plan.workload)
+            reason = "" if has_objects(plan.workload) else f"the workload {plan.config.workload} has no objects"
             return reason or explain_left_out("kill-all", plan, backend)
         if name != ACROSS_UPGRADE:
             return explain_unplayable(name, plan, backend)
@@ -223,11 +224,12 @@ def _playable(plan: RunPlan, unplayable: Mapping[str, str]) -> list[type[Scenari
 
 def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
     """Return why capsize does not choose one of its scenarios here; "" if it may."""
-    kind, config = SCENARIOS[name], plan.config
+    kind, config = built_in_scenario(name), plan.config
+    assert kind is not None, name
     if config.aim == NO_AIM:
         return "--aim none asks for random requests only"
     return (
-        scenarios.explain_no_objects(config, plan.workload)
+        scenarios.explain_wrong_workload(kind, config, plan.workload)
         or scenarios.explain_impossible_scenario(kind, config, plan.system, backend)
         or scenarios.explain_unwanted_scenario(kind, config, plan.system)
     )
@@ -411,6 +413,15 @@ def why_left_out(name: str, plan: RunPlan, backend: Backend) -> str:
     return time_faults.why_not_chosen(kind, plan.config, plan.system, plan.workload, backend)
 
 
+def explain_unavailable(name: str, plan: RunPlan, backend: Backend) -> str:
+    """Return why a scenario must do without a fault that it could use; "" if it may inject it."""
+    if reason := explain_left_out(name, plan, backend):
+        return reason
+    if scenarios.name_in(name, (*plan.config.skipped_faults, *profile_of(plan.system).without)):
+        return f"{name}: it is left out by another name"
+    return "" if plan.default_faults is None else scenarios.explain_unlisted(name, plan.system)
+
+
 def _build(plan: RunPlan, recipe: Recipe) -> RunPlan:
     """Return the plan with the schedule for this recipe, and for the system as it is now."""
     requirements.check_pattern(plan.config, recipe.kinds)
@@ -506,7 +517,7 @@ def _validate(plan: RunPlan) -> RunPlan:
         if reason := requirements.explain_rollback(plan.config, plan.workload, step):
             raise requirements.refusal(plan.config, step, reason)
     requirements.check_clocks(plan.schedule)
-    scenarios.check_objects(plan.config, plan.workload, plan.schedule)
+    scenarios.check_steps(plan.config, plan.workload, plan.schedule, _node_names(plan))
     return plan
 
 

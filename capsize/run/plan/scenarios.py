@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from random import Random
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.request_ids import NEEDS_REQUEST_IDS, deduplicates
 from capsize.cluster.system import OPTIONAL, System
-from capsize.config import RunConfig
-from capsize.errors import Refused
+from capsize.config import FaultProfile, RunConfig
+from capsize.errors import Refused, UsageError
+from capsize.history.cluster.fault_table import fault_facts
 from capsize.nemesis.fault import Fault
-from capsize.nemesis.faults import FAULTS
+from capsize.nemesis.faults import FAULTS, fault_names, find
 from capsize.nemesis.old_names import current_name
 from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, Scenario
 from capsize.nemesis.schedule import Schedule, Step
@@ -22,27 +23,17 @@ from capsize.run.plan import requirements
 from capsize.run.plan.defaults import profile_of
 from capsize.workloads import Workload
 from capsize.workloads.framework.objects import has_objects
+from capsize.workloads.framework.spec_workload import SpecWorkload
+from capsize.workloads.large import LargeRegisters
 
 OBJECTS_AT_ONCE = 4
 """How many objects of a scenario get requests at the same time."""
 SHORTEST_PLAY_S = 1.0
 """No scenario takes less time than this, which limits how many steps are worth generating."""
-RESTS_ON = {
-    "restart": ("kill",),
-    "restart:power": ("power-loss", "power-loss:all", "power-loss:renames"),
-    "old-leader:paused": ("pause-process", "pause-process:isolated"),
-    "restart:snapshot": ("kill",),
-    "resent-commands": ("kill",),
-    "lost-tail": ("kill",),
-    "forwarding-follower": ("lose-replies",),
-    "snapshot-crash": ("kill", "crash-point"),
-    "snapshot-crash:received": ("kill", "crash-point"),
-    "lost-tail:figure-8": ("shape",),
-    "join": ("kill", "wipe-rejoin", "remove-member"),
-    "failing-disk": ("kill", "full-disk"),
-}
-"""The plain faults that do the same harm as a scenario, apart from partitions and snapshots."""
-TAKE_QUORUM = frozenset({"restart:power", "lost-tail:figure-8", "join", "failing-disk"})
+SUBJECTS = ("one", "recovered")
+"""The targets of a scenario, apart from a node's name."""
+OTHER_NAMES = {"shape": ("delay",)}
+"""Scenarios shape links only to delay messages, so skipping either fault stops that."""
 
 
 def split_kinds(kinds: Sequence[type[Fault]]) -> tuple[tuple[type[Scenario], ...], tuple[type[Fault], ...]]:
@@ -63,18 +54,35 @@ def steps_in_rounds(kinds: Sequence[type[Scenario]], fill_s: float = 0.0) -> tup
     return tuple(scenario_step(kind, nth, optional=nth > 0) for nth in range(rounds) for kind in kinds)
 
 
-def explain_no_objects(config: RunConfig, workload: Workload) -> str:
-    """Return why capsize's own scenarios cannot be played with this workload; "" if they can."""
-    return "" if has_objects(workload) else f"the workload {config.workload} has no objects for scenarios"
+def explain_wrong_workload(kind: type[Scenario], config: RunConfig, workload: Workload) -> str:
+    """Return why a scenario cannot be played with this workload; "" if it can.
+
+    Without objects, most scenarios use the requests of the workload's own clients.
+    """
+    wanted = {value.workload for value in kind.parts.values} if kind.parts is not None else set[str]()
+    if "class" in wanted and not (isinstance(workload, SpecWorkload) and has_objects(workload)):
+        return "needs a Spec class with a model"
+    if "large" in wanted and not isinstance(workload, LargeRegisters):
+        return "needs the workload large"
+    if kind.request_ids and not has_objects(workload):
+        return f"needs objects, which the workload {config.workload} does not have"
+    return ""
 
 
-def check_objects(config: RunConfig, workload: Workload, schedule: Schedule) -> None:
-    """Raise Refused for a scenario of capsize if the workload has no objects. A user's own may not need any."""
+def check_steps(config: RunConfig, workload: Workload, schedule: Schedule, nodes: Collection[str]) -> None:
+    """Raise Refused for a scenario that does not suit the workload, and UsageError for an ignored target."""
+    flag = "--schedule" if config.schedule else "--faults"
     for step in schedule.steps:
-        is_built_in = isinstance(step.fault, Scenario) and type(step.fault).function is None
-        if is_built_in and (reason := explain_no_objects(config, workload)):
-            flag = "--schedule" if config.schedule else "--faults"
-            raise Refused(f"{flag}: {step.kind}: {reason}; use a Spec class or a workload such as register")
+        if not isinstance(step.fault, Scenario):
+            continue
+        kind, target = type(step.fault), step.fault.target
+        if reason := explain_wrong_workload(kind, config, workload):
+            raise Refused(f"{flag}: {step.kind} {reason}")
+        names = [target] if isinstance(target, str) else list(target)
+        if target in SUBJECTS or (kind.takes_target and len(names) == 1 and names[0] in nodes):
+            continue
+        expected = "expected one, recovered or a node's name" if kind.takes_target else "it is not about one node"
+        raise UsageError(f"{flag}: the scenario {step.kind} would ignore the target {', '.join(names)}; {expected}")
 
 
 def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system: System, backend: Backend) -> str:
@@ -84,30 +92,52 @@ def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system:
     """
     if kind.nodes > config.nodes:
         return f"needs {kind.nodes} nodes or more; --nodes is {config.nodes}"
-    if kind.request_ids and not deduplicates(system):
-        return NEEDS_REQUEST_IDS
     if missing := [hook for hook in OPTIONAL if hook in kind.hooks - system.capabilities()]:
         return f"needs {', '.join(missing)}, which the adapter of {config.system} does not have"
+    if kind.request_ids and not deduplicates(system):
+        return NEEDS_REQUEST_IDS
     return requirements.explain_backend(config, system, scenario_step(kind), backend, is_default=True)
 
 
 def explain_unwanted_scenario(kind: type[Scenario], config: RunConfig, system: System) -> str:
     """Return why a scenario is played only if the user names it; "" if capsize may choose it."""
-    plain = list(RESTS_ON.get(kind.word, ()))
-    if "network" in kind.needs:
-        plain.append("partition")
-    if kind.snapshots:
-        plain.append("snapshot")
-    for name in (kind.word, *plain):
+    rests_on = (*kind.faults, "snapshot") if kind.snapshots else kind.faults
+    for name in (kind.word, *rests_on):
         named = "it" if name == kind.word else name
-        if name in map(current_name, profile_of(system).without):
+        if name_in(name, profile_of(system).without):
             return f"default_faults.without names {named}"
-        if name in map(current_name, config.skipped_faults):
+        if name_in(name, config.skipped_faults):
             return f"--skip-faults names {named}"
-    for name in plain if system.unfair else ():
-        reasons = [requirements.explain_unfair(fault, system) for fault in FAULTS[name].examples()]
-        if all(reasons) and name != "snapshot":  # without the hook, a scenario fills the log instead
+    for name in kind.faults:
+        reasons = [requirements.explain_unfair(fault, system) for fault in FAULTS[name].examples() if system.unfair]
+        if reasons and all(reasons):
             return reasons[0]
-    if config.pattern.quorum == "keep" and kind.word in TAKE_QUORUM:
+        if config.has_default_faults and (reason := explain_unlisted(name, system)):
+            return reason
+    if config.pattern.quorum == "keep" and kind.takes_quorum:
         return "it takes the quorum, and --quorum is keep"
     return requirements.explain_unfair(kind(), system)
+
+
+def name_in(name: str, given: Collection[str]) -> bool:
+    """Return whether a scenario or one of its faults is among the names that a user has given."""
+    names = {current_name(each) for each in fault_names(given)} if given else set[str]()
+    return not names.isdisjoint((current_name(name), *OTHER_NAMES.get(name, ())))
+
+
+def explain_unlisted(name: str, system: System) -> str:
+    """Return why an adapter's plain list of default faults rules out a fault in scenarios; "" if it does not.
+
+    Such a list replaces all default faults. It allows any fault with the same harm: kill-leader allows kill.
+    """
+    groups = system.default_faults
+    if isinstance(groups, FaultProfile):
+        return ""
+    listed = {_harm_of(find(each).word.partition("@")[0]) for group in groups for each in group}
+    return "" if _harm_of(name) in listed else f"default_faults has no fault like {name}"
+
+
+def _harm_of(name: str) -> tuple[object, ...]:
+    facts = fault_facts(name)
+    is_request = facts.layer == "request"
+    return facts.layer, facts.state == "paused", facts.fails_writes, is_request and facts.transfers

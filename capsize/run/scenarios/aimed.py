@@ -12,8 +12,9 @@ from capsize.history.cluster.scenarios import AIMED_AT
 from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.recorder import Recorder
 from capsize.nemesis.faults.upgrade import Upgrade
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.plan.aim import ACROSS_UPGRADE, RACES, RESTART_ALL
-from capsize.run.scenarios.builtin import FUNCTIONS
+from capsize.run.scenarios.builtin import function_of
 from capsize.run.scenarios.recording import Recording
 from capsize.run.scenarios.session import Session
 from capsize.run.scripts.scripted_objects import ScriptedObjects
@@ -40,18 +41,18 @@ def aimed_recording(recorder: Recorder, name: str, events: Sequence[Event], numb
 
 def aimed_scenario(name: str, events: Sequence[Event]) -> Callable[[Session], None]:
     """Return the function that plays the scenario `name` for these events."""
-    function = {**FUNCTIONS, ACROSS_UPGRADE: across_upgrade, RESTART_ALL: restart_all}[name]
+    function = {ACROSS_UPGRADE: across_upgrade, RESTART_ALL: restart_all}.get(name) or function_of(SCENARIOS[name])
 
     def play(session: Session) -> None:
-        session.aimed = _source_for(session, events)
+        session.requests.aimed = _source_for(session, events)
         try:
             function(session)
-            if Event.COLLISION in events and not isinstance(session.aimed, ScriptedObjects):
+            if Event.COLLISION in events and not isinstance(session.requests.aimed, ScriptedObjects):
                 end_s = session.waiter.now_s() + COLLISIONS_S
                 while session.waiter.now_s() < end_s:
                     session.objects().fill().collide()
         finally:
-            session.aimed = None
+            session.requests.aimed = None
 
     return play
 

@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Callable, Collection, Generator, Iterable
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 
 from capsize.checker.liveness.duty import Duty
 from capsize.cluster.client import in_background
 from capsize.cluster.cluster import leading
 from capsize.cluster.node import Node
 from capsize.cluster.system import NodeStatus
-from capsize.errors import AdapterError, Refused, no_such
-from capsize.history.cluster.node_status import is_learner
+from capsize.errors import AdapterError, Refused, UsageError, no_such
+from capsize.history.cluster.node_status import LETTERS, is_learner
 from capsize.history.cluster.timeline import STEP_OF_SCENARIO
 from capsize.history.operation import Invocation
 from capsize.nemesis.catching_up import Goal
@@ -22,17 +21,21 @@ from capsize.nemesis.faults.partition import Partition
 from capsize.run.clients.lanes import Answer
 from capsize.run.clients.sender import Sender
 from capsize.run.cluster_run import ClusterRun
-from capsize.run.plan.planner import explain_left_out
+from capsize.run.liveness.last_requests import LastRequests
+from capsize.run.phases.teardown import is_running
+from capsize.run.plan.planner import explain_unavailable
+from capsize.run.scenarios.blocks import Blocks, block
 from capsize.run.scenarios.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
-from capsize.run.scenarios.recording import Recording
+from capsize.run.scenarios.recording import HiddenBySnapshot, Recording, WantsSnapshots
+from capsize.text.joining import joined
 from capsize.waiter import Waiter
 
 T = TypeVar("T")
 Nodes = Node | str | Iterable[Node | str]
 
 POLL_S = 0.02
-STATUS_S = 0.3
-"""How long a poll waits for a node that does not answer."""
+STATUS_S = 1.1
+"""How long a poll waits for a node that does not answer: a little more than the second that `status` may take."""
 WITHOUT_INDEXES_S = 0.25
 """How long a node gets to catch up if its status has no index."""
 IDLE_S = 0.5
@@ -42,12 +45,33 @@ In some systems, a follower reaches the index of a new leader only when another 
 """
 ENTRY_S = 0.4
 """How long to wait for such an entry. With an even number of voters a cut can keep it from committing."""
-MAX_LANES = 16
+MAX_LANES = 64
 """The most requests that may be open on one node."""
 
 
 class NoLeader(NotLanded, AdapterError):
     """No node reported that it leads, within the time for several elections."""
+
+
+class LeftBehind(NotLanded):
+    """A node has not caught up within the limit of the liveness check, although no fault was active."""
+
+
+class _Beside(Future[T]):
+    """Takes its error off a list once the caller has seen it."""
+
+    def __init__(self, unnoticed: list[BaseException]) -> None:
+        super().__init__()
+        self._unnoticed = unnoticed
+
+    def exception(self, timeout: float | None = None) -> BaseException | None:
+        if (error := super().exception(timeout)) in self._unnoticed:
+            self._unnoticed.remove(error)
+        return error
+
+    def result(self, timeout: float | None = None) -> T:
+        self.exception(timeout)
+        return super().result()
 
 
 class ClusterControl:
@@ -62,13 +86,23 @@ class ClusterControl:
         self.run = run
         self.group: str | None = None
         """The Raft group that `leader`, `voters` and `statuses` refer to; None for the main group."""
-        self.first_operations: set[str] = set()
-        """The file operations of the start and the first election. None of them belongs to a snapshot."""
+        self.unrelated_operations: set[str] = set()
+        """The file operations of the start and the first election, as far as no snapshot has shown them, too."""
+        self.seen_operations: set[str] = set()
+        """The file operations that a scenario has been told of."""
+        self.has_hidden_snapshots = False
+        """Whether the server is known to take snapshots that neither its status nor the names of its files show."""
+        self.left_behind: list[Node] = []
+        """The nodes that the liveness check has waited for in vain."""
+        self.elections_s: list[float] = []
+        """How long the elections took that the session has waited for."""
+        self._scenario: Recording | None = None
+        self._lacking: list[str] = []
         self._within: int | None = None
         self._leader: Node | None = None
         self._listed_learners: tuple[str, ...] = ()
         self._obstacles: dict[str, str] = {}
-        self._errors_beside: list[Exception] = []
+        self._errors_beside: list[BaseException] = []
 
     def connect(self) -> None:
         """Create the session's nemesis and clients; call it once the cluster runs."""
@@ -76,6 +110,14 @@ class ClusterControl:
         self.nemesis, self.waiter = ManualNemesis(run), run.waiter
         lanes = run.clients.new_lanes(MAX_LANES, run.plan.scenario_timeout_s)
         self.sender = Sender(run.plan.workload, lanes, run.clients.routing, self.waiter, run.probes.limits.cluster_s)
+        if self.has_disk:
+            counts = run.cluster.at_once(lambda node: node.disk.counts()).values()
+            self.unrelated_operations = {name for each in counts if not isinstance(each, Exception) for name in each}
+
+    @property
+    def blocks(self) -> Blocks:
+        """The context managers that wait for their `with`."""
+        return self.nemesis.blocks
 
     # -- nodes -------------------------------------------------------------------------------------------------------
     @property
@@ -88,26 +130,44 @@ class ClusterControl:
         """The names of all nodes."""
         return tuple(node.name for node in self.nodes)
 
-    def node(self, name: Node | str) -> Node:
-        """Return the node called `name`."""
-        if not isinstance(name, str):
-            return name
-        if name not in self.names:
-            raise no_such("node", name, self.names)
-        return self.run.cluster.node(name)
+    def node(self, name: Nodes) -> Node:
+        """Return the node called `name`. Raises UsageError for several nodes, or none."""
+        __tracebackhide__ = True
+        if len(nodes := self.nodes_of(name)) != 1:
+            raise UsageError(f"expected one node, but got {joined(self.names_of(nodes)) or 'none'}")
+        return nodes[0]
+
+    def nodes_of(self, *given: Nodes) -> list[Node]:
+        """Return the nodes in the arguments, each of which is a node, a name, or several of either."""
+        __tracebackhide__ = True
+        nodes: list[Node] = []
+        for each in given:
+            if isinstance(each, str):
+                if each not in self.names:
+                    raise no_such("node", each, self.names)
+                nodes.append(self.run.cluster.node(each))
+            elif isinstance(each, Iterable):
+                nodes += self.nodes_of(*each)
+            elif each in self.nodes:
+                nodes.append(each)
+            else:
+                raise UsageError(f"{each!r} is not a node; expected a node, its name, or a list of either")
+        return list(dict.fromkeys(nodes))
 
     def names_of(self, nodes: Nodes) -> tuple[str, ...]:
         """Return the names of a node, or of several."""
-        several = nodes if isinstance(nodes, Iterable) and not isinstance(nodes, str) else [nodes]
-        return tuple(self.node(each).name for each in several)
+        return tuple(node.name for node in self.nodes_of(nodes))
 
     def voters(self) -> list[Node]:
         """Return the nodes that vote."""
         cluster, polls = self.run.cluster, self.run.cluster.last_polls.copy()
         names = cluster.groups.voters(self.group or cluster.main_group)
         learners = [name for name, poll in polls.items() if is_learner(poll.status.role)]
-        learners += self._listed_learners
-        return [node for node in self.nodes if node.name in names and node.name not in learners]
+        without_vote = {*learners, *self._listed_learners, *self._removed()}
+        return [node for node in self.nodes if node.name in names and node.name not in without_vote]
+
+    def _removed(self) -> list[str]:
+        return [name for name in self.names if self.run.active.held("out", name)]
 
     def ask_for_learners(self, leader: Node) -> None:
         """Ask the leader which nodes are learners, so that `voters` leaves them out.
@@ -117,17 +177,19 @@ class ClusterControl:
         admin = self.run.active.admin
         self._listed_learners = admin.listed_by(leader.name, only_learners=True) if self.group is None else ()
 
-    def others(self, *nodes: Node) -> list[Node]:
+    def others(self, *nodes: Nodes) -> list[Node]:
         """Return all voters except `nodes`."""
-        return [node for node in self.voters() if node not in nodes]
+        left_out = self.nodes_of(*nodes)
+        return [node for node in self.voters() if node not in left_out]
 
     def statuses(self) -> dict[str, NodeStatus | None]:
         """Return the status that each node reports; None for a node that does not answer."""
         return self.run.cluster.statuses(group=self.group)
 
-    def status(self, node: Node) -> NodeStatus:
+    def status(self, node: Nodes) -> NodeStatus:
         """Return what a node reports now. All fields are None if it does not answer."""
-        return self._poll([node]).get(node.name) or NodeStatus(node.name)
+        node = self.node(node)
+        return self._poll([node])[node.name] or NodeStatus(node.name)
 
     def leader(self, *, within_s: float | None = None, without: Nodes = ()) -> Node:
         """Wait until a node reports that it is the leader, and return that node.
@@ -137,21 +199,63 @@ class ClusterControl:
         __tracebackhide__ = True
         if not self.has("status"):
             raise Refused(f"{self.run.config.system} has no leader() here, because its adapter has no status()")
-        asked = [node for node in self.nodes if node.name not in self.names_of(without)]
-        within_s = self.run.probes.limits.cluster_s if within_s is None else within_s
-        if (name := self.until(lambda: leading(self._poll(asked))[0], within_s, "a leader")) is None:
-            raise NoLeader(f"no node reported itself as leader within {within_s:g} s")
+        left_out = {*self.names_of(without), *self._removed()}
+        asked = [node for node in self.nodes if node.name not in left_out]
+        is_replaced = self._leader is not None and self._leader.name in left_out
+        began_s, polls = self.waiter.now_s(), list[Mapping[str, NodeStatus | None]]()
+
+        def find() -> str | None:
+            polls.append(self._poll(asked))
+            return leading(polls[-1])[0]
+
+        limit_s = self.run.probes.limits.cluster_s if within_s is None else within_s
+        name = self._until_started(find, limit_s, asked if within_s is None else (), "a leader")
+        if name is None:
+            raise NoLeader(f"no node reported itself as leader within {limit_s:g} s")
+        if is_replaced and len(polls) > 1:
+            self.elections_s.append(self.waiter.now_s() - began_s)
         self._leader = self.node(name)
         return self._leader
 
+    def _until_started(
+        self, condition: Callable[[], T], within_s: float, nodes: Collection[Node], reason: str
+    ) -> T | None:
+        """Like `until`, but the time counts only from when these nodes have started, within their limit for that."""
+        limits, began_s = self.run.probes.limits, self.waiter.now_s()
+        end_s = began_s + within_s
+        while not (result := self.until(condition, min(IDLE_S, end_s - self.waiter.now_s()), reason)):
+            now_s = self.waiter.now_s()
+            if now_s < began_s + limits.start_timeout_s and any(map(self._is_starting, nodes)):
+                end_s = now_s + within_s
+            if now_s >= end_s:
+                break
+        return result
+
+    def await_start(self, node: Node) -> None:
+        """Wait until a node has a role, for as long as a start may take."""
+        self.until(lambda: not self._is_starting(node), self.run.probes.limits.start_timeout_s, "the start of a node")
+
+    def _is_starting(self, node: Node) -> bool:
+        """Return whether a node runs undisturbed, but has no role yet. In term 0 it is still starting."""
+        if self.run.active.impaired(node.name):
+            return False
+        status = self.status(node)
+        return (status.role not in LETTERS or status.term == 0) and is_running(node)
+
     def _poll(self, nodes: Collection[Node]) -> dict[str, NodeStatus | None]:
-        unasked = [node.name for node in self.nodes if node not in nodes]
-        return self.run.cluster.statuses(STATUS_S, without=unasked, group=self.group)
+        unasked = [node.name for node in self.nodes if node not in nodes or self.run.active.held("paused", node.name)]
+        statuses = self.run.cluster.statuses(STATUS_S, without=unasked, group=self.group)
+        return {node.name: statuses.get(node.name) for node in nodes}
 
     # -- what is possible --------------------------------------------------------------------------------------------
     def has(self, hook: str) -> bool:
         """Return whether the adapter has an optional hook."""
         return self.run.active.admin.has(hook)
+
+    @property
+    def has_disk(self) -> bool:
+        """Whether the nodes have capsize's own disk, which sees their file operations."""
+        return "fuse" in self.run.cluster.backend.capabilities()
 
     def can(self, fault: str) -> bool:
         """Return whether a fault is possible here, fair to the system, and not skipped."""
@@ -160,18 +264,29 @@ class ClusterControl:
     def why_not(self, fault: str) -> str:
         """Return why `can` is false; "" if it is true."""
         if fault not in self._obstacles:
-            self._obstacles[fault] = explain_left_out(fault, self.run.plan, self.run.cluster.backend)
+            self._obstacles[fault] = explain_unavailable(fault, self.run.plan, self.run.cluster.backend)
         return self._obstacles[fault]
 
-    def require(self, condition: object, reason: str) -> None:
-        """Raise NotLanded unless `condition` is true. `reason` says what was missing, and what to change."""
+    def require(self, condition: object, reason: str, *, snapshots: Literal["more", "fewer"] | None = None) -> None:
+        """Raise NotLanded unless `condition` is true. `reason` says what was missing, and what to change.
+
+        `snapshots` says which other options would help; a default run then tries them.
+        """
         __tracebackhide__ = True
         if not condition:
-            raise NotLanded(reason)
+            raise {None: NotLanded, "more": WantsSnapshots, "fewer": HiddenBySnapshot}[snapshots](reason)
+
+    def lacks(self, field: str) -> None:
+        """Record that the scenario's state cannot be seen without this field of `status`, or without the "disk"."""
+        if field not in self._lacking:
+            self._lacking.append(field)
 
     # -- waiting -----------------------------------------------------------------------------------------------------
-    def until(self, condition: Callable[[], T], within_s: float, reason: str = "a scenario") -> T | None:
-        """Return the first true result of `condition`; None if there was none in time."""
+    def until(self, condition: Callable[[], T], within_s: float | None = None, reason: str = "a scenario") -> T | None:
+        """Return the first true result of `condition`; None if there was none in time, by default several elections."""
+        __tracebackhide__ = True
+        self.blocks.check(is_over=False)
+        within_s = self.run.probes.limits.usual_s if within_s is None else within_s
         result = self.waiter.result_of(condition, within_s, reason, every_s=POLL_S)
         self.require(not self.waiter.is_cancelled, "the run ended first")
         return result
@@ -180,43 +295,73 @@ class ClusterControl:
         """Wait."""
         self.until(lambda: False, seconds)
 
-    def caught_up(self, *nodes: Node, within_s: float | None = None) -> None:
-        """Wait until these nodes, by default all voters, have applied what the leader has now. Raises NotLanded."""
+    def caught_up(self, *nodes: Nodes, within_s: float | None = None) -> None:
+        """Wait until these nodes, by default all voters, have applied what the leader has now. Raises NotLanded.
+
+        In a run, and without `within_s`, the liveness check judges a node that stays behind while no fault is active.
+        """
         __tracebackhide__ = True
-        limits = self.run.probes.limits
-        within_s = limits.node_s + limits.rejoin_s if within_s is None else within_s
-        leader = self.leader()
-        goal, behind = Goal.of([self.status(leader)]), list(nodes or self.voters())
+        limits, leader = self.run.probes.limits, self.leader()
+        goal, behind = Goal.of([self.status(leader)]), self.nodes_of(*nodes) if nodes else self.voters()
+        if lost := [node for node in behind if node in self.left_behind]:
+            raise LeftBehind(f"{joined(self.names_of(lost))} did not catch up")
 
         def have_all() -> bool:
             statuses = self._poll(behind)
             behind[:] = [node for node in behind if not goal.has_caught_up(statuses[node.name])]
             return not behind
 
-        if not self.until(have_all, min(IDLE_S, within_s), "a node to catch up"):
+        limit_s = limits.node_s + limits.rejoin_s if within_s is None else within_s
+        if not self.until(have_all, min(IDLE_S, limit_s), "a node to catch up"):
             self.append_entry(leader)
-            self.until(have_all, within_s - IDLE_S, "a node to catch up")
-        self.require(not behind, f"{', '.join(self.names_of(behind))} did not catch up within {within_s:g} s")
+            if within_s is None and not self.until(have_all, limits.suspect_s, "a node to catch up"):
+                self._judge_lag(behind)
+            self._until_started(have_all, limit_s - IDLE_S, behind if within_s is None else (), "a node to catch up")
+        self.require(not behind, f"{joined(self.names_of(behind))} did not catch up within {limit_s:g} s")
         if goal.index is None:
             self.sleep(WITHOUT_INDEXES_S)
 
+    def _judge_lag(self, behind: list[Node]) -> None:
+        """Wait for these nodes as the end of a run does, which records the result. Raises LeftBehind if one stays."""
+        run = self.run
+        if ended := [node.name for node in behind if not run.active.excused(node.name) and not is_running(node)]:
+            raise NotLanded(f"the process of {joined(ended)} has ended")
+        if self._within is None or self.nemesis.active or self.group not in (None, run.cluster.main_group):
+            return
+        others = {*self.names} - {*self.names_of(behind)}
+        stuck = LastRequests(run.probes, self.waiter, has_stalled=False).wait_for_members(
+            others | run.probes.deadlines.excused()
+        )
+        if stuck:
+            self.left_behind += self.nodes_of(stuck)
+            raise LeftBehind(f"{joined(stuck)} did not catch up")
+
     def beside(self, call: Callable[[], T]) -> Future[T]:
         """Run `call` in another thread, for example to send requests that will block on a node."""
+        future: _Beside[T] = _Beside(self._errors_beside)
 
-        def guarded() -> T:
+        def guarded() -> None:
             try:
-                return call()
-            except Exception as error:
+                future.set_result(call())
+            except BaseException as error:  # pytest's failures are no Exception
                 if not isinstance(error, NotLanded | Refused):
                     self._errors_beside.append(error)
-                raise
+                future.set_exception(error)
             finally:
                 self.waiter.wake()
 
-        return in_background("beside", guarded)
+        in_background("beside", guarded)
+        return future
+
+    def raise_unnoticed(self) -> None:
+        """Raise what the end of a scenario or test would hide: an error of `beside`, or a missing `with`."""
+        __tracebackhide__ = True
+        self.blocks.check(is_over=True)
+        if self._errors_beside:
+            raise self._errors_beside.pop(0)
 
     # -- requests ----------------------------------------------------------------------------------------------------
-    def send(self, op: Invocation, via: Node | str | None = None) -> Answer:
+    def send(self, op: Invocation, via: Nodes | None = None) -> Answer:
         """Send a request to the node `via`, by default to any node that serves, and return its outcome.
 
         A request that certainly failed is retried as a new operation. With `via`, it is retried only while that node is
@@ -248,7 +393,7 @@ class ClusterControl:
         self.until(written.done, ENTRY_S + self.sender.clients.start_s, "a write")
 
     # -- faults and steps --------------------------------------------------------------------------------------------
-    @contextlib.contextmanager
+    @block
     def cut(self, nodes: Nodes, others: Nodes = (), *, shape: str = "isolate") -> Generator[InjectedFault, None, None]:
         """Cut `nodes` off from `others`, by default from all other nodes, during the block.
 
@@ -261,10 +406,12 @@ class ClusterControl:
             yield injected
             self.nemesis.confirm(injected)
 
-    def restart(self, nodes: Nodes) -> None:
-        """Kill nodes, and start them again."""
+    def restart(self, nodes: Nodes, *, wait: bool = False) -> None:
+        """Kill nodes, and start them again. With `wait`, return only when each of them reports a role."""
         __tracebackhide__ = True
         self.nemesis.heal(self.nemesis.strike("kill", on=self.names_of(nodes)))
+        for node in self.nodes_of(nodes) if wait and self.has("status") else ():
+            self.await_start(node)
 
     def step(self, name: str, node: Node, **fields: Any) -> AbstractContextManager[Recording]:
         """Record a block as a step on `node`."""

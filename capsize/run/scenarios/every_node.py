@@ -9,6 +9,7 @@ from capsize.run.liveness.probe_client import REPEATED
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
 from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.session import Session
+from capsize.text.formatting import count
 
 MAX_QUERIES = 250
 """The most queries that one node gets. If the run has written too many objects for that, a sample is queried."""
@@ -24,7 +25,7 @@ def look_at_every_node(session: Session) -> None:
         raise Refused("no key was left that the last probes had not changed")
     keys = _sample(session, written)
     is_local = bool(workload.query_rules) and all(rule.local for rule in workload.query_rules.values())
-    asked: list[str] = []
+    answered: dict[str, set[Invocation]] = {}
     unasked: dict[str, str] = {}
     leader = session.leader()
     for node in [leader, *session.others(leader)]:
@@ -37,12 +38,21 @@ def look_at_every_node(session: Session) -> None:
             left = [key for key in keys if repr(key) in unchanged]
             session.require(left, "the write that its election needed left no key to ask about")
             keys = left
-            is_answered = _ask(session, node, _queries(session, keys)) and (is_local or session.leader() is node)
-            session.require(is_answered, "it did not answer as the leader")
-            asked.append(node.name)
+            answered[node.name] = _ask(session, node, _queries(session, keys), as_leader=not is_local)
         except (NotLanded, Refused) as reason:
             session.require(not session.waiter.is_cancelled, str(reason))
             unasked[node.name] = str(reason)
+    # Refusals may concern objects that do not exist. So a key counts if some node has answered for it.
+    queries = set(_queries(session, keys)).intersection(set[Invocation]().union(*answered.values()))
+    for name, own in answered.items():
+        if (refused := len(queries - own)) or not queries:
+            unasked[name] = (
+                f"it refused {count(refused, 'query', 'queries')} that another node answered"
+                if refused
+                else "it answered no query"
+            )
+    keys = [key for key in keys if not queries.isdisjoint(workload.final_reads([key]))]
+    asked = [name for name in answered if name not in unasked]
     facts = {"keys": len(keys), "written": len(written), "is_local": is_local, "group": session.run.cluster.main_group}
     session.reached(None, "each voter was asked", asked=asked, unasked=unasked, **facts)
 
@@ -93,13 +103,23 @@ def _queries(session: Session, keys: list[Value]) -> list[Invocation]:
     return list(dict.fromkeys(op for key in keys for op in session.run.plan.workload.final_reads([key])))
 
 
-def _ask(session: Session, node: Node, queries: list[Invocation]) -> bool:
-    """Return whether the node answered or refused every query. Refusals may concern objects that do not exist."""
-
-    left = iter(queries)
+def _ask(session: Session, node: Node, queries: list[Invocation], *, as_leader: bool) -> set[Invocation]:
+    """Return the queries that the node has answered. Raises NotLanded if it has stopped serving, or leading."""
+    answers, left, answered = session.requests.answers, iter(queries), set[Invocation]()
 
     def work() -> bool:
-        return all(session.sender.is_final(op, session.send(op, node)) for op in left)
+        for op in left:
+            answer = session.send(op, node)
+            answers.note_query(op, answer.outcome)
+            if answer.outcome == "ok":
+                answered.add(op)
+            elif not session.sender.is_final(op, answer):
+                return False
+        return True
 
     results = [helper.result() for helper in [session.beside(work) for _ in range(OBJECTS_AT_ONCE)]]
-    return all(results)
+    if as_leader and (owed := answers.owed(queries)):
+        session.require(answers.insist(session, node, queries), "it refused a query that had succeeded before")
+        answered.update(owed)
+    session.require(all(results) and (not as_leader or session.leader() is node), "it did not answer as the leader")
+    return answered

@@ -8,10 +8,11 @@ left needs the chosen node, and that node votes for no other.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from typing import NamedTuple
 
 from capsize.checker.liveness.limits import elections_s
+from capsize.checker.liveness.majorities import ARRANGED_ELECTION, has_stood
 from capsize.cluster.node import Node
 from capsize.errors import Refused
 from capsize.nemesis.faults.admin_requests import TransferLeadership
@@ -40,15 +41,8 @@ class Leadership:
     def __init__(self, session: ClusterControl) -> None:
         self._session = session
         self._failed_transfers = 0
-
-    @property
-    def delayed_election_s(self) -> float:
-        """How long to wait for an election whose votes capsize delays.
-
-        A server with short timeouts may never finish it, so the wait is shorter than the usual one for a leader.
-        """
-        limits = self._session.run.probes.limits
-        return elections_s(max(limits.election_s, limits.first_start_s))
+        self.never_stand: set[Node] = set()
+        """The voters that did not stand for an election which only they could win."""
 
     def lead(self, node: Node, *, election: bool = False) -> None:
         """Make `node` the leader; with `election`, never by a transfer. Raises NotLanded with the reason."""
@@ -58,6 +52,7 @@ class Leadership:
             return
         session.ask_for_learners(leader)
         with session.step("lead", node) as step:
+            session.require(node not in self.never_stand, _never_stood(node))
             session.require(node in session.voters(), f"{node.name} has no vote")
             winners: list[str] = []
             for tries in range(1, TRIES + 1):
@@ -97,8 +92,11 @@ class Leadership:
             raise Refused(f"no transfer made {node.name} the leader, and {session.why_not('partition')}")
         session.caught_up()
         if session.leader() is not node:
-            with self.electing(node):
-                pass
+            behind, away = self.sides(node)
+            with session.cut(behind, away):
+                session.append_entry(away[0])
+                with session.cut(node, away):
+                    self.elected(node, away)
             self._await_deposition(node)
         return "election"
 
@@ -129,24 +127,48 @@ class Leadership:
         session.require(len(rest) >= needed, "an election without the old leader needs 3 voters; raise --nodes")
         return Sides(rest[:needed], [old, *rest[needed:]])
 
-    @contextlib.contextmanager
-    def electing(
-        self, node: Node, last_entries: Callable[[], object] | None = None, *, within_s: float | None = None
-    ) -> Generator[Node, None, None]:
-        """Hold an election that only `node` can win, and yield the winner while the old leader is still cut off.
+    def elected(self, node: Node, without: list[Node], *, is_delayed: bool = False) -> Node:
+        """Wait for the winner of an election that only `node` can win. Raises NoLeader if there is none in time.
 
-        `last_entries` sends the commands that only `node` and the old leader's side receive. By default, that is one
-        probe write. Raises NoLeader if the election takes longer than `within_s`.
+        The step tells the liveness check why the majority may have no leader: some voters never stand. A server with
+        short timeouts may also never finish an election whose votes capsize delays. Both get a shorter wait.
         """
         __tracebackhide__ = True
-        session, (behind, away) = self._session, self.sides(node)
-        with session.cut(behind, away):
-            if last_entries is None:
-                session.append_entry(away[0])
+        session, limits = self._session, self._session.run.probes.limits
+        with session.step(ARRANGED_ELECTION, node) as step:
+            if is_delayed:
+                within_s = elections_s(max(limits.election_s, limits.first_start_s))
+                winner = session.leader(within_s=within_s, without=without)
             else:
-                last_entries()
-            with session.cut(node, away):
-                yield session.leader(within_s=within_s, without=away)
+                winner = self._await_winner(node, without)
+            step.seen = {"leader": winner.name}
+            return winner
+
+    def _await_winner(self, node: Node, without: list[Node]) -> Node:
+        session, limits = self._session, self._session.run.probes.limits
+        if not self._has_stood(node):
+            session.await_start(node)
+            with contextlib.suppress(NoLeader):
+                return session.leader(within_s=limits.usual_s, without=without)
+            if not self._has_stood(node):
+                self.never_stand.add(node)
+                raise NoLeader(_never_stood(node))
+        return session.leader(without=without)
+
+    def _has_stood(self, node: Node) -> bool:
+        with self._session.run.recorder.live.timeline() as timeline:
+            return has_stood(timeline, node.name)
+
+    def depend_on_laggard(self, node: Node, ask: Callable[[Node], object]) -> None:
+        """Let a node that does not catch up lead if a transfer works, and otherwise vote; `ask` the leader then."""
+        session = self._session
+        ask(node)
+        if self._transfer(node):
+            ask(node)
+        elif session.can("partition") and session.leader() is not node:
+            away = self.sides(node).away
+            with session.cut(away):
+                ask(session.leader(within_s=session.run.probes.limits.usual_s, without=away))
 
     def _await_deposition(self, node: Node) -> None:
         """Wait until all voters agree on one leader, which may be `node` or another one.
@@ -163,3 +185,7 @@ class Leadership:
             return (has_lost or not rivals) and all(each.term == own.term or each.term_lags for each in statuses)
 
         session.until(have_followed, session.run.probes.limits.suspect_s, "a node to catch up")
+
+
+def _never_stood(node: Node) -> str:
+    return f"{node.name} did not stand for an election that only it could win"

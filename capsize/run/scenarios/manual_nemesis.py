@@ -5,15 +5,15 @@ from __future__ import annotations
 import contextlib
 import threading
 import time
-from collections.abc import Callable, Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from capsize.cluster.node import Node
-from capsize.errors import CapsizeError, Refused
+from capsize.errors import CapsizeError, Refused, UsageError
 from capsize.nemesis.crash_points.steps import at_known_failpoint
 from capsize.nemesis.fault import Fault
-from capsize.nemesis.faults import choose, find
+from capsize.nemesis.faults import choose, fault_from_json, find
 from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Schedule, Step, step_of
 from capsize.nemesis.target import check_target
@@ -25,6 +25,7 @@ from capsize.run.plan.recipe import build_schedule
 from capsize.run.plan.run_recipes import fault_recipe
 from capsize.run.plan.scenarios import split_kinds
 from capsize.run.plan.upgrade import check_upgrades
+from capsize.run.scenarios.blocks import Blocks, block
 from capsize.seed import stream
 from capsize.supervisor import SupervisedThread
 from capsize.waiter import Waiter
@@ -35,8 +36,10 @@ HEALS_WITHIN_S = 60.0
 UNTIL_HEALED_S = 86_400.0
 """The planned duration of a fault that the test ends itself."""
 
-Target = str | Node | Sequence[str] | None
-"""The nodes of a fault: a word such as "leader", a node, or names of nodes; None for the fault's default."""
+Target = str | Node | Iterable[str | Node] | None
+"""The nodes of a fault: a word such as "leader", or nodes or their names; None for the fault's default."""
+PREPARED = frozenset({"clock", "monotonic", "skip"})
+"""A fault with one of these needs works only on nodes that were started for it."""
 
 
 class NotLanded(CapsizeError):
@@ -96,7 +99,8 @@ class ManualNemesis:
     """`with nemesis("kill-leader") as fault: …` injects a fault, waits until it has landed, and heals it at the end.
 
     In a run, `within` is the id of the scenario or step, and `waiter` ends with it. A test has neither: its faults
-    become the run's schedule. `record` gets the lines instead of the history.
+    become the run's schedule. `record` gets the lines instead of the history. `why_forbidden` returns why a fault of
+    some name must not be injected, or "".
     """
 
     def __init__(
@@ -105,7 +109,10 @@ class ManualNemesis:
         within: int | None = None,
         waiter: Waiter | None = None,
         record: Record | None = None,
+        why_forbidden: Callable[[str], str] | None = None,
     ) -> None:
+        self.blocks = Blocks()
+        self._why_forbidden = why_forbidden
         self._record = record or session.recorder.nemesis
         self._session, self._within, self._waiter = session, within, waiter or session.waiter
         self._seed = session.config.seed
@@ -114,13 +121,13 @@ class ManualNemesis:
         self._schedule_lock = threading.Lock()
         self._closed = False
 
-    @contextlib.contextmanager
+    @block
     def __call__(
-        self, fault: str | Fault, on: Target = None, *, at: str | None = None
+        self, /, fault: str | Fault, on: Target = None, *, at: str | None = None, **fields: Any
     ) -> Generator[InjectedFault, None, None]:
         """Inject a fault, and heal it at the end of the block. Raises NotLanded if either is not confirmed."""
         __tracebackhide__ = True
-        with self.healing(self.strike(fault, on, at=at)) as injected:
+        with self.healing(self.strike(fault, on, at=at, **fields)) as injected:
             yield injected
 
     @contextlib.contextmanager
@@ -134,23 +141,25 @@ class ManualNemesis:
             raise
         self.heal(injected)
 
-    def strike(self, fault: str | Fault, on: Target = None, *, at: str | None = None) -> InjectedFault:
+    def strike(self, fault: str | Fault, on: Target = None, *, at: str | None = None, **fields: Any) -> InjectedFault:
         """Inject a fault and return as soon as it has landed; it stays active until `heal` or the test's end.
 
         `fault` is a name of `capsize list faults` or an instance of a fault class. `on` overrides its target: "leader",
-        "follower", "one", "minority", "majority", "all", a node, or names of nodes. `at` is a crash point or a
-        failpoint to wait for, such as "after rename *.tmp".
+        "follower", "one", "minority", "majority", "all", or nodes. `at` is a crash point or a failpoint to wait for,
+        such as "after rename *.tmp". `fields` are the fault's own, as in a schedule.
         """
         __tracebackhide__ = True
-        return self.confirm(self.begin(fault, on, at=at))
+        return self.confirm(self.begin(fault, on, at=at, **fields))
 
-    def begin(self, fault: str | Fault, on: Target = None, *, at: str | Failpoint | None = None) -> InjectedFault:
+    def begin(
+        self, fault: str | Fault, on: Target = None, *, at: str | Failpoint | None = None, **fields: Any
+    ) -> InjectedFault:
         """Like `strike`, but return as soon as the fault is injected, without waiting for its probe.
 
         With `at`, return immediately: the fault is injected later, when the node reaches that point.
         """
         __tracebackhide__ = True
-        step = self._step(fault, on, at)
+        step = self._step(fault, on, at, fields)
         self._refuse(step)
         self._session.nemesis.clock.wait_while_held(self._waiter)
         injected = self._begin(step)
@@ -274,7 +283,7 @@ class ManualNemesis:
             where = ", ".join(injected.targets) or "no node"
             raise NotLanded(f"{injected.step.kind} on {where} was not confirmed as healed: {injected.reason()}")
 
-    def _step(self, fault: str | Fault, on: Target, at: str | Failpoint | None) -> Step:
+    def _step(self, fault: str | Fault, on: Target, at: str | Failpoint | None, fields: Mapping[str, Any]) -> Step:
         word = fault if isinstance(fault, str) else fault.word
         nth = self._nths.get(word, 0)
         if isinstance(fault, str):
@@ -283,26 +292,43 @@ class ManualNemesis:
         else:
             step = Step(0.0, UNTIL_HEALED_S, word, nth, fault)
         self._nths[word] = nth + 1
+        if fields:
+            given = {name: _with_names(value) for name, value in fields.items()}
+            step = replace(step, fault=fault_from_json({**step.fault.to_json(), **given}))
         if at is not None:
             node = "leader" if step.fault.target == "leader" and find(word).needs_status() else "one"
             when = at if isinstance(at, Failpoint) else Failpoint(place=at)
             step = replace(step, when=replace(when, node=node), fault=replace(step.fault, target=node))
         if on is not None:
-            target = on.name if isinstance(on, Node) else on if isinstance(on, str) else tuple(on)
+            target = _with_names(on)
+            target = target if isinstance(target, str) else tuple(target)
             check_target(target, [node.name for node in self._session.cluster.nodes])
             step = replace(step, fault=replace(step.fault, target=target))
-            if isinstance(step.when, Failpoint) and isinstance(target, str):
-                step = replace(step, when=replace(step.when, node=target))
+            if isinstance(step.when, Failpoint) and (isinstance(target, str) or len(target) == 1):
+                step = replace(step, when=replace(step.when, node=target if isinstance(target, str) else target[0]))
         return at_known_failpoint(step, self._session.plan.system)
 
     def _refuse(self, step: Step) -> None:
-        """Raise Refused if the backend or the system does not support the fault."""
+        """Raise Refused if the backend or the system does not support the fault, or the user does not allow it."""
         if isinstance(step.fault, Scenario):
             raise Refused(f"{step.kind} is a scenario; call its function with the session instead")
         plan, nodes = self._session.plan, len(self._session.cluster.nodes)
+        if self._why_forbidden is not None and (reason := self._why_forbidden(step.kind)):
+            raise Refused(reason)
         if step.fault.least_nodes > nodes:
             raise Refused(f"{step.kind} needs {step.fault.least_nodes} nodes or more; this test has {nodes}")
         schedule = Schedule((step,), self._seed)
         requirements.check_hooks(plan.config, plan.system, schedule)
         check_upgrades(plan.config, plan.system, plan.upgraded, schedule)
         requirements.check_backend(plan.config, plan.system, schedule, self._session.cluster.backend)
+        if (step.needs & PREPARED) - self._session.cluster.prepared:
+            where = "the faults of the test's marker" if self._within is None else "--faults"
+            raise UsageError(f"{step.kind} needs nodes that were started for it; add {step.kind} to {where}")
+
+
+def _with_names(value: Any) -> Any:
+    """Return a value with the names of its nodes in their place, and a list in place of any other collection."""
+    if isinstance(value, Node):
+        return value.name
+    is_collection = isinstance(value, Iterable) and not isinstance(value, str | Mapping)
+    return [_with_names(each) for each in value] if is_collection else value

@@ -8,43 +8,43 @@ from concurrent.futures import Future
 from functools import partial
 
 from capsize.cluster.client import in_background
-from capsize.cluster.node import Node
 from capsize.cluster.request_ids import NEEDS_REQUEST_IDS, deduplicates
 from capsize.errors import Refused
 from capsize.history.operation import Invocation, thaw
 from capsize.run.clients.lanes import Answer
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
-from capsize.run.scenarios.control import ClusterControl
+from capsize.run.scenarios.answers import Answers
+from capsize.run.scenarios.control import ClusterControl, Nodes
 from capsize.workloads.framework.objects import ObjectSource
 
-Via = Node | str | None
+Via = Nodes | None
 """The node that gets the requests; None for the leader, or any node that serves."""
 
 
 class Objects:
     """`objects[:4]` are the first four. Methods that send requests return the number of those that succeeded."""
 
-    def __init__(self, session: ClusterControl, source: ObjectSource, keys: Sequence[int]) -> None:
+    def __init__(self, session: ClusterControl, source: ObjectSource, keys: Sequence[int], answers: Answers) -> None:
         self.keys = list(keys)
-        self._session, self._source = session, source
+        self._session, self._source, self._answers = session, source, answers
 
     def __len__(self) -> int:
         return len(self.keys)
 
     def __iter__(self) -> Iterator[Objects]:
-        return (Objects(self._session, self._source, [key]) for key in self.keys)
+        return (Objects(self._session, self._source, [key], self._answers) for key in self.keys)
 
     def __getitem__(self, part: slice) -> Objects:
-        return Objects(self._session, self._source, self.keys[part] or self.keys[:1])
+        return Objects(self._session, self._source, self.keys[part] or self.keys[:1], self._answers)
 
     def fill(self, via: Via = None) -> Objects:
         """Send 5 varied commands to each object, or up to 30 for a class, and return the objects."""
         self._session.require(self._each(self._source.filling, via, is_new=True), "no command succeeded")
         return self
 
-    def change(self, via: Via = None, *, times: int = 1) -> int:
-        """Change each object. The commands of a class take turns, whatever their weights."""
-        return self._each(lambda key: (op for _ in range(times) for op in self._source.change(key)), via)
+    def change(self, via: Via = None, *, times: int = 1, rare: bool = False) -> int:
+        """Change each object. A class's commands take turns, whatever their weights; with `rare`, the rarest half."""
+        return self._each(lambda key: (op for _ in range(times) for op in self._source.change(key, rare=rare)), via)
 
     def add(self, via: Via = None, *, times: int = 1) -> int:
         """Change each object in a way that would show if it happened twice, such as by appending to it."""
@@ -62,6 +62,10 @@ class Objects:
         """Send every kind of query about each object."""
         return self._each(self._source.queries, via)
 
+    def queries(self) -> list[Invocation]:
+        """Return each kind of query about each object, without sending it."""
+        return [op for key in self.keys for op in self._session.run.plan.workload.final_reads([key])]
+
     def drain(self, via: Via = None) -> int:
         """Repeat earlier commands, and then empty each object, the last one first.
 
@@ -72,10 +76,11 @@ class Objects:
         return drained + (self[:-1]._each(self._source.draining, via) if len(self) > 1 else 0)
 
     def examine(self, via: Via = None) -> None:
-        """Query the objects, drain them, and query them again. Raises NotLanded if no request succeeded."""
+        """Query the objects, drain them, and query them again. Raises NotLanded if no query succeeded."""
         __tracebackhide__ = True
-        answered = self.query(via) + self.drain(via) + self.query(via)
-        self._session.require(answered, "no request succeeded afterwards")
+        before, drained = self.query(via), self.drain(via)
+        answered = before + (self.query(via) if self.queries() else drained)
+        self._session.require(answered, "no query succeeded afterwards")
 
     def submit(self, via: Via = None) -> list[Future[Answer]]:
         """Send one command to each object at the same time, and return without waiting for the answers."""
@@ -130,11 +135,12 @@ class Objects:
         session = self._session
         if (keys := list(filter(self._source.is_in_doubt, self.keys))) and session.has("status"):
             session.append_entry(session.leader())
-            Objects(session, self._source, keys).query(via)
+            Objects(session, self._source, keys, self._answers).query(via)
 
     def _send(self, op: Invocation, via: Via) -> Answer:
         answer = self._session.send(op, via)
         self._source.note(op, answer.outcome, answer.result)
+        self._answers.note_query(op, answer.outcome)
         return answer
 
     def _each(self, requests: Callable[[int], Iterable[Invocation]], via: Via, *, is_new: bool = False) -> int:

@@ -6,22 +6,24 @@ import contextlib
 import itertools
 import logging
 from collections.abc import Callable
+from functools import partial
 
-from capsize.errors import Refused, StoreError, in_words, line_of
+from capsize.errors import Refused, StoreError, UsageError, in_words, line_of
 from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.history.cluster.timeline import SCENARIO
-from capsize.nemesis.old_names import current_name
-from capsize.nemesis.scenario import MAX_PLAY_S, Scenario
+from capsize.nemesis.scenario import MAX_PLAY_S, SCENARIOS, Scenario
 from capsize.nemesis.step import Step
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.monitors.proxy_check import connections_warning
 from capsize.run.plan.aim import ACROSS_UPGRADE
+from capsize.run.plan.scenarios import SUBJECTS
 from capsize.run.scenarios.aimed import aimed_recording, aimed_scenario
-from capsize.run.scenarios.builtin import FUNCTIONS
+from capsize.run.scenarios.builtin import function_of
+from capsize.run.scenarios.control import LeftBehind
 from capsize.run.scenarios.every_node import look_at_every_node, still_serves
 from capsize.run.scenarios.manual_nemesis import NotLanded
-from capsize.run.scenarios.recording import Recording
-from capsize.run.scenarios.session import Session
+from capsize.run.scenarios.recording import Recording, WorthAnotherTry
+from capsize.run.scenarios.session import ExpectationFailed, Session
 from capsize.seed import stream
 from capsize.supervisor import SupervisedThread
 from capsize.text.progress_lines import warning
@@ -57,6 +59,7 @@ class ScenarioPlayer:
         self._waiter = run.waiter.child()
         self._thread: SupervisedThread | None = None
         self._last_subject: str | None = None
+        self._has_asked_laggard = False
         self._is_abandoned = False
         """Whether a user's scenario ran past its time limit. Its thread cannot be killed, so the run abandons it."""
 
@@ -87,9 +90,9 @@ class ScenarioPlayer:
         schedule, because the required one may depend on the state that it leaves. `has_anomaly` is called after each
         scenario; if it returns True, no further scenario is played.
         """
-        load = self._session.paused_load = self._run.clients.loads[0]
-        load.pause(self._session.passing)
-        self._session.compaction.note_start()
+        requests = self._session.requests
+        requests.paused_load = self._run.clients.loads[0]
+        requests.paused_load.pause(requests.passing)
         self._thread = SupervisedThread("scenarios", self._play_all, seconds, has_anomaly)
         self._thread.start()
 
@@ -123,7 +126,9 @@ class ScenarioPlayer:
                 number = run.nemesis.next_number()
                 recording = aimed_recording(run.recorder, name, events, number)
                 self._session.rng = stream(run.plan.schedule.seed, "aim", name, nth)
-                self._play(recording, number, aimed_scenario(name, events), MAX_PLAY_S, tries=TRIES)
+                self._play(
+                    recording, number, aimed_scenario(name, events), MAX_PLAY_S, tries=TRIES, kind=SCENARIOS.get(name)
+                )
                 if name == ACROSS_UPGRADE or not recording.seen:
                     del left[name]
                 if has_anomaly():
@@ -145,15 +150,14 @@ class ScenarioPlayer:
                 self._await_recovery(number)
             is_over = self._waiter.is_cancelled or self.problem is not None
             if is_over or is_late:
-                pointless = self._session.pointless.get(current_name(step.kind), NO_TIME)
-                reason = (self.problem or ENDED) if is_over else pointless
+                reason = (self.problem or ENDED) if is_over else NO_TIME
                 if step.nth == 0:
                     recording.skip(reason, left=reason == NO_TIME, ended=is_over)
                 continue
-            function = type(step.fault).function or FUNCTIONS[current_name(step.fault.word)]
+            kind = type(step.fault)
             self._session.rng = stream(self._run.plan.schedule.seed, "scenario", step.kind, step.nth)
             self._choose_subject(step)
-            self._play(recording, number, function, step.duration_s or MAX_PLAY_S, tries=TRIES)
+            self._play(recording, number, function_of(kind), step.duration_s or MAX_PLAY_S, tries=TRIES, kind=kind)
             if has_anomaly():
                 self._waiter.cancel()
 
@@ -161,27 +165,37 @@ class ScenarioPlayer:
         """Wait for all voters before a scenario begins: a node that stays behind is no result of that scenario."""
         with contextlib.suppress(NotLanded), self._session.playing(None, number, self._waiter):
             self._await_whole_cluster()
+        self._depend_on_laggard(number, self._waiter)
 
     def _choose_subject(self, step: Step) -> None:
         session, target = self._session, step.fault.target
         name = self._last_subject if target == "recovered" else target if isinstance(target, str) else target[0]
         session.subject = session.node(name) if name in session.names else None
+        session.has_used_subject = target in SUBJECTS
 
     def _play(
-        self, recording: Recording, number: int, function: Callable[[Session], object], within_s: float, *, tries: int
+        self,
+        recording: Recording,
+        number: int,
+        function: Callable[[Session], object],
+        within_s: float,
+        *,
+        tries: int,
+        kind: type[Scenario] | None = None,
     ) -> None:
         """Play and record one scenario. An exception other than NotLanded or Refused makes the verdict unknown."""
         name, waiter, playing = recording.name, self._waiter.child(), self._waiter.child()
         self._current = name
-        SupervisedThread("scenario-limit", self._limit, recording, within_s, waiter, playing).start()
+        users = None if kind is None else kind.function
+        SupervisedThread("scenario-limit", self._limit, recording, within_s, waiter, playing, users is not None).start()
         try:
             with self._waiter.measure(f"the scenario {name}"), recording.recorded():
-                self._try(function, recording, number, waiter, tries)
+                self._try(function, recording, number, waiter, tries, kind)
         except (NotLanded, Refused, StoreError):
             pass
-        except (Exception, SystemExit) as error:
+        except BaseException as error:  # pytest's failures are no Exception
             log.exception("the scenario %s broke", name)
-            where = line_of(error, function.__code__.co_filename)
+            where = line_of(error, None if users is None else users.__code__.co_filename)
             self._report(recording, f"the scenario {name} raised {in_words(error)}{where}")
         finally:
             playing.cancel()
@@ -193,7 +207,7 @@ class ScenarioPlayer:
         recording.write("error", landed=False, detail={"error": problem})
         self._run.log(warning(problem))
 
-    def _limit(self, recording: Recording, seconds: float, waiter: Waiter, playing: Waiter) -> None:
+    def _limit(self, recording: Recording, seconds: float, waiter: Waiter, playing: Waiter, is_users: bool) -> None:
         """Enforce a scenario's time limit: cancel `waiter` after `seconds`, not counting time in liveness mode.
 
         The caller cancels `playing` when the scenario ends.
@@ -201,7 +215,7 @@ class ScenarioPlayer:
         clock, name = self._run.nemesis.clock, recording.name
         clock.sleep(seconds, waiter)
         waiter.cancel()
-        if current_name(name) in (*FUNCTIONS, EVERY_NODE):  # built-in scenarios have only bounded waits
+        if not is_users:  # built-in scenarios have only bounded waits
             return
         clock.sleep(END_S, playing)
         if not playing.is_cancelled:
@@ -211,36 +225,64 @@ class ScenarioPlayer:
             self._is_abandoned = True
 
     def _try(
-        self, function: Callable[[Session], object], recording: Recording, number: int, waiter: Waiter, tries: int
+        self,
+        function: Callable[[Session], object],
+        recording: Recording,
+        number: int,
+        waiter: Waiter,
+        tries: int,
+        kind: type[Scenario] | None,
     ) -> None:
         """Call the scenario's function, and retry after NotLanded. Each try first waits for all voters to catch up."""
         session = self._session
-        for attempt in range(1, tries + 1):
-            session.tries = attempt
+        session.tries = 1
+        while True:
             try:
-                with session.playing(recording, number, waiter):
+                with session.playing(recording, number, waiter, kind=kind):
                     self._await_whole_cluster()
                     function(session)
                     session.require(not self._is_abandoned, ENDED)
+                    if session.left_behind:
+                        raise LeftBehind(f"{session.left_behind[0].name} did not catch up")
+                    if kind is not None and kind.function is not None and not session.has_used_subject:
+                        raise UsageError("its step has a target, which only follower() and subject_leader() return")
                 return
+            except ExpectationFailed as failure:
+                raise NotLanded(f"its expectation failed in {failure}") from None
             except NotLanded as reason:
-                log.info("%s, try %d: %s", self._current, attempt, reason)
+                log.info("%s, try %d: %s", self._current, session.tries, reason)
                 self._run.warn_if_bypassed(connections_warning)
                 if waiter.is_cancelled and not self._waiter.is_cancelled:
                     raise NotLanded("it did not end within its duration_s") from None
-                if attempt == tries or waiter.is_cancelled or self.problem is not None:
+                self._depend_on_laggard(number, waiter)
+                is_last = session.tries == tries and not isinstance(reason, WorthAnotherTry)
+                if is_last or waiter.is_cancelled or self.problem is not None:
                     raise
+                session.tries += not isinstance(reason, WorthAnotherTry)
+
+    def _depend_on_laggard(self, number: int, waiter: Waiter) -> None:
+        """If a node has stayed behind, end the load. First let it answer, lead or vote: it may have lost data, too."""
+        session, objects = self._session, self._session.requests.latest
+        if not session.left_behind or self._has_asked_laggard:
+            return
+        node, self._has_asked_laggard = session.left_behind[0], True
+        with contextlib.suppress(NotLanded, Refused), session.playing(None, number, waiter):
+            if objects is not None:
+                session.leadership.depend_on_laggard(
+                    node, lambda via: session.until(session.beside(partial(objects.query, via)).done)
+                )
+        self.problem = f"the cluster had not recovered: {node.name} did not catch up"
 
     def _await_whole_cluster(self) -> None:
         """Wait until all voters have caught up; if one does not, set `problem`, which ends the load.
 
-        The final checks must see the lagging node before another election repairs it.
+        The liveness check has then judged the lagging node, before another election could repair it.
         """
         session = self._session
         if not session.has("status"):
             return
         try:
-            session.caught_up(within_s=self._run.probes.limits.silence_s)
+            session.caught_up()
         except NotLanded as reason:
             if not session.waiter.is_cancelled:
                 self.problem = f"the cluster had not recovered: {reason}"

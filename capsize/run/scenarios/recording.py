@@ -15,6 +15,14 @@ class HiddenBySnapshot(NotLanded):
     """A snapshot has replaced the log entries that the scenario tests. Fewer snapshots would avoid that."""
 
 
+class WantsSnapshots(NotLanded):
+    """The server took or sent no snapshot. More snapshots, or a shorter log behind them, would change that."""
+
+
+class WorthAnotherTry(WantsSnapshots):
+    """The session has learned how to get further. This try of the scenario does not count."""
+
+
 class Recording:
     """Records one scenario or step. `line` has the fields that all its lines in the history share."""
 
@@ -42,7 +50,8 @@ class Recording:
         try:
             yield self
         except (NotLanded, Refused) as reason:
-            self.skip(str(reason), **({"hidden": True} if isinstance(reason, HiddenBySnapshot) else {}))
+            remedies = {"hidden": HiddenBySnapshot, "wants_snapshots": WantsSnapshots}
+            self.skip(str(reason), **{key: True for key, kind in remedies.items() if isinstance(reason, kind)})
             raise
         self.write("probe", landed=True, detail=self.seen)
         self.write("heal", detail={})

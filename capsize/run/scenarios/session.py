@@ -1,40 +1,59 @@
-"""The session: all that a scenario, or a test with the fixture `capsize`, can do to a cluster."""
+"""The session: all that a scenario, or a test with the fixture `capsize`, can do to a cluster.
+
+docs/reference/scenarios.md lists its public methods. The built-in scenarios use no others.
+"""
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Generator, Sequence
-from contextlib import AbstractContextManager, ExitStack
+import statistics
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import ExitStack
 from dataclasses import replace
 from functools import cached_property
 from random import Random
 from typing import Any
 
-from capsize.checker.spec.timers import WATCH
+from capsize.checker.cluster.expectations import EXPECTATION
 from capsize.cluster.node import Node
-from capsize.errors import Refused
+from capsize.cluster.system import System
+from capsize.errors import Refused, UsageError
+from capsize.history.cluster.roster import MIN_VOTERS
+from capsize.history.cluster.scenarios import LACKS
+from capsize.nemesis.faults.disk import FailOperation
 from capsize.nemesis.faults.shaping import Shaping
+from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.targeting import Record
+from capsize.nemesis.trigger import Failpoint, RecordedPoint
 from capsize.run.clients.load import Load
-from capsize.run.clients.optional_operations import can_delete
 from capsize.run.cluster_run import ClusterRun
+from capsize.run.plan.scenarios import name_in
+from capsize.run.scenarios import crash_points
+from capsize.run.scenarios.blocks import block, calling_line
 from capsize.run.scenarios.compaction import Compaction
 from capsize.run.scenarios.control import ClusterControl, Nodes
-from capsize.run.scenarios.leadership import Leadership
+from capsize.run.scenarios.crash_points import ArmedFault
+from capsize.run.scenarios.lagging import Lagging
+from capsize.run.scenarios.leadership import Leadership, Sides
 from capsize.run.scenarios.manual_nemesis import ManualNemesis, NotLanded
+from capsize.run.scenarios.members import Members
+from capsize.run.scenarios.node_watch import NodeWatch
 from capsize.run.scenarios.objects import Objects
+from capsize.run.scenarios.recorded_client import RecordedClient
+from capsize.run.scenarios.recorded_hooks import with_recorded_hooks
 from capsize.run.scenarios.recording import Recording
+from capsize.run.scenarios.requests import OBJECTS, Requests
 from capsize.seed import stream
 from capsize.waiter import Waiter
-from capsize.workloads.framework.objects import ObjectSource
-from capsize.workloads.framework.spec_workload import SpecWorkload
 
-OBJECTS = 12
-WATCHED = 4
-FILLERS, FILLER_COMMANDS = 4, 40
-"""`fill_log` uses `FILLERS` objects at a time, and replaces them after `FILLER_COMMANDS` commands each."""
 HOLD_S = 0.4
 DELAY_MS = 80.0
+ARMING_S = 0.05
+FAILS_WITHIN_S = 5.0
+
+
+class ExpectationFailed(AssertionError):
+    """The condition of `Session.expect` was false. The history has that, so the run is invalid."""
 
 
 class Session(ClusterControl):
@@ -42,57 +61,94 @@ class Session(ClusterControl):
 
     def __init__(self, run: ClusterRun) -> None:
         super().__init__(run)
+        self.requests = Requests(self)
         self.leadership = Leadership(self)
         self.compaction = Compaction(self, self.fill_log)
         self.rng: Random = stream(run.config.seed, "session")
         self.subject: Node | None = None
         """The node that the scenario is about, if its step names one."""
+        self.has_used_subject = False
         self.tries = 1
         """Which try of the scenario this is."""
-        self.pointless: dict[str, str] = {}
-        """Maps a scenario's name to the reason why it seems not to apply to this system.
+        self.notes: dict[str, Any] = {}
+        """For what one scenario has learned about the system, and a later one can use."""
+        self._lagging = Lagging(self, self.compaction, self.fill_log)
+        self._members = Members(self)
+        self._kind: type[Scenario] | None = None
+        self._known_points: list[str] = []
+        self._hit_points: list[str] = []
+        self._clients = 0
 
-        If the run has no time for such a scenario, the command that it suggests under `next` leaves the scenario out.
-        """
-        self.paused_load: Load | None = None
-        """The run's random load, while scenarios are played."""
-        self.aimed: ObjectSource | None = None
-        """Where `objects` come from while a scenario is played for --aim."""
-        self._scenario: Recording | None = None
-        self._fillers: Objects | None = None
-        self._filler_commands = 0
+    def connect(self) -> None:
+        super().connect()
+        self.requests.connect()
 
     @contextlib.contextmanager
     def playing(
-        self, scenario: Recording | None, number: int, waiter: Waiter, record: Record | None = None
+        self,
+        scenario: Recording | None,
+        number: int,
+        waiter: Waiter,
+        record: Record | None = None,
+        kind: type[Scenario] | None = None,
     ) -> Generator[None, None, None]:
-        """Attribute all faults and steps of the block to a scenario, and heal these faults at the end.
+        """Attribute all faults and steps of the block to a scenario of this `kind`, and heal these faults at the end.
 
-        If a call that was started with `beside` has raised an exception, that exception is raised at the end, because
-        the scenario may never read the call's result.
+        Then raise what the scenario itself may never notice, such as an exception in a call of `beside`.
         """
         self._errors_beside.clear()
-        self._scenario, self._within, self.waiter = scenario, number, waiter
-        self.nemesis = ManualNemesis(self.run, number, waiter, record)
+        self._scenario, self._within, self.waiter, self._kind = scenario, number, waiter, kind
+        self._lacking, self._known_points, self._hit_points = [], [], []
+        self.nemesis = ManualNemesis(self.run, number, waiter, record, None if kind is None else self._why_forbidden)
         self.sender = replace(self.sender, waiter=waiter)
+        if scenario is not None:
+            scenario.seen = {}
         try:
             yield
+        except NotLanded:
+            self.blocks.check(is_over=False)  # a missing fault may be the reason
+            raise
         finally:
             self.nemesis.close()
-            self._watch(())
-        if self._errors_beside:
-            raise self._errors_beside[0]
+            self.requests.end_scenario()
+            self._lagging.forget()
+        self.raise_unnoticed()
+        if scenario is not None:
+            scenario.seen = {**scenario.seen, **self._evidence()}
+
+    def _why_forbidden(self, fault: str) -> str:
+        """Return why the scenario must not inject a fault; "" if it may.
+
+        A user's function decides for itself what is fair. One of capsize's may use what its row declares, because the
+        run has chosen it by that row, or the user has named it.
+        """
+        assert self._kind is not None
+        if name_in(fault, self.run.config.skipped_faults):
+            return f"--skip-faults names {fault}"
+        return "" if self._kind.function is not None or fault in self._kind.faults else self.why_not(fault)
 
     # -- nodes -------------------------------------------------------------------------------------------------------
+    @cached_property
+    def system(self) -> System:
+        """The adapter. The history records each call of a hook that changes the cluster."""
+        return with_recorded_hooks(self, self._members)
+
+    @property
+    def serving_nodes(self) -> list[Node]:
+        """The nodes that take clients."""
+        return list(self.run.cluster.client_nodes)
+
     def follower(self) -> Node:
-        """Return a follower that votes and has caught up; this is `subject`, if that is set.
+        """Return a follower that votes and has caught up; this is the step's target, if it has one.
 
         If the cluster has only one voter, return the leader.
         """
         __tracebackhide__ = True
+        self.has_used_subject = True
         if not (followers := self.others(self.leader())):
             return self.leader()
-        if self.subject is not None and self.subject not in followers:
+        followers = [node for node in followers if node not in self.leadership.never_stand] or followers
+        if self.subject is self.leader():
             self.lead(followers[0])
         serving = [node for node in followers if node in self.run.cluster.client_nodes]
         node = self.subject or self.rng.choice(serving or followers)
@@ -100,131 +156,243 @@ class Session(ClusterControl):
         return node
 
     def subject_leader(self) -> Node:
-        """Return the leader, after all voters have caught up. If `subject` is set, make it the leader first."""
+        """Return the leader, after all voters have caught up. If the step has a target, make that the leader first."""
         __tracebackhide__ = True
+        self.has_used_subject = True
         if self.subject is not None:
             self.lead(self.subject)
         self.caught_up()
         return self.leader()
 
-    # -- steps -------------------------------------------------------------------------------------------------------
-    def lead(self, node: Node | str, *, election: bool = False) -> None:
+    def watch(self, node: Nodes, *, status: bool = True) -> NodeWatch:
+        """Return what tells, from now on, whether a node appends, takes a snapshot, or changes its files.
+
+        Without `status` it sees only the files, and does not wait for a node that may hang.
+        """
+        return NodeWatch(self, self.node(node), asks=status)
+
+    # -- leaders -----------------------------------------------------------------------------------------------------
+    def lead(self, node: Nodes, *, election: bool = False) -> None:
         """Make a voter the leader: by a transfer if that works, and with `election` always by an election."""
         __tracebackhide__ = True
         self.leadership.lead(self.node(node), election=election)
 
-    def snapshot(self, node: Node | str) -> list[str]:
-        """Make a node take a snapshot; return the file operations that capsize's own disk saw meanwhile."""
+    def sides(self, node: Nodes) -> Sides:
+        """Split the other voters: `behind` and this node are a bare majority, and `away` is the leader and the rest."""
+        return self.leadership.sides(self.node(node))
+
+    def elected(self, node: Nodes, *, without: Nodes, is_delayed: bool = False) -> Node:
+        """Wait for an election that only `node` can win, and return its winner. The nodes `without` are not asked."""
         __tracebackhide__ = True
-        return self.compaction.snapshot(self.node(node))
+        return self.leadership.elected(self.node(node), self.nodes_of(without), is_delayed=is_delayed)
 
-    @contextlib.contextmanager
-    def hold(
-        self, node: Node | str, at: str | Sequence[str], seconds: float = HOLD_S
-    ) -> Generator[Callable[[], object], None, None]:
-        """Delay the node's next file operation that matches `at`, such as "before rename *.tmp", for `seconds`.
+    def election_s(self) -> float:
+        """Return how long this cluster takes to replace a leader. If no scenario has seen that, cut one off now."""
+        if not self.elections_s and len(self.voters()) >= MIN_VOTERS and self.can("partition"):
+            with self.cut(old := self.leader()):
+                self.leader(without=old)
+            self.caught_up()
+        declared_s = self.run.plan.system.election_s or 1.0
+        return min(declared_s, statistics.median(self.elections_s or [declared_s / 2]))
 
-        Only the server thread that makes the call waits. Yields a function that returns whether the node has reached
-        the operation. Raises NotLanded if the node has not reached it by the end of the block.
+    # -- snapshots ---------------------------------------------------------------------------------------------------
+    def snapshot(self, nodes: Nodes, *, verify: bool = True) -> list[str]:
+        """Make nodes take a snapshot; return the file operations that capsize's own disk saw of the last one.
+
+        Without `verify`, only call the hook `snapshot`, if the adapter has it.
         """
         __tracebackhide__ = True
-        target, patterns = self.node(node), [at] if isinstance(at, str) else list(at)
-        if not self.can("slow-disk:fsync"):
-            raise Refused(f"hold needs capsize's own disk: {self.why_not('slow-disk:fsync')}")
-        with self.step("hold", target, at=patterns, seconds=seconds) as step:
-            target.disk.hold(patterns, seconds)
-            try:
-                yield lambda: target.disk.held(wait_s=0.0)
-            finally:
-                held = target.disk.held(wait_s=0.0)
-                target.disk.release()
-            self.require(held, f"{target.name} did not reach {' or '.join(patterns)}")
-            step.seen = {"point": held[0].point}
+        operations: list[str] = []
+        if not verify:
+            self.compaction.request(self.nodes_of(nodes))
+        for node in self.nodes_of(nodes) if verify else ():
+            operations = self.compaction.snapshot(node)
+        return operations
 
-    def delay(self, nodes: Nodes, ms: float = DELAY_MS) -> AbstractContextManager[object]:
-        """Delay all messages to these nodes during the block, if the backend can."""
-        if not self.can("delay"):
-            return contextlib.nullcontext()
-        return self.nemesis(Shaping(self.names_of(nodes), "in", delay_ms=ms))
+    def provoke_snapshot(self, node: Nodes, until: Callable[[], object]) -> None:
+        """Push a node towards a snapshot until a condition holds, or for a few seconds. It may die meanwhile."""
+        self.compaction.provoke(self.node(node), until)
 
-    # -- requests ----------------------------------------------------------------------------------------------------
-    @cached_property
-    def _source(self) -> ObjectSource:
-        workload = self.run.plan.workload
-        if not self.run.clients.loads and "delete" in workload.optional and can_delete(self.run.cluster):
-            workload.confirmed = frozenset({"delete"})
-        if (source := self.run.clients.objects) is None:
-            raise Refused(f"the workload {workload.name} has no separate objects; use a class, register or kv")
-        return source
-
-    def objects(self, count: int = OBJECTS) -> Objects:
-        """Return new, empty objects or keys. A class with one state has only one object."""
+    def leave_behind(self, node: Nodes) -> None:
+        """While a node is away, fill and compact the log of the others, so that it will need a snapshot."""
         __tracebackhide__ = True
-        objects = self._new_objects(count, self.aimed)
-        self._watch(objects.keys[:WATCHED])
-        return objects
+        self._lagging.leave_behind(self.node(node))
 
-    def _watch(self, keys: Sequence[int]) -> None:
-        if isinstance(workload := self.run.plan.workload, SpecWorkload):
-            workload.watch_also(keys, are_busy=True)
+    def received_snapshot(self, watch: NodeWatch) -> bool:
+        """Return whether the watched node has got a snapshot since `leave_behind`; False if nothing can show that.
 
-    def _new_objects(self, count: int, source: ObjectSource | None = None) -> Objects:
-        source = source or self._source
-        keys = source.new_keys(count)
-        if source.has_own_keys:
-            self.run.recorder.scripts(keys[0], [source.script_of(key) for key in keys])
-        return Objects(self, source, keys)
+        Raises NotLanded if it has appended the entries that it had missed.
+        """
+        __tracebackhide__ = True
+        if not (is_received := self._lagging.has_received(watch)):
+            self.lacks("disk" if not self.has_disk else "base_index")
+        return is_received
 
-    def fill_log(self, entries: int) -> int:
-        """Send about `entries` commands to objects that are used for nothing else; return how many succeeded."""
-        sent = 0
-        while sent < entries:
-            if self._fillers is None or self._filler_commands >= FILLERS * FILLER_COMMANDS:
-                self._fillers, self._filler_commands = self._new_objects(FILLERS), 0
-            succeeded = self._fillers.change(times=max(1, min(entries - sent, FILLER_COMMANDS) // FILLERS))
-            self.require(succeeded, "no command succeeded while the log was filled")
-            sent, self._filler_commands = sent + succeeded, self._filler_commands + succeeded
-        return sent
+    # -- faults ------------------------------------------------------------------------------------------------------
+    @block
+    def hold(
+        self, nodes: Nodes, at: str | Sequence[str], seconds: float = HOLD_S, *, required: bool = True
+    ) -> Generator[Callable[[], object], None, None]:
+        """Delay each node's next file operation that matches `at`, such as "before rename *.tmp", for `seconds`.
+
+        Only the server thread that makes the call waits. Yields a function that returns whether all nodes have reached
+        the operation. If the hold is `required`, raises NotLanded unless they have by the end of the block.
+        """
+        __tracebackhide__ = True
+        targets, patterns = self.nodes_of(nodes), [at] if isinstance(at, str) else list(at)
+        if not self.can("slow-disk:fsync"):
+            if required:
+                raise Refused(f"hold needs capsize's own disk: {self.why_not('slow-disk:fsync')}")
+            targets = []
+        with ExitStack() as holds:
+            for target in targets:
+                holds.enter_context(self._hold(target, patterns, seconds))
+            yield lambda: all(target.disk.held(wait_s=0.0) for target in targets)
+            with contextlib.suppress(*([] if required else [NotLanded])):
+                holds.close()
 
     @contextlib.contextmanager
+    def _hold(self, node: Node, patterns: list[str], seconds: float) -> Generator[None, None, None]:
+        __tracebackhide__ = True
+        with self.step("hold", node, at=patterns, seconds=seconds) as step:
+            node.disk.hold(patterns, seconds)
+            try:
+                yield
+            finally:
+                held = node.disk.held(wait_s=0.0)
+                node.disk.release()
+            self.require(held, f"{node.name} did not reach {' or '.join(patterns)}")
+            step.seen = {"point": held[0].point}
+
+    @block
+    def delay(self, nodes: Nodes, ms: float = DELAY_MS) -> Generator[None, None, None]:
+        """Delay all messages to these nodes during the block."""
+        __tracebackhide__ = True
+        with self.nemesis(Shaping(self.names_of(nodes), "in", delay_ms=ms)):
+            yield
+
+    @block
+    def arm(self, node: Nodes, point: str, *, fail: bool = False) -> Generator[ArmedFault, None, None]:
+        """Kill a node at a crash point, such as "after rename *.tmp"; with `fail`, let that operation fail instead.
+
+        The block begins at once. At its end the node is restarted, if the point has come.
+        """
+        __tracebackhide__ = True
+        target = self.node(node)
+        if fail:
+            operation = point.removeprefix("before ")
+            injected = self.nemesis.begin(FailOperation((target.name,), operation, FAILS_WITHIN_S))
+        else:
+            is_exact = crash_points.is_recorded_name(point, self.seen_operations)
+            injected = self.nemesis.begin("kill", on=target, at=(RecordedPoint if is_exact else Failpoint)(place=point))
+            self.sleep(ARMING_S)
+        armed = ArmedFault(self.nemesis, self.waiter, injected, point, self._hit_points)
+        try:
+            yield armed
+        finally:
+            has_landed = armed.wait(0.0)
+            if has_landed:
+                self.nemesis.heal(injected)
+
+    def each_point(self, operations: Sequence[str], *, before: bool = False) -> Iterator[str]:
+        """Yield the best crash points among these file operations; with `before`, the point before each of them.
+
+        The checklist shows at how many of them a fault of `arm` has landed.
+        """
+        points = [f"before {each}" for each in operations] if before else crash_points.points_between(operations)
+        self._known_points, end_s = points, self.waiter.now_s() + crash_points.POINTS_S
+        most = crash_points.MAX_POINTS_IN_SCHEDULE if self.run.config.schedule else crash_points.MAX_POINTS
+        for point in points[:most]:
+            if self.waiter.now_s() > end_s or self.left_behind or self.waiter.is_cancelled:
+                return
+            yield point
+
+    def remove_member(self, nodes: Nodes, *, wipe: bool = False) -> None:
+        """Remove members until `add_member`, or the end of the scenario. With `wipe`, also delete their data."""
+        __tracebackhide__ = True
+        for node in self.nodes_of(nodes):
+            self._members.remove(node, wipe=wipe)
+
+    def add_member(self, nodes: Nodes, *, learner: bool = False) -> None:
+        """Let removed nodes or learners vote again. With `learner`, they join with an empty disk and get no vote."""
+        __tracebackhide__ = True
+        for node in self.nodes_of(nodes):
+            self._members.add(node, learner=learner)
+        self._listed_learners = ()
+
+    # -- requests ----------------------------------------------------------------------------------------------------
+    def objects(self, count: int = OBJECTS, *, large: bool = False) -> Objects:
+        """Return new, empty objects or keys. A class with one state has only one object.
+
+        With `large`, the workload `large` gives them only its largest values.
+        """
+        __tracebackhide__ = True
+        return self.requests.new_objects(count, large=large)
+
+    def fill_log(self, entries: int) -> int:
+        """Send about `entries` commands to objects of their own, which the next `examine` reads; return how many."""
+        return self.requests.fill_log(entries)
+
+    @block
     def load(self, *, rate: float | None = None) -> Generator[Load, None, None]:
         """Run the random load in the background during the block, with `concurrency` clients for each node."""
         __tracebackhide__ = True
-        with ExitStack() as stack:
-            if self.paused_load is not None and rate is None:
-                load = self.paused_load
-                load.resume()
-                stack.callback(load.pause, self.passing)
-            else:
-                load = self.run.clients.new_load(rate)
-                load.start()
-                stack.callback(load.stop)
+        with self.requests.load(rate) as load:
             yield load
-        if load.failure is not None:
-            raise load.failure
 
-    @property
-    def passing(self) -> tuple[str, ...]:
-        """The kinds of requests that the random load still sends during scenarios: watches, which write nothing."""
-        workload = self.run.plan.workload
-        return (WATCH,) if isinstance(workload, SpecWorkload) and workload.has_watches else ()
+    def client(self, node: Nodes | None = None) -> RecordedClient:
+        """Return a new client, pinned to `node`. Without `node`, clients take the nodes in turn."""
+        serving = self.run.cluster.client_nodes
+        pinned = serving[self._clients % len(serving)] if node is None else self.node(node)
+        self._clients += 1
+        worker = self.run.clients.new_client(pinned.name)
+        return RecordedClient(worker, self.run.plan.workload, self.waiter, is_plain=self._within is not None)
 
     # -- the end of a scenario ---------------------------------------------------------------------------------------
-    def reached(self, node: Node | None, event: str, **evidence: Any) -> None:
+    def expect(self, condition: object, message: str) -> None:
+        """Make the run invalid, and end the scenario, unless `condition` is true. `message` says what is wrong."""
+        __tracebackhide__ = True
+        if callable(condition):
+            raise UsageError("expect got a function, which is always true; call it, or pass it to until first")
+        if not condition:
+            file, line = calling_line()
+            value = {"file": file, "line": line, "message": str(message), "within": self._within}
+            self.run.recorder.nemesis(EXPECTATION, value)
+            raise ExpectationFailed(f"{file}:{line}: {message}")
+
+    def reached(self, node: Nodes | None, event: str, **evidence: Any) -> None:
         """Record what has happened to a node, such as "installed a snapshot". A failure's first screen repeats it."""
+        __tracebackhide__ = True
+        self.blocks.check(is_over=False)
+        names = () if node is None else self.names_of(node)
         if (scenario := self._scenario) is not None:
-            if node is not None and node.name not in scenario.targets:
-                scenario.targets = [*scenario.targets, node.name]
-            scenario.seen = {"node": node and node.name, "event": event, **evidence}
+            scenario.targets = list(dict.fromkeys([*scenario.targets, *names]))
+            scenario.seen = {"node": next(iter(names), None), "event": event, **evidence, **self._evidence()}
             scenario.write("inject", detail=scenario.seen)
 
-    def examine(self, node: Node, objects: Objects) -> None:
-        """Make `node` the leader, and let it answer queries and commands about the objects."""
+    def _evidence(self) -> dict[str, Any]:
+        points = {"points": list(self._hit_points), "known": self._known_points} if self._known_points else {}
+        return {**points, LACKS: list(self._lacking)} if self._lacking else points
+
+    def examine(self, node: Nodes, objects: Objects) -> None:
+        """Make `node` the leader, and let it answer queries and commands about the objects.
+
+        It is also asked about the objects of `fill_log`. The old leader is asked first, to learn which queries succeed.
+        """
         __tracebackhide__ = True
+        node, fillers = self.node(node), self.requests.take_fillers()
+        if (old := self.leader()) is not node:
+            self.requests.answers.learn(self, old, objects.queries())
         for _ in range(2):
             self.lead(node)
-            objects.query(node)
-            if self.leader() is node:
-                self.require(objects.drain(node) + objects.query(node), f"{node.name} did not answer as the leader")
+            answered = objects.query(node)
+            for each in fillers:
+                each.query(node)
+            if not self.requests.answers.insist(self, node, objects.queries()):
+                self.require(self.leader() is not node, f"{node.name} refused a query that had succeeded before")
+            elif self.leader() is node:
+                drained = objects.drain(node)
+                answered += objects.query(node) if objects.queries() else drained
+                self.require(answered, f"{node.name} answered no query as the leader")
                 return
         raise NotLanded(f"{node.name} lost its leadership while it was asked")

@@ -83,7 +83,7 @@ class ScriptedObjects(ClassObjects):
         numbered = enumerate(self._scripted[key])
         yield from self._set_up([each for number, each in numbered if number < WITH_FILLING or not each.may_come_late])
 
-    def change(self, key: int) -> Iterator[Invocation]:
+    def change(self, key: int, *, rare: bool = False) -> Iterator[Invocation]:
         yield from super().change(key)
         yield from self._set_up([each for each in self._scripted[key] if not each.has_begun][:1])
         for each in self._ready(key):

@@ -18,8 +18,9 @@ from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults.admin_requests import TakeSnapshot, TransferLeadership
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.upgrade import Upgrade
-from capsize.run.scenarios.compaction import HOOK_S, SnapshotWatch
+from capsize.run.scenarios.compaction import HOOK_S
 from capsize.run.scenarios.manual_nemesis import NotLanded
+from capsize.run.scenarios.node_watch import NodeWatch
 from capsize.run.scenarios.session import Session
 
 LEADER_S = 2.0
@@ -65,7 +66,7 @@ class Steps:
         """Let all nodes take a snapshot: by the hook, or else by filling the log if the step `may_send` commands."""
         session = self._session
         with self._taking(SurvivalStep.SNAPSHOT):
-            watches = {node: SnapshotWatch(session, node) for node in session.nodes}
+            watches = {node: NodeWatch(session, node) for node in session.nodes}
             if session.has("snapshot"):
                 return {"nodes": self._request_snapshots(watches)}
             if not may_send:
@@ -111,7 +112,7 @@ class Steps:
         finally:
             self._session.sender.clients.disconnect()
 
-    def _request_snapshots(self, watches: Mapping[Node, SnapshotWatch]) -> list[str]:
+    def _request_snapshots(self, watches: Mapping[Node, NodeWatch]) -> list[str]:
         """Ask all nodes for a snapshot through the hook; return the nodes that accepted.
 
         Unlike `Session.snapshot`, this never sends a command, because the answers before and after it are compared.
@@ -123,21 +124,20 @@ class Steps:
         if not accepted:
             raise Declined(f"the system refused it: {in_words(next(iter(refusals.values())))}")
         if all(watch.can_tell for watch in accepted.values()):
-            session.until(lambda: all(watch.evidence(0) for watch in accepted.values()), HOOK_S, "a snapshot")
+            session.until(lambda: all(watch.evidence() for watch in accepted.values()), HOOK_S, "a snapshot")
         else:
             session.sleep(SNAPSHOT_S)
         return list(accepted)
 
-    def _fill_log(self, watches: Mapping[Node, SnapshotWatch]) -> list[str]:
+    def _fill_log(self, watches: Mapping[Node, NodeWatch]) -> list[str]:
         """Fill the log until the nodes take snapshots; return the nodes that took one.
 
         All nodes get the same entries, so most take their snapshot at the same time as the first node.
         """
         session, taken = self._session, list[str]()
-        before = session.run.recorder.outcomes["ok"]
         for node, watch in watches.items():
             try:
-                if not (taken and watch.evidence(session.run.recorder.outcomes["ok"] - before)):
+                if not (taken and watch.evidence()):
                     session.snapshot(node)
                 taken.append(node.name)
             except (NotLanded, Refused):

@@ -100,6 +100,25 @@ class Disk:
         """Return how often the server has made each file operation on this disk, such as "rename snapshot.*.tmp"."""
         return {}
 
+    @request(repeatable=True)
+    def record_writes(self, is_on: bool) -> None:
+        """Begin anew to record the bytes that the server writes, or end that. Only capsize's own disk can."""
+
+    @request(repeatable=True)
+    def written(self, kinds: list[str]) -> dict[str, str | None]:
+        """Return the recorded bytes of these kinds of files in Base64; None where they were too many to keep."""
+        return dict.fromkeys(kinds)
+
+    @request("disk")
+    def fail_operation(self, pattern: str | None) -> None:
+        """Let the server's next file operation that matches, such as "rename *.tmp", fail with EIO; None ends that."""
+        raise RequestError("failing a file operation needs --disk fuse")
+
+    @request(repeatable=True)
+    def failed_operation(self) -> str | None:
+        """Probe: return the operation that has failed since `fail_operation`, if one has."""
+        return None
+
     @request()
     def hold(self, patterns: list[str], hold_s: float, times: int = 1) -> None:
         """Delay the server's next `times` file operations that match, each for `hold_s`, also after a restart.

@@ -180,6 +180,18 @@ class FuseDisk(Disk):
     def counts(self) -> dict[str, int]:
         return self.file_system.counts()
 
+    def record_writes(self, is_on: bool) -> None:
+        self.file_system.record_writes(is_on)
+
+    def written(self, kinds: list[str]) -> dict[str, str | None]:
+        return self.file_system.written(kinds)
+
+    def fail_operation(self, pattern: str | None) -> None:
+        self.file_system.fail_operation(pattern)
+
+    def failed_operation(self) -> str | None:
+        return self.file_system.failed_operation()
+
     def hold(self, patterns: list[str], hold_s: float, times: int = 1) -> None:
         self.holds = True
         self.file_system.hold(patterns, hold_s, times)

@@ -1,20 +1,14 @@
-"""Maps each scenario in `nemesis/scenario.py` to its function. The functions use only requests and fair faults."""
+"""The scenarios that are written out. Like a user's, they use only the documented methods of the session."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 
-from capsize.run.scenarios.builtin import (
-    crashes,
-    followers,
-    joins,
-    leaders,
-    no_fault,
-    resends,
-    restarts,
-    snapshots,
-    tails,
-)
+from capsize.nemesis.old_names import current_name
+from capsize.nemesis.scenario import Scenario
+from capsize.run.scenarios.builtin import crashes, joins, leaders, no_fault, resends, restarts, snapshots, tails
+from capsize.run.scenarios.generated import story
 from capsize.run.scenarios.session import Session
 
 FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
@@ -22,20 +16,24 @@ FUNCTIONS: Mapping[str, Callable[[Session], object]] = {
     "restart": restarts.restart,
     "restart:power": restarts.power_loss,
     "restart:snapshot": restarts.restart_from_snapshot,
+    "restart:slow-disk": restarts.restart_on_slow_disks,
     "failing-disk": restarts.failing_disk,
     "new-leader": leaders.new_leader,
     "second-term": leaders.second_term,
     "old-leader:deaf": leaders.deaf_leader,
     "old-leader:paused": leaders.paused_leader,
-    "forwarding-follower": leaders.lost_replies,
-    "lagging-follower": followers.lagging_follower,
-    "old-leader:cut-off": tails.cut_off_leader,
+    "forwarding-follower": leaders.forwarding_follower,
     "lost-tail": tails.lost_tail,
     "lost-tail:figure-8": tails.figure_8,
-    "installed-snapshot": snapshots.installed_snapshot,
     "broken-transfer": snapshots.broken_transfer,
     "snapshot-crash": crashes.crash_in_own_snapshot,
-    "snapshot-crash:received": crashes.crash_in_received_snapshot,
     "resent-commands": resends.resent_commands,
     "join": joins.join,
 }
+
+
+def function_of(kind: type[Scenario]) -> Callable[[Session], object]:
+    """Return the function that plays a scenario: a user's, a generated one, or one of these."""
+    if kind.parts is not None:
+        return partial(story.play, kind.parts)
+    return kind.function or FUNCTIONS[current_name(kind.word)]

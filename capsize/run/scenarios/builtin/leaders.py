@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
 from capsize.errors import Refused
-from capsize.nemesis.faults.composite.followers import lose_replies
-from capsize.run.scenarios.builtin.syncs import holding_syncs
-from capsize.run.scenarios.control import progress_of
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
@@ -17,29 +15,29 @@ REPLICATION_S = 0.15
 """Enough for entries to reach the other nodes, and too short for an election."""
 ANSWER_S = 0.5
 """How long a scenario waits for answers that may never come. Their clients go on waiting."""
-NEWS_MS = 200.0
+NEWS_ELECTIONS = 0.25
 """The delay of messages to the future leader, so that it learns late of a commit.
 
 The second try halves the delay, because votes are delayed too and may arrive after the election has timed out.
 """
-NO_FORWARDING = "followers do not forward commands, so there is nothing to lose"
 
 
 def new_leader(session: Session) -> None:
     """Elect and query a node that has acknowledged entries, but does not know yet that they are committed."""
+    delay_ms = 1000 * NEWS_ELECTIONS * session.election_s() / session.tries
     objects = session.objects().fill()
-    node = session.follower()
+    node, last = session.follower(), objects[:4]
     session.caught_up()
-    old, last = session.leader(), objects[:4]
-    acknowledged: list[int] = []
-    within_s = session.leadership.delayed_election_s
-    election = session.leadership.electing(node, lambda: acknowledged.append(last.add(old)), within_s=within_s)
-    with session.delay(node, NEWS_MS / session.tries), election as new:
-        session.require(new is node and any(acknowledged), f"{node.name} did not follow {old.name} as the leader")
-        answers = session.beside(lambda: last.query(node))
-        with holding_syncs(session, session.others(node, old), ANSWER_S):  # heartbeats go on, and nothing commits
-            session.reached(node, "was elected right after its last entries had been acknowledged")
-            answers.result()
+    behind, away = session.sides(node)
+    with session.delay(node, delay_ms) if session.can("shape") else contextlib.nullcontext(), session.cut(behind, away):
+        acknowledged = last.add(away[0])
+        with session.cut(node, away):
+            new = session.elected(node, without=away, is_delayed=True)
+            session.require(new is node and acknowledged, f"{node.name} did not follow {away[0].name} as the leader")
+            answers = session.beside(lambda: last.query(node))
+            with session.hold(behind, "before sync **", ANSWER_S, required=False):  # heartbeats go on; nothing commits
+                session.reached(node, "was elected right after its last entries had been acknowledged")
+                answers.result()
     objects.examine(node)
 
 
@@ -52,6 +50,7 @@ def second_term(session: Session) -> None:
     session.caught_up(node)
     session.require(objects.change(times=2) + objects.remove(), "no command succeeded under the other leader")
     session.caught_up(node)
+    session.require(session.leader() is not node, f"{node.name} led again while the objects changed")
     session.reached(node, "had led before, and followed while objects changed")
     session.examine(node, objects)
 
@@ -105,28 +104,33 @@ def _replace_while_paused(session: Session, fault: str, objects: Objects) -> Non
         session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)
 
 
-def lost_replies(session: Session) -> None:
+def forwarding_follower(session: Session) -> None:
     """Let a follower forward commands, and drop the replies that say that they committed.
 
     A second round of commands gets its replies only after a long time.
     """
-    objects = session.objects().fill()
+    objects, election_s = session.objects().fill(), session.election_s()
     node, leader = session.follower(), session.leader()
-    if not objects[:4].change(node):
-        raise Refused(NO_FORWARDING)
-    with session.nemesis.healing(session.nemesis.begin(lose_replies((node.name,), times=1))) as lost:
+    outcomes = {answer.result().outcome for answer in objects[:4].submit(node)}
+    if outcomes == {"fail"}:
+        raise Refused("followers do not forward commands, so there is nothing to lose")
+    with session.nemesis.healing(session.nemesis.begin("lose-replies", on=node, times=1)) as lost:
         objects[:6].submit(node)
         session.sleep(REPLICATION_S / 3)
         objects[:3].change(leader)  # if the follower resends a command, that undoes these changes
         session.nemesis.confirm(lost)
     objects.query()
     objects[:4].query(node)
-    before = progress_of(session.status(leader))
+    watch = session.watch(leader)
     with session.cut(node, shape="deaf"):
         answers = objects[6:10].submit(node)
-        session.until(lambda: all(answer.done() for answer in answers), session.run.plan.system.election_s)
-        committed = progress_of(session.status(leader))
-    session.require(before is None or committed != before, f"no command that {node.name} forwarded committed")
+        session.until(lambda: all(answer.done() for answer in answers), 2 * election_s)
+        is_redirected = any(answer.done() and answer.result().outcome == "ok" for answer in answers)
+        if (committed := watch.applied()) is None:
+            session.lacks("commit_index")
+    if is_redirected:
+        raise Refused(f"commands succeeded while {node.name} heard nothing, so its clients go to the leader themselves")
+    session.require(committed is not False, f"no command that {node.name} forwarded committed")
     session.reached(node, "lost the replies to the commands that it had forwarded")
     session.caught_up(node)  # until it hears from the leader again, it may refuse every request
     objects.examine(node)

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import Event
-from capsize.run.scenarios.builtin.leaders import NO_FORWARDING
 from capsize.run.scenarios.session import Session
 from capsize.run.scripts.deck import Deck
 from capsize.run.scripts.races import collide, meet_deadlines
@@ -21,12 +20,9 @@ def no_fault(session: Session) -> None:
     with session.load():
         objects = session.objects().fill()
         session.sleep(LOAD_S)
-    changed: list[int] = []
-    for node in session.run.cluster.client_nodes:
+    for node in session.serving_nodes:
         objects.query(node)
-        changed.append(objects.change(node))
-    if sum(map(bool, changed)) == 1:
-        session.pointless["forwarding-follower"] = NO_FORWARDING
+        objects.change(node)
     objects.change(times=5)
     objects.collide()
     objects.examine()

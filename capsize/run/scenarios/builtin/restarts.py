@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Generator
+from functools import partial
 
 from capsize.cluster.node import Node
-from capsize.run.scenarios.builtin.syncs import holding_syncs
-from capsize.run.scenarios.compaction import SnapshotWatch
-from capsize.run.scenarios.control import progress_of
 from capsize.run.scenarios.manual_nemesis import InjectedFault
 from capsize.run.scenarios.objects import Objects
-from capsize.run.scenarios.recording import HiddenBySnapshot
 from capsize.run.scenarios.session import Session
 
 WRITES_S = 0.3
 """How long clients write before the power fails, or while writes fail."""
+SLOW_SYNC_ELECTIONS = 0.15
+"""The delay of each fsync after a restart. The second try halves it, because votes need fsyncs, too."""
+RETRY_S = 0.02
 SNAPSHOT_BEGINS = ("before create **", "before truncate **")
 """Patterns for the first file operation of a snapshot.
 
@@ -27,31 +27,36 @@ def restart(session: Session) -> None:
     """A node replays the last changes from its log: as a follower, and again after it has led."""
     objects = session.objects().fill()
     node = session.follower()
-    _replay_changes(session, node, objects)
+    is_replayed = _replay_changes(session, node, objects)
+    session.require(
+        is_replayed, f"a snapshot had replaced the log of {node.name}; let it take fewer", snapshots="fewer"
+    )
     session.lead(node)
     objects.query(node)
-    with contextlib.suppress(HiddenBySnapshot):  # the first replay is enough for the scenario to count as reached
-        _replay_changes(session, node, objects)
+    _replay_changes(session, node, objects)
     session.examine(node, objects)
 
 
-def _replay_changes(session: Session, node: Node, objects: Objects) -> None:
+def _replay_changes(session: Session, node: Node, objects: Objects) -> bool:
+    """Change the objects, and restart the node; return False, without a restart, if a snapshot has the changes."""
     if session.status(node).base_index:  # so that no snapshot is due soon
-        session.compaction.request([node])
-    watch = SnapshotWatch(session, node)
+        session.snapshot(node, verify=False)
+    watch = session.watch(node)
     for _ in range(2 if session.tries == 1 else 1):
         objects.add()
         objects.change()
     session.caught_up(node)
-    last, base = progress_of(session.status(node)), session.status(node).base_index
-    if last is not None and base is not None and last - base < len(objects):
-        raise HiddenBySnapshot(f"a snapshot had replaced the log of {node.name}; let it take fewer")
-    if base is None and (watch.has_ever_switched() or not watch.rules_out_snapshot()):
-        event = "restarted, perhaps from a snapshot"
-    else:
-        event = "restarted from an older snapshot and its log" if base else "restarted from its log"
+    status = session.status(node)
+    last, base = status.applied_index or status.commit_index, status.base_index
+    is_hidden = watch.took_snapshot() if last is None or base is None else last - base < len(objects)
+    if is_hidden:
+        return False
     session.restart(node)
+    if is_hidden is None:
+        session.lacks("base_index")
+    event = "restarted, perhaps from a snapshot" if is_hidden is None else "restarted, and replayed its log"
     session.reached(node, event, base_index=base, last_index=last)
+    return True
 
 
 def restart_from_snapshot(session: Session) -> None:
@@ -59,21 +64,45 @@ def restart_from_snapshot(session: Session) -> None:
     objects = session.objects().fill()
     objects.remove()
     node = session.follower()
-    can_tell = SnapshotWatch(session, node).can_tell
-    if session.can("slow-disk:fsync"):
-        with session.hold(node, SNAPSHOT_BEGINS, seconds=5) as is_held:
-            taken = session.beside(lambda: session.snapshot(node))
-            session.until(lambda: is_held() or taken.done(), 10)
-            if is_held():
-                objects[:-1].add(times=2)
-                session.sleep(0.15)  # until the node has applied these changes; its status may wait for the snapshot
-    else:
+    watch, can_hold = session.watch(node), session.can("slow-disk:fsync")
+    with session.hold(node, SNAPSHOT_BEGINS, seconds=5, required=False) as is_held:
         taken = session.beside(lambda: session.snapshot(node))
-        objects[:-1].add(times=2)
+        session.until(lambda: is_held() or taken.done(), 10)
+        added = session.beside(lambda: objects[:-1].add(times=2) if is_held() else 0)
+        session.until(added.done, 2 * WRITES_S)  # a single node cannot answer while it is held
+        if can_hold:
+            session.sleep(0.15)  # until the node has applied these changes; its status may wait for the snapshot
+    added.result()
     taken.result()
+    event = "restarted from a snapshot" if watch.took_snapshot() else "restarted after it was asked for a snapshot"
     session.restart(node)
-    session.reached(node, "restarted from a snapshot" if can_tell else "restarted after it was asked for a snapshot")
+    session.reached(node, event)
     session.examine(node, objects)
+
+
+def restart_on_slow_disks(session: Session) -> None:
+    """Restart all nodes while queries wait. The new leader must hold them until its first entry commits."""
+    objects, election_s = session.objects().fill(), session.election_s()
+    objects.add()
+    stall_ms = max(40.0, 1000 * SLOW_SYNC_ELECTIONS * election_s) / session.tries
+    with session.nemesis("slow-disk:fsync", on=session.nodes, stall_ms=stall_ms):
+        session.restart(session.nodes, wait=True)
+        session.reached(None, "all nodes restarted on slow disks")
+        answered: list[Node] = []
+        has_ended = False
+
+        def ask(node: Node) -> None:
+            while not answered and not has_ended:
+                if objects[-2:].query(node):
+                    answered.append(node)
+                session.sleep(RETRY_S)
+
+        for node in session.serving_nodes:
+            session.beside(partial(ask, node))
+        session.until(lambda: answered)
+        has_ended = True
+    session.require(answered, "no query was answered while the disks were slow")
+    session.examine(session.leader(), objects)
 
 
 def power_loss(session: Session) -> None:
@@ -82,7 +111,7 @@ def power_loss(session: Session) -> None:
     The third power loss shows whether a node can read the records that it appended after a torn record.
     """
     objects = session.objects().fill()
-    session.compaction.request(session.voters())
+    session.snapshot(session.voters(), verify=False)
     with session.load():
         session.sleep(WRITES_S)
         objects.change()  # the last writes should go to the objects that are queried next
@@ -105,10 +134,10 @@ def _unsynced_writes(session: Session, objects: Objects) -> Generator[None, None
             yield
         return
     leader = session.leader()
-    with holding_syncs(session, session.others(leader), 5):  # followers first: a blocked leader may not send
+    with session.hold(session.others(leader), "before sync **", 5, required=False):  # a blocked leader may not send
         objects.submit(leader)
         session.sleep(WRITES_S / 3)
-        with holding_syncs(session, [leader], 5):
+        with session.hold(leader, "before sync **", 5, required=False):
             objects.submit(leader)
             session.sleep(WRITES_S / 3)
             yield
@@ -136,7 +165,7 @@ def failing_disk(session: Session) -> None:
     majority = [leader, *session.others(leader)[: len(session.voters()) // 2]]
     rest = session.others(*majority) if session.can("partition") else []
     with session.cut(rest) if rest else contextlib.nullcontext():
-        with session.nemesis("dead-disk" if session.can("dead-disk") else "full-disk", on=session.names_of(majority)):
+        with session.nemesis("dead-disk" if session.can("dead-disk") else "full-disk", on=majority):
             answers = session.beside(lambda: objects[:8].change(leader, times=2))
             session.until(answers.done, WRITES_S)
         if not session.can("dead-disk"):  # healing dead-disk has already restarted the nodes

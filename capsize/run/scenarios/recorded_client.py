@@ -1,9 +1,8 @@
-"""A client for tests: each operation is recorded before it is sent, and its outcome before it returns."""
+"""A client for scenarios and tests: each operation is recorded before it is sent, and its outcome before it returns."""
 
 from __future__ import annotations
 
 import threading
-import time
 from dataclasses import dataclass
 from typing import Any
 
@@ -11,7 +10,9 @@ from capsize.checker.spec.arguments import Arguments
 from capsize.errors import no_such
 from capsize.history.operation import Invocation, Outcome, Value, freeze, thaw
 from capsize.run.clients.worker import Worker
+from capsize.run.scenarios.frozen_results import comparable
 from capsize.supervisor import SupervisedThread
+from capsize.waiter import Waiter
 from capsize.workloads import Workload
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
@@ -41,10 +42,12 @@ class RecordedClient:
     """One logical process, pinned to a node. It runs one operation at a time; other threads wait.
 
     It accepts only operations that the workload's model can check, or any operation if there is no model.
+    With `is_plain` its results are lists and dicts, and otherwise tuples that equal these.
     """
 
-    def __init__(self, worker: Worker, workload: Workload) -> None:
-        self._worker = worker
+    def __init__(self, worker: Worker, workload: Workload, waiter: Waiter, *, is_plain: bool = False) -> None:
+        self._result_of = thaw if is_plain else comparable
+        self._worker, self._waiter = worker, waiter
         self._words = frozenset[str]() if workload.model is None else workload.model.words
         self._workload = workload
         self._turn = threading.Lock()
@@ -69,7 +72,7 @@ class RecordedClient:
         if outcome is None:  # the operation was not recorded
             return Answer("info", None, error)
         self._workload.on_answer(-1, op, outcome, thaw(reply.result) if reply is not None else None)
-        return Answer(outcome, reply.result if reply is not None else None, error)
+        return Answer(outcome, self._result_of(reply.result) if reply is not None else None, error)
 
     def _argument(self, f: str, value: object) -> Any:
         """Return the value of a request. A client gets the arguments of a class's method as a mapping."""
@@ -83,15 +86,14 @@ class RecordedClient:
         Each attempt is an operation of its own. Raises NotDone or NotKnown with the outcome of the last attempt.
         """
         __tracebackhide__ = True
-        deadline = time.monotonic() + within_s
+        deadline = self._waiter.now_s() + within_s
         while True:
             answer = self.invoke(f, key, value)
             if answer.outcome == "ok":
                 return answer.result
-            if time.monotonic() >= deadline:
+            if self._waiter.now_s() >= deadline or not self._waiter.sleep(RETRY_S, "a node that serves"):
                 operation = f"{f} of {key!r} on {self.node}"
                 raise (NotDone if answer.outcome == "fail" else NotKnown)(f"{operation}: {answer.error}")
-            time.sleep(RETRY_S)
 
     def read(self, key: Value, *, within_s: float = 0.0) -> Value:
         """Return the value of a register; None if it was never written."""

@@ -1,0 +1,83 @@
+"""Notices a context manager of the session that is called without `with`, and so does nothing."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import weakref
+from collections.abc import Callable, Generator
+from contextlib import AbstractContextManager, ContextDecorator
+from pathlib import Path
+from types import TracebackType
+from typing import Concatenate, Generic, ParamSpec, Protocol, TypeVar
+
+from capsize.errors import UsageError
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+class Blocks:
+    """The context managers that were made, and not entered yet."""
+
+    def __init__(self) -> None:
+        self.waiting: dict[weakref.ref[object], str] = {}
+        """Each with the message that reports it."""
+
+    def check(self, *, is_over: bool) -> None:
+        """Raise UsageError for one that was thrown away. If the scenario `is_over`, none can be entered later."""
+        __tracebackhide__ = True
+        for manager, message in list(self.waiting.items()):
+            if is_over or manager() is None:
+                self.waiting.pop(manager, None)
+                raise UsageError(message)
+
+
+class HasBlocks(Protocol):
+    @property
+    def blocks(self) -> Blocks: ...
+
+
+Owner = TypeVar("Owner", bound=HasBlocks)
+
+
+class _Block(ContextDecorator, Generic[T]):
+    def __init__(self, manager: AbstractContextManager[T], blocks: Blocks, message: str) -> None:
+        self._manager, self._blocks = manager, blocks
+        blocks.waiting[weakref.ref(self)] = message
+
+    def __enter__(self) -> T:
+        __tracebackhide__ = True
+        self._blocks.waiting.pop(weakref.ref(self), None)
+        return self._manager.__enter__()
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None, /
+    ) -> bool | None:
+        __tracebackhide__ = True
+        return self._manager.__exit__(kind, error, trace)
+
+
+def block(
+    method: Callable[Concatenate[Owner, P], Generator[T, None, None]],
+) -> Callable[Concatenate[Owner, P], AbstractContextManager[T]]:
+    """Like `contextlib.contextmanager`, for a method whose object has `blocks`."""
+    make = contextlib.contextmanager(method)
+    name = method.__name__.replace("__call__", "nemesis")
+
+    @functools.wraps(method)
+    def call(owner: Owner, /, *arguments: P.args, **keywords: P.kwargs) -> AbstractContextManager[T]:
+        file, line = calling_line()
+        message = f"{file}:{line}: session.{name}(…) does nothing without `with`; write `with session.{name}(…):`"
+        return _Block(make(owner, *arguments, **keywords), owner.blocks, message)
+
+    return call
+
+
+def calling_line() -> tuple[str, int]:
+    """Return the file's name and the line from which the caller of this function was called."""
+    frame = inspect.currentframe()
+    for _ in range(2):
+        frame = frame and frame.f_back
+    return ("?", 0) if frame is None else (Path(frame.f_code.co_filename).name, frame.f_lineno)

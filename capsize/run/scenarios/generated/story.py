@@ -1,0 +1,128 @@
+"""Plays a generated scenario, and is its part `return`.
+
+A return with a crash or a failed operation is played once for each point that a plain return has shown. Each round has
+its own objects, which are read before the next one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from functools import partial
+
+from capsize.errors import Refused
+from capsize.nemesis.parts import PARTS, Combination
+from capsize.run.scenarios.generated.away import AWAY
+from capsize.run.scenarios.generated.meanwhile import MEANWHILE
+from capsize.run.scenarios.generated.stage import Stage
+from capsize.run.scenarios.generated.then import THEN
+from capsize.run.scenarios.generated.who import WHO
+from capsize.run.scenarios.manual_nemesis import NotLanded
+from capsize.run.scenarios.node_watch import NodeWatch
+from capsize.run.scenarios.session import Session
+
+ASKED, ASK_S = 6, 0.15
+"""How many objects the node is asked about while it is away, and how long capsize waits before it lets it return."""
+POINT_S = 4.0
+"""How long a node may take from its return to a file operation."""
+AFTER_FAILURE_S = 0.5
+"""How long a node runs on after a failed operation. A server that has ignored the error does its next steps then."""
+
+
+def play(parts: Combination, session: Session) -> None:
+    """Play the scenario that consists of these parts."""
+    if parts.back == "plain":
+        _play_round(session, parts, None)
+        return
+    if _note_of(parts) not in session.notes:
+        _play_round(session, parts, None)
+    verb = parts.back.removeprefix("failed-")
+    operations = [each for each in session.notes[_note_of(parts)] if verb == "crash" or each.startswith(verb)]
+    if not operations:
+        raise Refused(f"the return showed no {'file operation' if verb == 'crash' else verb}")
+    reasons: list[NotLanded | None] = []
+    for point in session.each_point(operations, before=verb != "crash"):
+        try:
+            _play_round(session, parts, point)
+            reasons.append(None)
+        except NotLanded as reason:  # not every return takes the same steps
+            reasons.append(reason)
+            session.nemesis.heal()
+    if None not in reasons:
+        raise next(filter(None, reasons), NotLanded("no time was left for a crash point"))
+
+
+def _note_of(parts: Combination) -> str:
+    """Return under which name the session keeps the file operations of such a return."""
+    return f"return after {parts.meanwhile if parts.meanwhile == 'snapshot' else parts[:3]}"
+
+
+def _play_round(session: Session, parts: Combination, point: str | None) -> None:
+    if parts.away in ("late", "slow-sync", "stuck-disk"):
+        session.election_s()  # this may need an election, which must not come later
+    objects = session.objects(large=parts.size == "large").fill()
+    node = WHO[parts.who](session)
+    stage = Stage(session, parts, node, objects, was_leader=session.leader() is node)
+    voters, watch = session.voters(), session.watch(node)
+    with contextlib.ExitStack() as returning:
+        with AWAY[parts.away](stage):
+            MEANWHILE[parts.meanwhile](stage)
+            _ask(stage)
+            before_return = session.watch(node, status=False)
+            armed = point and returning.enter_context(session.arm(node, point, fail=parts.back != "crash"))
+        session.reached(node, _absence(stage))
+        if armed:
+            session.require(armed.wait(POINT_S), f"{node.name} did not come {point}")
+            _record_fault(stage, before_return, str(point))
+    session.caught_up(node)
+    if parts.meanwhile == "snapshot" and point is None:
+        is_received = session.received_snapshot(before_return)
+        session.reached(node, "installed a snapshot" if is_received else "caught up after the leader's snapshot")
+    elif parts.meanwhile != "snapshot" and stage.was_leader and parts.away == "cut":
+        _require_overwritten(stage, watch)
+    if point is None:  # for a snapshot, only those that ordinary commands do not show; it may be inside the log, though
+        rare = before_return.operations(rare=True) if parts.meanwhile == "snapshot" else {}
+        session.notes[_note_of(parts)] = list(rare or before_return.operations())
+    session.add_member(
+        [each for each in voters if each not in session.voters()] if parts.meanwhile == "members" else ()
+    )
+    THEN[parts.then](stage)
+
+
+def _ask(stage: Stage) -> None:
+    """Ask the node about what it has missed. If it may lead, also let it use objects that were created meanwhile."""
+    session, node = stage.session, stage.node
+    if stage.parts.away == "killed":
+        return
+    stage.queries = [session.beside(partial(each.query, node)) for each in stage.changed[:ASKED]]
+    if stage.via is not None:
+        stage.queries += [session.beside(partial(each.change, node)) for each in session.objects().fill(stage.via)]
+    session.until(lambda: all(each.done() for each in stage.queries), ASK_S)
+
+
+def _absence(stage: Stage) -> str:
+    """Return the event of a node that has returned, such as "was cut off as the leader during commands"."""
+    away, meanwhile = PARTS["away"][stage.parts.away].says, PARTS["meanwhile"][stage.parts.meanwhile].says
+    return f"{away}{' as the leader' if stage.was_leader else ''} during {meanwhile}"
+
+
+def _record_fault(stage: Stage, before_return: NodeWatch, point: str) -> None:
+    """Record the fault before the node is restarted, which it may not survive."""
+    session, parts = stage.session, stage.parts
+    event = f"crashed {point}" if parts.back == "crash" else f"had one failed {point.removeprefix('before ')}"
+    if parts.meanwhile == "snapshot" and session.received_snapshot(before_return):
+        event += ", while it received a snapshot"
+    session.reached(stage.node, event)
+    if parts.back != "crash":
+        session.until(session.beside(lambda: stage.objects[-2:].add()).done, AFTER_FAILURE_S)
+        session.sleep(AFTER_FAILURE_S)
+
+
+def _require_overwritten(stage: Stage, watch: NodeWatch) -> None:
+    """The node must have replaced its tail entry by entry, and not its whole log by a snapshot."""
+    session, node = stage.session, stage.node
+    if (took_snapshot := watch.took_snapshot()) is None:
+        session.lacks("base_index")
+    session.require(
+        not took_snapshot, f"a snapshot replaced the log of {node.name}; let it take fewer", snapshots="fewer"
+    )
+    session.reached(node, "was cut off as the leader, and came back to other entries than its last ones")

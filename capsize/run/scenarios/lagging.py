@@ -1,0 +1,153 @@
+"""Makes a node that is away need a snapshot, and finds out afterwards whether it has received one."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import NamedTuple, NoReturn
+
+from capsize.cluster.node import Node
+from capsize.errors import UsageError
+from capsize.run.scenarios.compaction import MAX_ENTRIES, Compaction, NoSnapshot
+from capsize.run.scenarios.control import ClusterControl, progress_of
+from capsize.run.scenarios.log_marks import LogMarks, written_by
+from capsize.run.scenarios.node_watch import NodeWatch, log_kinds
+from capsize.run.scenarios.recording import WantsSnapshots, WorthAnotherTry
+
+EARLIER_ENTRIES, MARKED_ENTRIES = 16, 8
+LATER_ENTRIES = 4
+"""These follow the leader's snapshot. So a snapshot that the node takes after it has caught up has another index."""
+ADVICE = "let the leader keep fewer entries behind a snapshot"
+
+
+class Effort(NamedTuple):
+    """How many entries a node misses, and whether the others restart: some servers keep old entries only in memory."""
+
+    entries: int
+    restarts: bool = False
+
+
+EFFORTS = (Effort(48), Effort(400), Effort(48, restarts=True))
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """What a node has missed."""
+
+    last_index: int | None
+    """The node's log ends here at the latest."""
+    snapshot_indexes: frozenset[int]
+    """The indexes that the leader's snapshot may have."""
+    marks: LogMarks | None
+
+
+class Lagging:
+    """Remembers how much this system must be made to miss. `fill` sends a number of commands."""
+
+    def __init__(self, session: ClusterControl, compaction: Compaction, fill: Callable[[int], int]) -> None:
+        self._session, self._compaction, self._fill = session, compaction, fill
+        self._gaps: dict[str, Gap] = {}
+        self._effort = 0
+        self._enough: int | None = None
+        """The effort with which a node has last received a snapshot."""
+        self._never: str | None = None
+
+    def leave_behind(self, node: Node) -> None:
+        """Fill the log, and let the others take snapshots, until `node` should need one."""
+        session, effort = self._session, EFFORTS[self._effort]
+        if self._never is not None:
+            raise WantsSnapshots(self._never)
+        leader = session.leader(without=node)
+        last = progress_of(session.status(leader))
+        self._fill(effort.entries - EARLIER_ENTRIES - MARKED_ENTRIES)
+        marks = self._mark_entries(leader, node)
+        indexes = self._compact(leader, last, can_tell=marks is not None)
+        self._compaction.request(session.others(node, leader))  # the node's return may cause an election
+        self._fill(LATER_ENTRIES)
+        for other in session.others(node) if effort.restarts else ():
+            session.restart(other, wait=True)
+            session.leader(without=node)
+        status = session.status(session.leader(without=node))
+        passed = (index for index in (*indexes, status.base_index) if index and index < (progress_of(status) or 0))
+        self._gaps[node.name] = Gap(last, frozenset(passed), marks)
+
+    def _mark_entries(self, leader: Node, node: Node) -> LogMarks | None:
+        """Append entries that `node` misses, and learn their bytes from two nodes that do not."""
+        session = self._session
+        witnesses = [leader, *session.others(node, leader)][:2]
+        if not session.has_disk or len(witnesses) < 2:
+            self._fill(EARLIER_ENTRIES + MARKED_ENTRIES)
+            return None
+        looks: list[list[dict[str, bytes]]] = []
+        for each in (node, *witnesses):
+            each.disk.record_writes(True)
+        try:
+            for entries in (EARLIER_ENTRIES, MARKED_ENTRIES):
+                self._fill(entries)
+                session.caught_up(witnesses[1])
+                kinds = log_kinds(witnesses[1].disk.counts())
+                looks.append([written_by(witness, kinds) for witness in witnesses])
+        finally:
+            for witness in witnesses:
+                witness.disk.record_writes(False)
+        return LogMarks.of(*looks)
+
+    def _compact(self, leader: Node, last: int | None, *, can_tell: bool) -> set[int | None]:
+        """Let the leader drop the entries up to `last`; return the indexes that its snapshot may have."""
+        session, entries = self._session, 0
+        try:
+            self._compaction.snapshot(leader)
+        except NoSnapshot:
+            if not can_tell or session.status(leader).base_index is not None:
+                raise
+            return set()  # it may keep its snapshots inside its log, where only the marks show them
+        status = session.status(leader)
+        while status.base_index is not None and last is not None and status.base_index <= last:
+            if entries >= MAX_ENTRIES:
+                self._never = f"{leader.name} still had the missed entries after {entries:,} more commands; {ADVICE}"
+                raise WantsSnapshots(self._never)
+            entries += self._fill(max(entries, EFFORTS[0].entries))
+            self._compaction.snapshot(leader)
+            status = session.status(leader)
+        return {progress_of(status), status.base_index}
+
+    def has_received(self, watch: NodeWatch) -> bool:
+        """Return whether the node is known to have got a snapshot since `leave_behind`, or to have begun with that.
+
+        Raises NotLanded if it has caught up from the log. Call it when the node has caught up, or has crashed.
+        """
+        if (node := watch.node).name not in self._gaps:
+            raise UsageError(f"received_snapshot: call leave_behind for {node.name} first")
+        gap, base = self._gaps[node.name], self._session.status(node).base_index
+        appended = None if gap.marks is None else gap.marks.were_appended(written_by(node, gap.marks.by_kind))
+        if appended or (base is not None and gap.last_index is not None and base <= gap.last_index):
+            self._try_harder(node)
+        if appended is None:  # in many systems, a node's own snapshot raises base_index just as well
+            is_received = base in gap.snapshot_indexes
+        else:
+            is_received = bool(watch.operations())
+        if is_received:
+            self._enough = self._effort
+            self._session.has_hidden_snapshots |= self._compaction.has_seen_none
+        return is_received
+
+    def _try_harder(self, node: Node) -> NoReturn:
+        session, reason = self._session, f"{node.name} caught up from the log"
+        may_restart = session.can("kill") and session.run.config.pattern.quorum != "keep"
+        efforts = [effort for effort in EFFORTS if may_restart or not effort.restarts]
+        if self._effort + 1 < len(efforts) and not self._compaction.has_seen_none:
+            self._effort += 1
+            raise WorthAnotherTry(reason)
+        if self._enough is not None:  # the leader does send snapshots, so this node must have had the entries already
+            self._effort = self._enough
+            raise WantsSnapshots(reason)
+        self._never = f"{reason}; {self._compaction.why_none if self._compaction.has_seen_none else ADVICE}"
+        raise WantsSnapshots(self._never)
+
+    def forget(self) -> None:
+        """End the recording of writes on the nodes that were left behind."""
+        while self._gaps:
+            name, _ = self._gaps.popitem()
+            with contextlib.suppress(Exception):  # its host may be lost, which the end of the run reports
+                self._session.node(name).disk.record_writes(False)

@@ -1,0 +1,64 @@
+"""Tells whether a node has appended certain entries, from the bytes that capsize's own disk sees.
+
+No log format is known. But the bytes of an entry are much the same on all nodes, and some of them, such as its index
+and its command, are new. So two nodes that append the entries show what a third one would write for them.
+"""
+
+from __future__ import annotations
+
+import base64
+import logging
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from capsize.cluster.node import Node
+
+log = logging.getLogger(__name__)
+
+MARK_BYTES = 12
+MIN_MARKS, MAX_MARKS = 24, 400
+"""With fewer marks, the nodes' files have too little in common: they may be encrypted."""
+APPENDED_FROM, ABSENT_UP_TO = 0.25, 0.1
+"""The share of the marks that a node has written. Batches change some bytes, and later entries repeat a few."""
+PADDING = re.compile(rb"\0{16,}")
+
+
+@dataclass(frozen=True, slots=True)
+class LogMarks:
+    """For each kind of file, pieces of bytes that only some entries have."""
+
+    by_kind: Mapping[str, Sequence[bytes]]
+
+    @classmethod
+    def of(cls, earlier: Sequence[Mapping[str, bytes]], later: Sequence[Mapping[str, bytes]]) -> LogMarks | None:
+        """Return the marks of the entries between two looks at the same nodes; None if they have left too few."""
+        by_kind: dict[str, list[bytes]] = {}
+        for kind in set(later[0]).intersection(*earlier, *later):
+            new = [_pieces(after[kind][len(before[kind]) :]) for before, after in zip(earlier, later, strict=True)]
+            marks = sorted(new[0].intersection(*new[1:]).difference(*(_pieces(before[kind]) for before in earlier)))
+            if len(marks) >= MIN_MARKS:
+                by_kind[kind] = marks[:: len(marks) // MAX_MARKS + 1]
+        return cls(by_kind) if by_kind else None
+
+    def share_in(self, written: Mapping[str, bytes]) -> float | None:
+        """Return the largest share of the marks that one kind of file has; None if its bytes are not known."""
+        if not written.keys() >= self.by_kind.keys():
+            return None
+        return max(sum(mark in written[kind] for mark in marks) / len(marks) for kind, marks in self.by_kind.items())
+
+    def were_appended(self, written: Mapping[str, bytes]) -> bool | None:
+        """Return whether these bytes have the marked entries; None if that is not clear."""
+        share = self.share_in(written)
+        log.info("share of the marks of the missed entries that the node has written: %s", share)
+        return None if share is None or ABSENT_UP_TO < share < APPENDED_FROM else share >= APPENDED_FROM
+
+
+def written_by(node: Node, kinds: Iterable[str]) -> dict[str, bytes]:
+    """Return what a node has written since `record_writes`, without the kinds of files that got too much to keep."""
+    return {kind: base64.b64decode(data) for kind, data in node.disk.written(list(kinds)).items() if data is not None}
+
+
+def _pieces(data: bytes) -> set[bytes]:
+    parts = set(PADDING.split(data))
+    return {part[start : start + MARK_BYTES] for part in parts for start in range(len(part) - MARK_BYTES + 1)}

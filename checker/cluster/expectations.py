@@ -1,0 +1,27 @@
+"""The expectations that a user's scenario has stated with `session.expect`, and that did not hold."""
+
+from __future__ import annotations
+
+from capsize.checker.checker import safety_verdict
+from capsize.history.cluster.timeline import Line, Timeline
+from capsize.history.json_object import JsonObject
+from capsize.history.verdict import Anomaly, Facts, Verdict
+
+NAME = "expectations"
+EXPECTATION, EXPECTATION_FAILED = "expectation", "expectation-failed"
+
+
+def check_expectations(timeline: Timeline) -> list[Verdict]:
+    """Return an invalid verdict if the run has `expectation` lines, and otherwise none."""
+    anomalies = tuple(map(_anomaly, timeline.lines(EXPECTATION)))
+    return [safety_verdict(NAME, anomalies)] if anomalies else []
+
+
+def _anomaly(line: Line) -> Anomaly:
+    value = JsonObject.of(line.value)
+    details = {"file": value.text("file"), "line": value.whole("line"), "message": value.text("message")}
+    because = f"The expectation in {details['file']}:{details['line']} failed: {details['message']}"
+    facts = Facts(kind=EXPECTATION_FAILED, time_ns=line.time_ns)
+    return Anomaly(
+        EXPECTATION_FAILED, (because,), details={**details, "at_s": round(line.time_ns / 1e9, 3)}, facts=facts
+    )
