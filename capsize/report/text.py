@@ -192,8 +192,9 @@ def remarks(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
 
 
 def _logged_notes(verdict: Verdict) -> list[str]:
-    """Return the notes on leaks and on survived panics in the servers' logs."""
-    return JsonObject.of(verdict.figures.get("self-reports")).texts("notes")
+    """Return the notes on what the servers showed: leaks and survived panics, excused exits, and odd polls."""
+    checkers = ("self-reports", "crashes", "polled-state")
+    return [note for name in checkers for note in JsonObject.of(verdict.figures.get(name)).texts("notes")]
 
 
 def upgrade_text(verdict: Verdict) -> str:

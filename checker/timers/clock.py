@@ -10,9 +10,17 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterator, Sequence
 from itertools import accumulate, pairwise
 
+from capsize.checker.liveness.limits import LINE as LIMITS
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.checker.spec.timers import Delay
-from capsize.checker.timers.disturbances import Span, classify_requests, merge_spans, overlaps, recorded_disturbances
+from capsize.checker.timers.disturbances import (
+    Span,
+    classify_requests,
+    held_up,
+    merge_spans,
+    overlaps,
+    recorded_disturbances,
+)
 from capsize.checker.timers.lines import follows_skips, is_earlier_run
 from capsize.history.cluster.clock_changes import NEVER_NS, Shift, skips, wall_shifts
 from capsize.history.cluster.timeline import Timeline
@@ -55,7 +63,11 @@ class RunClock:
         # A skip can cause an election, which only the nodes' statuses would show.
         counts_skips = bool(timeline.leaders) and follows_skips(timeline)
         doubtful = [(skip.start_ns, skip.end_ns) for skip in self.skips if not (skip.is_certain and counts_skips)]
-        self.disturbances = merge_spans([*recorded, *failures, *doubtful])
+        # A history file may name one node, or none, although a cluster answered.
+        is_single_node = bool(timeline.lines(LIMITS)) and len(nodes) == 1
+        self.held_up = frozenset(() if timeline.leaders or is_single_node else held_up(self.answered))
+        """The spans of the answered requests that may have waited for an election which no status shows."""
+        self.disturbances = merge_spans([*recorded, *failures, *doubtful, *self.held_up])
         self._delays: dict[int, list[Span]] = {}
         self._failures = sorted(failures)
         self._holdups = merge_spans([*recorded, *self.slower_than(COMMIT_NS), *(each[:2] for each in skipped)])
@@ -121,6 +133,7 @@ class Deadlines:
         self._calls = [call_ns for call_ns, _ in spans]
         self._first_answers = [*accumulate((return_ns for _, return_ns in reversed(spans)), min, initial=NEVER_NS)]
         self._first_answers.reverse()
+        self._answers_after_waits = {span[1] for span in spans if span in clock.held_up}
         self._skips = [(skip.start_ns, self._served_ns(skip.end_ns)) for skip in clock.skips]
         self._latest: dict[tuple[int, Delay], int] = {}
 
@@ -167,5 +180,7 @@ class Deadlines:
         return due_ns + late_ns
 
     def _served_ns(self, after_ns: int) -> int:
-        """Return when the object had answered a request that was sent at this time or later."""
+        """Return when the object had answered a request that was sent at this time or later, or held up until then."""
+        if after_ns in self._answers_after_waits:
+            return after_ns
         return self._first_answers[bisect_left(self._calls, after_ns)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import statistics
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -10,20 +11,26 @@ from capsize.checker.cluster.trouble import Kind, every_trouble
 from capsize.checker.liveness.limits import Limits, ns
 from capsize.checker.timers.lines import PHASE, is_earlier_run
 from capsize.history.cluster.clock_changes import NEVER_NS
-from capsize.history.cluster.timeline import Timeline, group_of_event
+from capsize.history.cluster.timeline import SCENARIO, Timeline, group_of_event
 from capsize.history.columns import History
 
 POLL_DELAY_NS = 500_000_000
 """The history may show a new leader this much later, however short the election was."""
+ELECTION_NS = 100_000_000
+"""An election holds a request up for at least this long."""
 
 Span = tuple[int, int]
 
 
 def recorded_disturbances(history: History) -> Iterator[Span]:
-    """Yield the spans of faults, restarts, elections, and trouble on capsize's machine."""
+    """Yield the spans of faults, restarts, elections, and trouble on capsize's machine.
+
+    A scenario is none of these: its faults and steps have lines of their own.
+    """
     timeline = Timeline.of(history)
+    scenarios = {(each.name, each.lines[0].time_ns) for each in timeline.faults.values() if each.step == SCENARIO}
     for fault in timeline.intended():
-        if not fault.facts.skips_time:
+        if not fault.facts.skips_time and (fault.name, fault.start_ns) not in scenarios:
             yield fault.start_ns, NEVER_NS if fault.end_ns is None else fault.end_ns
     quiet_ns = timeline.began_ns(PHASE)
     for begin_ns in (timeline.began_ns("survival"), *(line.time_ns for line in timeline.lines("crash"))):
@@ -71,6 +78,12 @@ def classify_requests(history: History, waiting: Collection[str]) -> tuple[list[
         end_ns = history.gave_up.get(row, op.call_ns) if op.return_ns is None else op.return_ns
         (steady if is_steady else disturbed).append((op.call_ns, end_ns))
     return steady, disturbed
+
+
+def held_up(answered: Sequence[Span]) -> list[Span]:
+    """Return the requests that took so much longer than usual that they may have waited for an election."""
+    usual_ns = statistics.median_low([end_ns - begin_ns for begin_ns, end_ns in answered] or [0])
+    return [span for span in answered if span[1] - span[0] >= usual_ns + ELECTION_NS]
 
 
 def overlaps(spans: Sequence[Span], begin_ns: int, end_ns: int) -> bool:

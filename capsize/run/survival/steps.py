@@ -50,7 +50,7 @@ class Steps:
         """Return the nodes that can lead."""
         return [node.name for node in self._session.voters()]
 
-    def change_leader(self, heirs: Sequence[str]) -> dict[str, Any]:
+    def change_leader(self, heirs: Sequence[str], before: Callable[[], object] = bool) -> dict[str, Any]:
         """Let another node lead, one of `heirs` if possible. A kill would mix this step with a restart."""
         session = self._session
         with self._taking(SurvivalStep.LEADER_CHANGE) as facts:
@@ -59,6 +59,7 @@ class Steps:
             old = session.leader(within_s=LEADER_S)
             others = sorted(session.others(old), key=lambda node: (node.name not in heirs, node.name < old.name))
             session.require(others, f"no node took over from {old.name}")
+            before()
             new = session.leadership.replace(old, others[0])
             return facts | {"nodes": [new.name], "old_leader": old.name}
 

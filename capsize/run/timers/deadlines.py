@@ -1,6 +1,7 @@
 """The deadline experiment: after the last restart, let each kind of timer run out in a quiet cluster.
 
-Under load, most deadlines are extended by a fault, an election or a skip. Here nothing else happens.
+Under load, most deadlines are extended by a fault, an election or a skip. Here nothing else happens. A change of
+leader comes last, because it may bring back the timers that the restart has lost.
 """
 
 from __future__ import annotations
@@ -8,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from capsize.checker.timers.clock import ROUNDING_NS
+from capsize.checker.timers.progress import Progress
+from capsize.history.operation import Value
 from capsize.run.timers.objects import MAX_LENGTHS, TimedObjects, TimerKind
 from capsize.workloads.framework.spec_objects import ServerObject
 
@@ -35,6 +38,23 @@ class DeadlineExperiment:
         if not self._has_one_state:  # a long timer might keep the only object from getting a short one
             self._start(self._objects.long_kinds)
         self._start(self._objects.short_kinds)
+
+    def run_across(self, change_leader: Callable[[Callable[[], None]], bool]) -> None:
+        """Test the deadlines of timers that another leader has started.
+
+        `change_leader` calls its argument just before the change, and returns whether the leader has changed.
+        """
+        objects, targets = self._objects, list[ServerObject]()
+        short = [kind for kind in objects.short_kinds if kind[1].late is not None]
+        long = [kind for kind in objects.long_kinds if kind[1].late is not None and self._can_skip]
+        if self._has_one_state and short:
+            long = []
+        if self._is_over or not (short or long) or not change_leader(lambda: targets.extend(self._start(long + short))):
+            return
+        objects.await_timers(targets)
+        for _ in range(SKIPS if long else 0):
+            if not self._skip_past(long) or not _has_overdue(objects.await_timers(targets)):
+                return
 
     def run(self, earlier: Sequence[ServerObject] = ()) -> None:
         """Test the short timers, and then the long ones. The `earlier` objects may have timers, too."""
@@ -87,18 +107,24 @@ class DeadlineExperiment:
             if not self._can_skip:
                 return
             self._start(kinds)
-            if not self._skip_time(length_s + max(delay.late or 0 for _, delay in kinds)):
+            if not self._skip_past(kinds):
                 return
-            progress = objects.await_timers(self.targets)
-            is_overdue = any(timer.is_overdue for each in progress.values() for timer in each.waiting)
+            is_overdue = _has_overdue(objects.await_timers(self.targets))
             if not is_overdue and not self._has_one_state:  # the only object may still have had its older timer
                 return
 
+    def _skip_past(self, kinds: Sequence[TimerKind]) -> bool:
+        seconds = max(delay.seconds + (delay.late or 0) for _, delay in kinds)
+        return self._skip_time is not None and not self._is_over and self._skip_time(seconds)
+
+    @property
+    def _is_over(self) -> bool:
+        objects = self._objects
+        return objects.has_anomaly or not objects.is_served or objects.waiter.is_cancelled
+
     @property
     def _can_skip(self) -> bool:
-        objects = self._objects
-        is_over = objects.has_anomaly or not objects.is_served or objects.waiter.is_cancelled
-        return self._skip_time is not None and not is_over
+        return self._skip_time is not None and not self._is_over
 
     def _start(self, kinds: Sequence[TimerKind]) -> list[ServerObject]:
         targets = self._objects.start([kind for kind in kinds for _ in range(self._copies)])
@@ -118,3 +144,7 @@ class DeadlineExperiment:
                 if (op := objects.workload.next_command(0)) is None or objects.player.send(op).outcome != "ok":
                     return
             objects.start(kinds)
+
+
+def _has_overdue(progress: Mapping[Value, Progress]) -> bool:
+    return any(timer.is_overdue for each in progress.values() for timer in each.waiting)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from capsize.checker.timers.lines import FOLLOWS_SKIPS, LINE, PHASE
 from capsize.errors import AdapterError, BackendError, Declined
 from capsize.history.cluster.roster import Roster
@@ -35,6 +37,8 @@ class TimeSteps:
         self._has_skips = any(isinstance(step.fault, SkipTime) for step in session.plan.schedule.steps)
         self._experiment = DeadlineExperiment(self._objects, session.nemesis.skip_time if self._has_skips else None)
         self._restarted: list[str] = []
+        self._steps: Steps | None = None
+        """None if the cluster may not take further steps."""
 
     @classmethod
     def of(cls, session: ClusterRun) -> TimeSteps | None:
@@ -77,7 +81,7 @@ class TimeSteps:
         session = self._session
         if not self._workload.delays:
             return True
-        self._objects.is_served = True
+        self._objects.is_served, self._steps = True, steps
         try:
             steps.restart(before=self._experiment.start_before_restart)
         except Declined:
@@ -101,6 +105,22 @@ class TimeSteps:
             session.show_only(Phase.TIMERS)
         self._objects.is_served = True
         self._experiment.run(self._workload.live_objects())
+        self._experiment.run_across(self._change_leader)
+
+    def _change_leader(self, before: Callable[[], None]) -> bool:
+        """Return whether the polls show a new leader. The checker learns of the change only from them."""
+        session = self._session
+        if self._steps is None:
+            return False
+        try:
+            (leader,) = self._steps.change_leader((), before)["nodes"]
+        except Declined:
+            return False
+        except (AdapterError, BackendError) as error:
+            session.nemesis.report(f"the test of the deadlines broke off: {error}")
+            return False
+        self._objects.player.clients.disconnect()
+        return bool(session.waiter.until(lambda: session.poller.current[0] == leader, FIRST_POLL_S, "a leader"))
 
     def read_events(self) -> None:
         """Let a new watcher on each node read objects of the load and of the experiment, from their first revision."""

@@ -342,6 +342,24 @@ class TestWhatExtendsADeadline:
         is_doubted = ["late_unless_elected" in check(story(node)).figures["timers"] for node in ("n1", "n2")]
         assert is_doubted == [False, True]
 
+    @pytest.mark.parametrize(("phase", "expected"), [("scenario", ["late-timer"]), ("step", [])])
+    def test_not_a_scenario_but_its_steps(self, phase, expected):
+        story = acquired().line(-1, "no-fault", id=1, step=phase, phase="intend")
+        assert names(held(story.line(9, "no-fault", id=1, step=phase, phase="heal-probe"), 5)) == expected
+
+    @pytest.mark.parametrize(
+        ("story", "takes_s", "expected"),
+        [
+            pytest.param(Story(), 0.2, [], id="a file"),
+            pytest.param(Story(), 0.05, ["late-timer"], id="too short for an election"),
+            pytest.param(Story().leader(-9, "n1"), 0.2, ["late-timer"], id="statuses show no election"),
+            pytest.param(Story().line(-9, "liveness").line(-9, "time-check"), 0.2, ["late-timer"], id="a single node"),
+        ],
+    )
+    def test_without_statuses_a_request_that_was_held_up(self, story, takes_s, expected):
+        story.call(0, "acquire", {"ttl": 2}, 7).call(1.5, "read", result=7, end_s=1.5 + takes_s)
+        assert names(gone(held(story, 1, 2, 5), 5.5)) == expected
+
     def test_not_a_setting_that_the_copy_of_a_container_lacks(self):
         assert names(held(acquired().line(-9, "copy-lacks", differences=["no sysctls"]), 5)) == ["late-timer"]
 

@@ -17,11 +17,12 @@ from capsize.run.clients.lanes import Lanes
 from capsize.run.clients.routing import Routing, operations_of
 from capsize.run.clients.worker import Worker
 from capsize.run.scripts.player import Player
+from capsize.run.timers.busy_objects import BusyObjects
 from capsize.run.timers.deadlines import DeadlineExperiment
 from capsize.run.timers.objects import TimedObjects
 from capsize.run.timers.skip_trial import TrialResult, try_skip
 from capsize.run.timers.watches import CatchUp
-from capsize.spec import Spec, command, query
+from capsize.spec import Spec, command, query, unique
 from capsize.waiter import Waiter
 from capsize.workloads.framework.spec_watchers import Watchers
 from capsize.workloads.framework.spec_workload import workload_of
@@ -94,6 +95,12 @@ class Sound:
 
     def restart(self):
         pass
+
+    def change_leader(self, before):
+        before()
+        self.time.advance(0.1)
+        self.recorder.nemesis("leader", {"leader": "n2"})
+        return True
 
     def skip(self, seconds):
         self.time.advance(0.01)
@@ -221,6 +228,19 @@ class LosesTimersInARestart(Sound):
         self.due_s.update({key: 1e9 for key in self.due_s if self.read(key) == "held"})
 
 
+class KeepsTimersOnTheirLeader(Sound):
+    lost_from_s = 0
+
+    def change_leader(self, before):
+        super().change_leader(before)
+        self.due_s.update({key: 1e9 for key, due_s in self.due_s.items() if due_s > self.now_s() + self.lost_from_s})
+        return True
+
+
+class KeepsLongTimersOnTheirLeader(KeepsTimersOnTheirLeader):
+    lost_from_s = 60
+
+
 class RefusesAbsentObjects(LongLeasesAreShort):
     def read(self, key):
         if key not in self.due_s:
@@ -306,6 +326,39 @@ class HasNoEvents(Sound):
     spec = SweptLease
 
 
+class Messages(Spec):
+    def __init__(self):
+        self.count = 0
+
+    @command(text=unique("message {}"), ttl=[1, 3600])
+    def publish(self, text, ttl):
+        self.count += 1
+        self.after(ttl, self.expire, text, late=1)
+
+    def expire(self, text):
+        self.count -= 1
+
+    @query
+    def read(self):
+        return self.count
+
+
+class ExpiresMessages(Sound):
+    spec = Messages
+
+    def publish(self, key, text, ttl):
+        self.due_s.setdefault(key, []).append(self.now_s() + ttl)
+
+    def read(self, key):
+        return sum(self.now_s() < due_s for due_s in self.due_s.get(key, ()))
+
+
+class PutsItsSweepOff(ExpiresMessages):
+    def publish(self, key, text, ttl):
+        self.due_s[key] = [max(due_s, self.now_s() + 0.5) for due_s in self.due_s.get(key, ())]
+        super().publish(key, text, ttl)
+
+
 @pytest.fixture
 def cluster(design, tmp_path):
     cluster = design(tmp_path)
@@ -365,12 +418,17 @@ def experiment(cluster, earlier=()):
     cluster.restart()
     cluster.recorder.phase("deadlines")
     deadlines.run(earlier)
+    deadlines.run_across(cluster.change_leader)
     return cluster.verdict()
 
 
 @pytest.mark.parametrize(
     ("design", "is_long_tested", "max_s"),
-    [(Sound, True, 4), (LosesItsLeaderInSkips, True, 4), (StartsTimersAgain, False, 6)],
+    [
+        (Sound, True, 6),
+        (LosesItsLeaderInSkips, True, 6),
+        pytest.param(StartsTimersAgain, False, 10, marks=pytest.mark.slow),
+    ],
 )
 def test_a_sound_server_passes_the_experiment_quickly(cluster, is_long_tested, max_s):
     verdict = experiment(cluster)
@@ -386,6 +444,8 @@ def test_a_sound_server_passes_the_experiment_quickly(cluster, is_long_tested, m
         (LongLeasesAreShort, "early-timer"),
         (LosesSomeTimers, "late-timer"),
         (LosesTimersInARestart, "late-timer"),
+        (KeepsTimersOnTheirLeader, "late-timer"),
+        pytest.param(KeepsLongTimersOnTheirLeader, "late-timer", marks=pytest.mark.slow),
         pytest.param(LosesSomeSlowTimers, "late-timer", marks=pytest.mark.slow),
     ],
 )
@@ -438,3 +498,18 @@ def test_watchers_read_until_they_have_each_event_or_a_silence_is_proved(cluster
     CatchUp(cluster.objects, Watchers.rereading(Watchers(), workers, [target.key]), workers).run()
     assert [anomaly.name for anomaly in cluster.verdict().anomalies] == names
     assert {op.node for op in cluster.recorder.live.history() if op.f == "watch"} == set(NODES)
+
+
+@pytest.mark.parametrize(("design", "names", "max_s"), [(ExpiresMessages, [], 3), (PutsItsSweepOff, ["late-timer"], 5)])
+def test_a_timer_must_run_while_its_object_is_busy(cluster, names, max_s, monkeypatch):
+    busy = BusyObjects(cluster.objects)
+    assert busy.start()
+    monkeypatch.setattr(cluster.time, "_on_pause", lambda seconds: busy.send_commands())
+    busy.await_timers()
+    assert [anomaly.name for anomaly in cluster.verdict().anomalies] == names
+    assert cluster.time.now_s() < max_s
+
+
+@pytest.mark.parametrize("design", [HasOneLease])
+def test_the_only_object_of_a_class_gets_no_pile_of_timers(cluster):
+    assert not BusyObjects(cluster.objects).start()

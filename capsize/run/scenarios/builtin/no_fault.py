@@ -9,6 +9,8 @@ from capsize.checker.cases.script import Event
 from capsize.run.scenarios.session import Session
 from capsize.run.scripts.deck import Deck
 from capsize.run.scripts.races import collide, meet_deadlines
+from capsize.run.timers.busy_objects import EVERY_S, BusyObjects
+from capsize.run.timers.objects import TimedObjects
 
 LOAD_S = 1.0
 COLLISIONS, COLLISIONS_S = 400, 2.5
@@ -16,7 +18,8 @@ COLLISIONS, COLLISIONS_S = 400, 2.5
 
 
 def no_fault(session: Session) -> None:
-    """Send varied requests through every node, then simultaneous requests, then requests just when a timer is due."""
+    """Keep objects with timers busy. Then send varied requests through every node, and requests that race."""
+    _keep_objects_busy(session)
     with session.load():
         objects = session.objects().fill()
         session.sleep(LOAD_S)
@@ -47,3 +50,26 @@ def _race_with_scripts(session: Session) -> None:
     timers = session.beside(lambda: meet_deadlines(deadlines, player, session.rng, until_s))
     collide(collisions, player, session.rng, COLLISIONS, until_s)
     timers.result()
+
+
+def _keep_objects_busy(session: Session) -> None:
+    """Let timers run out on objects that keep getting commands. No other request may disturb their deadlines."""
+    scripts = session.run.clients.player
+    if scripts is None or not scripts.workload.delays:
+        return
+    player = replace(scripts, clients=session.sender.clients, waiter=session.waiter)
+    busy = BusyObjects(TimedObjects(player, session.run.clock, session.run.probes.limits))
+    if not busy.start():
+        return
+    sending = session.waiter.child()
+
+    def send_commands() -> None:
+        for _ in sending.ticks(EVERY_S):
+            busy.send_commands()
+
+    commands = session.beside(send_commands)
+    try:
+        busy.await_timers()
+    finally:
+        sending.cancel()
+    commands.result()
