@@ -204,8 +204,8 @@ class Outcome:
         }
         values["points"] = tuple(SuspectPoint(*point) for point in data.get("points", ()))
         values["unreached"] = tuple(
-            UnreachedPlay(kind, step, reason, tuple(begun), tuple(missed), is_complete)
-            for kind, step, reason, begun, missed, is_complete in data.get("unreached", ())
+            UnreachedPlay(kind, step, reason, tuple(begun), tuple(missed), is_complete, tuple(faults))
+            for kind, step, reason, begun, missed, is_complete, faults in data.get("unreached", ())
         )
         return replace(cls(**values), strikes=tuple(Strike(*strike) for strike in data["strikes"]))
 

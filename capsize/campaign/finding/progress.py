@@ -25,16 +25,19 @@ class UnreachedPlay(NamedTuple):
     """Those of them that it gave up."""
     is_complete: bool = False
     """Whether it was played to its end, so that only the evidence is missing."""
+    faults: tuple[str, ...] = ()
+    """Those of `begun` that are faults, and no steps."""
 
     def went_past(self, steps: Collection[str]) -> bool:
-        """Return whether it carried out these faults and steps, and then began one of another kind.
+        """Return whether it carried out these faults and steps, and then began a new step, or was given up at a fault.
 
-        Only a further kind shows that it has left the part in which the failures came. A scenario that repeats its last
-        fault, or ends after it, may still be waiting for the state that the bug needs.
+        Only that shows that it has left the part in which the failures came. A scenario that ends there, repeats a
+        fault or adds one may still be trying to reach the state that the bug needs.
         """
         if any(name not in self.begun or name in self.missed for name in steps):
             return False
-        return max((self.begun.index(name) for name in steps), default=-1) < len(self.begun) - 1
+        further = self.begun[max((self.begun.index(name) for name in steps), default=-1) + 1 :]
+        return any(name not in self.faults or name in self.missed for name in further[:1])
 
 
 def unreached_plays(timeline: Timeline, scheduled: Mapping[int, RecordedFault]) -> tuple[UnreachedPlay, ...]:
@@ -49,7 +52,8 @@ def unreached_plays(timeline: Timeline, scheduled: Mapping[int, RecordedFault]) 
         lacks = ", ".join(JsonObject(scenario.detail("probe")).texts(LACKS))
         reason = f"it was played without evidence, for lack of {lacks}" if scenario.landed else scenario.skipped
         missed = tuple(name for name in begun if name not in done)
-        plays.append(UnreachedPlay(scenario.name, index, reason, begun, missed, bool(scenario.landed)))
+        faults = tuple(dict.fromkeys(each.name for each in inner if each.step is None))
+        plays.append(UnreachedPlay(scenario.name, index, reason, begun, missed, bool(scenario.landed), faults))
     return tuple(plays)
 
 

@@ -145,7 +145,10 @@ def test_the_rate_counts_the_runs_that_a_replay_would_count(tmp_path):
         (("partition",), (MISSED, NO_SNAPSHOT), False),
         (("partition", "take-snapshot"), (MISSED, CUT, SNAPSHOT), False),
         (("partition", "take-snapshot"), (without_evidence(), CUT, SNAPSHOT), False),
-        (("take-snapshot",), (MISSED, NO_SNAPSHOT, numbered("kill", "n1", 7, 8, id=6, within=1)), False),
+        (("take-snapshot",), (MISSED, NO_SNAPSHOT, numbered("hold", "n1", 7, 8, id=6, within=1, step="step")), False),
+        (("partition",), (MISSED, CUT, SNAPSHOT), True),
+        (("partition", "take-snapshot"), (MISSED, CUT, SNAPSHOT, numbered("kill", "n2", 7, 8, id=6, within=1)), False),
+        (("partition",), (MISSED, CUT, [line(7, "kill", phase="skip", id=6, within=1)]), True),
     ],
 )
 def test_a_run_counts_if_it_reached_the_scenario_or_went_past_the_failures(tmp_path, steps, parts, counts):
