@@ -20,7 +20,10 @@ from capsize.history.operation import Invocation, Reply
 from capsize.supervisor import SupervisedThread
 
 IDLE_S = 30.0
-"""A program that no client has used for this long is ended. All of them also end with capsize."""
+"""The idle programs end once no client has taken or returned one for this long, or with capsize.
+
+They all stay while the pool is in use: the load and the hooks need theirs again after the scenarios.
+"""
 EXPIRE_EVERY_S = 1.0
 
 
@@ -28,8 +31,9 @@ class ProgramPool:
     """Running programs without a client. Safe from any thread."""
 
     def __init__(self) -> None:
-        self._idle: dict[ProgramClient, tuple[Hashable, float]] = {}
-        """Each program with its key, and the time at which it is ended."""
+        self._idle: dict[ProgramClient, Hashable] = {}
+        """Each program with its key."""
+        self._used_s = 0.0
         self._is_expiring = False
         self._lock = threading.Lock()
 
@@ -37,7 +41,8 @@ class ProgramPool:
         """Return the running program with this key that has waited longest, if there is one."""
         while True:
             with self._lock:
-                program = next((each for each, (its_key, _) in self._idle.items() if its_key == key), None)
+                self._used_s = time.monotonic()
+                program = next((each for each, its_key in self._idle.items() if its_key == key), None)
                 if program is None:
                     return None
                 del self._idle[program]
@@ -48,18 +53,18 @@ class ProgramPool:
     def put(self, key: Hashable, program: ProgramClient) -> None:
         """Keep `program` for the next client with this key."""
         with self._lock:
-            self._idle[program] = key, time.monotonic() + IDLE_S
+            self._idle[program], self._used_s = key, time.monotonic()
             if not self._is_expiring:
                 self._is_expiring = True
                 SupervisedThread("idle programs", self._expire).start()
 
     def _expire(self) -> None:
-        """End the programs whose time is over, until none is idle."""
+        """Wait until no program is idle, and end them all if the pool is no longer used."""
         has_more = True
         while has_more:
             time.sleep(EXPIRE_EVERY_S)
             with self._lock:
-                expired = [program for program, (_, end_s) in self._idle.items() if end_s <= time.monotonic()]
+                expired = list(self._idle) if time.monotonic() >= self._used_s + IDLE_S else []
                 for program in expired:
                     del self._idle[program]
                 has_more = self._is_expiring = bool(self._idle)

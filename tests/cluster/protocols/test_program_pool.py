@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import sys
+import threading
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import psutil
 import pytest
@@ -34,7 +36,7 @@ def pool() -> Iterator[ProgramPool]:
     """A pool whose idle programs end with the test."""
     made = ProgramPool()
     yield made
-    for key, _ in list(made._idle.values()):
+    for key in list(made._idle.values()):
         if (program := made.take(key)) is not None:
             program.close()
 
@@ -70,6 +72,28 @@ def test_a_program_serves_one_client_at_a_time_and_only_with_its_own_timeout(poo
     patient = opened(pool, 90.0)
     assert len({*pids, patient.request("pid")}) == 3
     patient.close()
+
+
+def test_an_idle_program_stays_while_the_pool_is_in_use(pool: ProgramPool, monkeypatch: pytest.MonkeyPatch) -> None:
+    now_s, looks = [0.0], threading.Semaphore(0)
+
+    def sleep(_: float) -> None:
+        looks.release()
+        threading.Event().wait(0.01)
+
+    monkeypatch.setattr(program_pool, "time", SimpleNamespace(monotonic=lambda: now_s[0], sleep=sleep))
+    client = opened(pool)
+    pid = client.request("pid")
+    client.close()
+    for _ in range(3):
+        now_s[0] += 0.9 * program_pool.IDLE_S
+        assert pool.take("another key") is None
+    while looks.acquire(blocking=False):
+        pass
+    assert all(looks.acquire(timeout=20) for _ in range(2))
+    assert psutil.pid_exists(pid)
+    now_s[0] += program_pool.IDLE_S
+    assert wait_until(lambda: not psutil.pid_exists(pid), 20.0, 0.02)
 
 
 def test_a_program_that_has_ended_is_replaced_and_an_idle_one_is_ended(
