@@ -25,6 +25,7 @@ from capsize.config import (
 )
 from capsize.errors import UsageError
 from capsize.nemesis.faults import FAULTS, find
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.plan.settings import Possible, generate_default_settings
 
 BRISK_ELECTIONS = 6
@@ -82,6 +83,22 @@ def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, 
         after_scenarios = (*after_scenarios, run.outages[0])
         groups = (*groups, *(run.outages if _has_time_for_two_outages(config, profile) else run.outages[:1]))
     return config, DefaultFaults(groups, after_scenarios, own, covered_by)
+
+
+def scenarios_of(config: RunConfig) -> list[str]:
+    """Return the scenarios that a run with default faults would play if all were possible.
+
+    The first run of a campaign has them all. The later ones deal them out, to meet other workloads, settings and seeds.
+    Runs with the usual sizes share those that need no snapshots, and the others those that snapshots do not hide.
+    """
+    if not config.has_default_faults:
+        return []
+    if (name := config.faults[0]) == DEFAULT:
+        return list(SCENARIOS)
+    usual_sizes = DEFAULT_RUNS[name].usual_sizes
+    alike = [each for each, run in DEFAULT_RUNS.items() if each != DEFAULT and run.usual_sizes == usual_sizes]
+    fitting = [each for each, kind in SCENARIOS.items() if kind.snapshots is not usual_sizes]
+    return fitting[alike.index(name) :: len(alike)]
 
 
 def _has_time_for_two_outages(config: RunConfig, profile: FaultProfile) -> bool:

@@ -45,7 +45,7 @@ from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan import requirements, scenarios, time_faults
 from capsize.run.plan.aim import ACROSS_UPGRADE, RESTART_ALL, AimedScenarios, check_aim, choose_scenarios
 from capsize.run.plan.assignment import Assignment
-from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults
+from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults, scenarios_of
 from capsize.run.plan.missing_hooks import join_left_out
 from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
 from capsize.run.plan.run_recipes import default_recipe, named_recipe, scenarios_replace_faults
@@ -81,7 +81,7 @@ class RunPlan:
     no_skips: str | None = None
     """Why the run leaves out its skips of time, after a trial on an earlier cluster."""
     unplayable: Mapping[str, str] = field(default_factory=dict[str, str])
-    """The scenarios that `--faults default` does not play here, each with the reason."""
+    """The scenarios of a default run that it does not play here, each with the reason."""
     chosen_options: Mapping[str, str] = field(default_factory=dict[str, str])
     """The options whose values capsize chose instead of the adapter's defaults."""
     aimed: AimedScenarios = field(default_factory=AimedScenarios)
@@ -210,16 +210,15 @@ def _plan_defaults(plan: RunPlan, backend: Backend, *, has_groups: bool = False)
 
 
 def _list_unplayable(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> dict[str, str]:
-    if plan.config.faults != (DEFAULT,):
-        return {}
-    reasons = {name: SEVERAL_GROUPS if has_groups else explain_unplayable(name, plan, backend) for name in SCENARIOS}
+    names = scenarios_of(plan.config)
+    reasons = {name: SEVERAL_GROUPS if has_groups else explain_unplayable(name, plan, backend) for name in names}
     as_given = {current_name(name): name for name in (*profile_of(plan.system).without, *plan.config.skipped_faults)}
     return {as_given.get(name, name): reason for name, reason in reasons.items() if reason}
 
 
 def _playable(plan: RunPlan, unplayable: Mapping[str, str]) -> list[type[Scenario]]:
     left_out = {current_name(name) for name in unplayable}
-    return [kind for name, kind in SCENARIOS.items() if name not in left_out and plan.config.faults == (DEFAULT,)]
+    return [SCENARIOS[name] for name in scenarios_of(plan.config) if name not in left_out]
 
 
 def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from capsize.cluster.system import System
-from capsize.config import OUTAGE_SHARE, RunConfig, is_given
+from capsize.config import DEFAULT, OUTAGE_SHARE, RunConfig, is_given
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.scenario import SCENARIOS, Scenario
 from capsize.nemesis.schedule import Step
@@ -57,7 +57,9 @@ def default_recipe(
     """Return the recipe of a default run: the scenarios as far as time allows, and then the faults."""
     span_s = random_share_s(config, bool(playable))
     quiet_s, max_required = quiet_start_s(config) if playable else 0.0, None
-    if not scenarios_replace_faults(playable):
+    if config.is_open_ended and config.faults != (DEFAULT,):  # no scenario stands in for the faults of a later run
+        span_s = config.time_limit_s
+    elif not scenarios_replace_faults(playable):
         span_s = max(span_s, config.time_limit_s - USUAL_PLAY_S * len(playable) - quiet_s)
     elif not config.is_open_ended:  # a short share would otherwise outlast the time limit by far
         max_required = max(1, int(span_s / USUAL_FAULT_S))

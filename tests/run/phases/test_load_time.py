@@ -64,7 +64,7 @@ def test_a_run_goes_on_for_its_faults_names_them_and_stores_its_length(
 ) -> None:
     monkeypatch.setattr(RunConfig, "is_open_ended", True)  # so that a limit of 1 s stands for the usual 30 s
     monkeypatch.setattr(load_phase, "LATE_S", 0.0)
-    config = RunConfig(seed=1, system="fake_cluster:FakeSystem", faults=("default-2",), time_limit_s=1.0)
+    config = RunConfig(seed=1, system="fake_cluster:FakeSystem", faults=("default-2",), aim="none", time_limit_s=1.0)
     listener = Mock()
 
     def create(plan, label) -> CreatedCluster:

@@ -15,7 +15,7 @@ from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.backends.local import LocalBackend
 from capsize.cluster.loading.find import load
 from capsize.cluster.system import GroupStatus, NodeStatus
-from capsize.config import FaultProfile
+from capsize.config import DEFAULT_RUNS, FaultProfile
 from capsize.errors import Refused, UsageError
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario
@@ -192,9 +192,12 @@ def test_a_cluster_that_shows_several_groups_gets_faults_instead() -> None:
     assert plan.fault_names == planned("--workload bank").fault_names
 
 
-def test_the_later_runs_of_a_campaign_have_no_scenarios() -> None:
-    plan = planned("--faults default-2")
-    assert (played(plan), plan.unplayable, plan.random_share_s) == ([], {}, 30)
+def test_the_later_runs_of_a_campaign_share_the_scenarios_and_keep_the_time_for_their_faults() -> None:
+    plans = {name: planned(f"--faults {name}") for name in list(DEFAULT_RUNS)[1:]}
+    assert all(0 < len(played(plan)) < len(SCENARIOS) / 2 and plan.random_share_s == 30 for plan in plans.values())
+    assert {name for plan in plans.values() for name in (*played(plan), *plan.unplayable)} == set(SCENARIOS)
+    for name, plan in plans.items():
+        assert DEFAULT_RUNS[name].usual_sizes not in [SCENARIOS[each].snapshots for each in played(plan)]
 
 
 def test_named_scenarios_are_played_once_in_their_order_before_the_faults() -> None:
