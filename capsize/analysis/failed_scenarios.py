@@ -51,7 +51,8 @@ def _last_before_early_end(results: Sequence[ScenarioResult], timeline: Timeline
     """Return the last scenario that began, if the cluster then ended early, or if it had nothing else to play."""
     begun, faults = begun_scenarios(timeline), timeline.faults.values()
     has_random_faults = any(each.step is None and each.within is None and "intend" in each.last for each in faults)
-    is_last = _is_early(results, cluster) or len(begun) == 1
+    is_alone = len(begun) == 1 and (not cluster or cluster.get("is_again") is True)
+    is_last = is_alone or _is_early(results, cluster)
     return begun[-1].name if begun and is_last and not has_random_faults else None
 
 

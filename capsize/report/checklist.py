@@ -147,6 +147,10 @@ def checklist_lines(*verdicts: Verdict, is_ignored: bool = False) -> list[str]:
     rows = checklist(verdicts, is_ignored=is_ignored)
     width = max((len(row.name) for row in rows if len(row.name) <= MAX_COLUMN), default=0)
     lines: list[str] = []
+    if all(row.result.unplayed == Unplayed.IMPOSSIBLE for row in rows):  # they are beside the point of such a run
+        for remark in dict.fromkeys(row.remark for row in rows):
+            lines += wrapped("  missed  ", f"{', '.join(row.name for row in rows if row.remark == remark)}: {remark}")
+        rows = []
     for before, row in zip([None, *rows], rows, strict=False):
         is_repeated = before is not None and row.result.unplayed == Unplayed.IMPOSSIBLE and before.remark == row.remark
         label = f"  {row.word:<8}{row.name:<{width}}  "

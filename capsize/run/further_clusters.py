@@ -23,7 +23,7 @@ from capsize.run.plan.settings import vary_snapshots
 from capsize.text.formatting import count
 
 MAX_ALIKE = 3
-"""A server that fails in the same way on so many clusters in a row, before any fault, would fail on all others."""
+"""A server that fails in the same way on so many clusters, before any fault, would fail on many more."""
 MAX_NAMED = 4
 
 
@@ -116,7 +116,7 @@ class FurtherClusters:
     def _continuation(self, cluster: EndedCluster) -> NextCluster | None:
         anomaly, last = self._repeated_failure(), self.ended[-MAX_ALIKE:]
         if anomaly is not None and not self._is_ignored(cluster):
-            self.give_up(f"{MAX_ALIKE} new clusters in a row had {anomaly} before any fault")
+            self.give_up(f"{MAX_ALIKE} new clusters had {anomaly} before any fault")
             return None
         if anomaly is not None and not self._passes_failures:
             self._passes_failures = True
@@ -138,12 +138,10 @@ class FurtherClusters:
         return NextCluster(config, assignment, len(self.ended) + 1, ", and then ".join(parts), cluster.planned.is_again)
 
     def _repeated_failure(self) -> str | None:
-        """Return the anomaly that each of the last clusters had before any fault, if there is one."""
-        last = self.ended[-MAX_ALIKE:]
-        if len(last) < MAX_ALIKE:
-            return None
-        failures = [{each.anomaly for each in results_of(cluster.verdict) if each.is_before_faults} for cluster in last]
-        return min(filter(None, failures[0].intersection(*failures)), default=None)
+        """Return the anomaly that the last cluster had before any fault, if enough others had it, too."""
+        early = [{each.anomaly for each in results_of(ended.verdict) if each.is_before_faults} for ended in self.ended]
+        repeated = (name for name in early[-1] if name and sum(name in names for names in early) >= MAX_ALIKE)
+        return min(repeated, default=None)
 
     def _repetition(self) -> NextCluster | None:
         """Return a cluster for the scenarios that may reach their state with fewer snapshots, or with more."""

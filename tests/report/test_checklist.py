@@ -63,6 +63,11 @@ def test_each_scenario_has_one_line():
     assert (verdict.figures["scenarios"]["reached"], scenarios_left(verdict)) == (["crash"], ["disk"])
 
 
+def test_a_run_that_can_play_no_scenario_says_so_once():
+    verdict = verdict_of(run={"unplayable": dict.fromkeys(["restart", "join"], "it has no objects")})
+    assert checklist_lines(verdict) == ["  missed  restart, join: it has no objects"]
+
+
 def test_a_scenario_that_only_began_is_not_reached():
     assert words(verdict_of(("restart", "inject", {"event": "restarted"}))) == {"restart": "missed"}
 

@@ -6,14 +6,16 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from fake_cluster import FakeSystem
+from fake_cluster import FakeBackend, FakeSystem, World
 
 from capsize.analysis.scenario_checklist import NONE_REACHED
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, figure_of
 from capsize.config import RunConfig
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.nemesis.scenario import Scenario
 from capsize.run.further_clusters import EndedCluster, FurtherClusters
-from capsize.run.plan.planner import plan_run
+from capsize.run.plan.assignment import Assignment
+from capsize.run.plan.planner import plan_for_backend, plan_run
 
 NAMES = ["no-fault", "restart", "new-leader", "lost-tail", "join"]
 
@@ -93,7 +95,7 @@ def test_other_runs_have_one_cluster(settings):
 
 @pytest.mark.parametrize(
     ("anomalies", "early", "is_over"),
-    [("aaa", True, True), ("aba", True, False), ("aaa", False, False)],
+    [("aaa", True, True), ("aba", True, False), ("abaa", True, True), ("aaa", False, False)],
 )
 def test_three_equal_failures_before_any_fault_end_the_run(anomalies, early, is_over):
     run = Run()
@@ -184,3 +186,12 @@ def test_an_option_whose_default_is_its_smallest_value_keeps_it_until_snapshots_
     assert plan_run(run.next.config).config.options == {}
     assert run.end(missed("restart", is_hidden=True)).config.options == {"snapshots": "1000"}
     assert Run(system=run.next.config.system).end(replace(missed("restart"), wants_snapshots=True)) is None
+
+
+@pytest.mark.parametrize(("scenarios", "has_faults"), [({"restart"}, True), ({"restart"}, False), (set(), True)])
+def test_the_schedule_of_a_further_cluster_has_only_its_assignment(scenarios, has_faults):
+    plan = plan_run(RunConfig(seed=1, system="fake_cluster:FakeSystem"))
+    plan = replace(plan, assignment=Assignment(frozenset(scenarios), has_faults))
+    steps = plan_for_backend(plan, FakeBackend(World())).schedule.steps
+    assert {step.kind for step in steps if isinstance(step.fault, Scenario)} == scenarios
+    assert any(not isinstance(step.fault, Scenario) for step in steps) == has_faults

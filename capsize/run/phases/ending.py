@@ -21,6 +21,7 @@ from capsize.cluster.client import in_background
 from capsize.errors import AdapterError, BackendError
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import freeze
+from capsize.nemesis.scenario import Scenario
 from capsize.run.clients.hidden_retries import NOTE, retries_writes
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.liveness.last_requests import LastRequests
@@ -30,6 +31,7 @@ from capsize.run.output.stacks import collect_at_end
 from capsize.run.phases.final_members import record_members
 from capsize.run.phases.teardown import compare_replicas, detect_starvation, recover, unreachable
 from capsize.run.plan.missing_hooks import is_users_own
+from capsize.run.plan.planner import RunPlan
 from capsize.run.scenarios.player import ScenarioPlayer
 from capsize.run.scenarios.session import Session
 from capsize.run.survival.experiment import SurvivalExperiment
@@ -49,6 +51,13 @@ class EndingStep:
     waits_for: str
     """The reason under which run.json has its time, apart from the waits that name their own."""
     always: bool = False
+
+
+def _names_built_in_scenarios(plan: RunPlan) -> bool:
+    """Return whether `--faults` has nothing but capsize's own scenarios."""
+    faults = [step.fault for step in plan.schedule.steps]
+    are_built_in = all(isinstance(fault, Scenario) and type(fault).function is None for fault in faults)
+    return bool(faults) and are_built_in and not plan.config.schedule
 
 
 class Ending:
@@ -227,7 +236,7 @@ class Ending:
             )
 
     def _look_at_every_node(self) -> None:
-        """In a default run, make each voter the leader and query it.
+        """In a default run, and in one that plays its failed scenarios again, make each voter lead and query it.
 
         An election might repair a problem, so this comes after all checks that could find such a problem.
         """
@@ -235,7 +244,7 @@ class Ending:
         if self._scenarios is None or self._why_no_comparison():
             return
         repeats_default = bool(plan.config.schedule) and self._scenarios.has_scenarios and plan.random_share_s > 0
-        if plan.default_faults is None and not repeats_default:
+        if plan.default_faults is None and not repeats_default and not _names_built_in_scenarios(plan):
             return
         if "status" in plan.system.capabilities() and not plan.workload.settles_s and self._scenarios.problem is None:
             session.show(Phase.FINAL_READS, "each voter to lead and answer")
