@@ -10,6 +10,7 @@ from capsize.analysis.ignoring import DID_NOT_RECOVER, finding_name
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed
 from capsize.diagnosis.answering_node import AnsweringNodes
 from capsize.diagnosis.root_cause import find_root_cause, first_sentence
+from capsize.diagnosis.root_cause.consequences import DISKS
 from capsize.diagnosis.suspect_scenarios import shown_ns, suspect_scenarios
 from capsize.history.cluster.schedule_steps import begun_scenarios
 from capsize.history.cluster.timeline import Timeline
@@ -101,13 +102,16 @@ def _original(anomalies: Sequence[Anomaly], timeline: Timeline, *, has_ended_ear
     """Return the anomalies that may be failures of their own.
 
     A cluster that failed during the load often fails the final checks, too, also on the keys of earlier scenarios.
+    A missing sync does no harm by itself, and may show from the first write on, so it stands for no other failure.
     """
     end_ns = timeline.began_ns("recover")
-    timed = [(anomaly, at_ns) for anomaly in anomalies if (at_ns := shown_ns(anomaly)) is not None]
+    of_disks = [anomaly for anomaly in anomalies if anomaly.name in DISKS]
+    others = [anomaly for anomaly in anomalies if anomaly.name not in DISKS]
+    timed = [(anomaly, at_ns) for anomaly in others if (at_ns := shown_ns(anomaly)) is not None]
     if during_load := [anomaly for anomaly, at_ns in timed if end_ns is None or at_ns < end_ns]:
-        return during_load
-    at_end = [anomaly for anomaly, _ in timed] or list(anomalies)
-    return at_end[:1] if has_ended_early else at_end
+        return [*during_load, *of_disks]
+    at_end = [anomaly for anomaly, _ in timed] or others
+    return [*(at_end[:1] if has_ended_early else at_end), *of_disks]
 
 
 def _first_reason(verdict: Verdict) -> str | None:

@@ -112,7 +112,7 @@ def totals(rows: Sequence[Row]) -> str:
     counts = Counter(row.word for row in rows if row.result.name is not None)
     words = {"failed": "", IGNORED: "", "unknown": "", "passed": "", "played": " without evidence", "missed": ""}
     parts = [f"{counts[word]} {word}{more}" for word, more in words.items() if counts[word]]
-    outside = len(rows) - counts.total()
+    outside = len({row.remark for row in rows if row.result.name is None})
     more = f"; {count(outside, 'failure')} outside them" if outside else ""
     return f"{count(counts.total(), 'scenario')}: {', '.join(parts)}{more}"
 
@@ -152,6 +152,8 @@ def checklist_lines(*verdicts: Verdict, is_ignored: bool = False) -> list[str]:
             lines += wrapped("  missed  ", f"{', '.join(row.name for row in rows if row.remark == remark)}: {remark}")
         rows = []
     for before, row in zip([None, *rows], rows, strict=False):
+        if before is not None and (before.word, before.name, before.remark) == (row.word, row.name, row.remark):
+            continue  # a failure outside the scenarios, on several clusters
         is_repeated = before is not None and row.result.unplayed == Unplayed.IMPOSSIBLE and before.remark == row.remark
         label = f"  {row.word:<8}{row.name:<{width}}  "
         indent = " " * (len("  passed  ") + width + 2)

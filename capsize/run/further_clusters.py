@@ -139,9 +139,8 @@ class FurtherClusters:
 
     def _repeated_failure(self) -> str | None:
         """Return the anomaly that the last cluster had before any fault, if enough others had it, too."""
-        early = [{each.anomaly for each in results_of(ended.verdict) if each.is_before_faults} for ended in self.ended]
-        repeated = (name for name in early[-1] if name and sum(name in names for names in early) >= MAX_ALIKE)
-        return min(repeated, default=None)
+        early = [_early_failures(cluster) for cluster in self.ended]
+        return min((name for name in early[-1] if sum(name in each for each in early) >= MAX_ALIKE), default=None)
 
     def _repetition(self) -> NextCluster | None:
         """Return a cluster for the scenarios that may reach their state with fewer snapshots, or with more."""
@@ -194,6 +193,12 @@ class FurtherClusters:
             }
             for cluster in self.ended
         ]
+
+
+def _early_failures(cluster: EndedCluster) -> set[str]:
+    """Return the anomalies of a cluster if all came before its first fault. One that got further was worth its time."""
+    failures = [result for result in results_of(cluster.verdict) if result.anomaly is not None]
+    return {str(each.anomaly) for each in failures} if all(each.is_before_faults for each in failures) else set()
 
 
 def _has_advanced(cluster: EndedCluster) -> bool:

@@ -109,12 +109,14 @@ def test_a_run_that_turns_out_unfinished_gets_the_verdict_of_a_later_check():
     assert with_doubt(verdict_of(reached), "why").axes == verdict_of(reached, run={"unfinished": "why"}).axes
 
 
-def failing(*wrong_answers, more=(), run=None, safety=True):
+def failing(*wrong_answers, more=(), run=None, safety=True, first="stale-read"):
     """Return the verdict on two scenarios with the keys 1 and 2. Each wrong answer is a time and a key."""
     requests = [request(at_s, "n1", "read", key=key) for at_s, key in wrong_answers]
     played = scenario(1, "restart", 1, 2, key=1), scenario(2, "join", 3, 4, key=2)
     history = history_of(*played, *more, [line(10, "phase", phase="recover")], *requests)
-    anomalies = tuple(Anomaly("stale-read", ("it was old",), (op,), key=op.key) for op in history)
+    anomalies = tuple(
+        Anomaly("stale-read" if row else first, ("why",), (op,), key=op.key) for row, op in enumerate(history)
+    )
     wrong = Verdict("workload", {Axis.SAFETY: Finding(False if anomalies else safety, ("why",))}, anomalies)
     timeline = Timeline.of(history)
     return with_failures(merge("run", [wrong, *list_scenarios(timeline, run or {})]), timeline, run or {})
@@ -144,6 +146,11 @@ def test_a_cluster_that_does_not_recover_has_that_as_the_result_of_its_last_scen
     rest = Verdict("replicas", {Axis.LIVENESS: Finding(False)}, (behind,)) if is_invalid else SOUND
     verdict = with_failures(merge("run", [rest, *list_scenarios(timeline, run)]), timeline, run)
     assert words(verdict) == {"restart": "passed", "join": "failed" if is_invalid else "unknown"}
+
+
+def test_a_missing_sync_hides_no_failure_of_the_final_checks():
+    verdict = failing((0.5, 77), (11, 1), first="acknowledged-before-durable")
+    assert words(verdict) == {"restart": "failed", "join": "passed", "(no scenario)": "failed"}
 
 
 def test_a_failure_says_whether_it_came_before_any_fault():

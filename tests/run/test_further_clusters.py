@@ -105,6 +105,13 @@ def test_three_equal_failures_before_any_fault_end_the_run(anomalies, early, is_
     assert (run.next is None, run.clusters.unfinished is not None) == (is_over, is_over)
 
 
+def test_a_failure_before_any_fault_does_not_end_a_run_whose_clusters_find_more():
+    run = Run()
+    for index in range(4):
+        unsynced = failed(None, "acknowledged-before-durable", early=True)
+        assert run.end(failed(NAMES[index]), *left(*NAMES[index + 1 :]), unsynced) is not None
+
+
 def test_an_ignored_bug_that_shows_on_every_cluster_does_not_hide_the_other_scenarios():
     run = Run(ignore=["stale-read"])
     for index in range(3):
