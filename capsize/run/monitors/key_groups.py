@@ -73,6 +73,10 @@ class KeyGroups:
             self._used_at[group] = time.monotonic()
         return group
 
+    def ask_now(self, key: Value) -> str | None:
+        """Return the group of a key that no request has used yet, in the caller's thread. Raises what the hook does."""
+        return self._ask(key)
+
     def _watch(self) -> None:
         for _ in self._waiter.ticks(POLL_S):
             try:

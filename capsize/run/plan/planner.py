@@ -48,13 +48,11 @@ from capsize.run.plan.assignment import Assignment
 from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults, scenarios_of
 from capsize.run.plan.missing_hooks import join_left_out
 from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
-from capsize.run.plan.run_recipes import default_recipe, named_recipe, scenarios_replace_faults
+from capsize.run.plan.run_recipes import default_recipe, named_recipe
 from capsize.run.plan.upgrade import blaming_then, check_upgrades, explain_upgrade, make_upgraded
 from capsize.workloads import WORKLOADS, Workload
 from capsize.workloads.framework import loading
 from capsize.workloads.framework.objects import has_objects
-
-SEVERAL_GROUPS = "the cluster has several Raft groups"
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +84,8 @@ class RunPlan:
     """The options whose values capsize chose instead of the adapter's defaults."""
     aimed: AimedScenarios = field(default_factory=AimedScenarios)
     """The scenarios of --aim, once the backend is known."""
+    has_groups: bool = False
+    """Whether the running cluster has shown several Raft groups."""
     assignment: Assignment = field(default_factory=Assignment)
     """What this cluster plays of a default run."""
 
@@ -168,14 +168,12 @@ def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
     return _plan_aim(plan, backend)
 
 
-def _plan_aim(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> RunPlan:
+def _plan_aim(plan: RunPlan, backend: Backend) -> RunPlan:
     """Return the plan with the scenarios that --aim stands for. Only the first cluster of a run plays them."""
     if plan.assignment.scenarios is not None:
         return plan
 
     def explain(name: str) -> str:
-        if has_groups:
-            return SEVERAL_GROUPS
         if name == RESTART_ALL:
             reason = "" if has_objects(plan.workload) else f"the workload {plan.config.workload} has no objects"
             return reason or explain_left_out("kill-all", plan, backend)
@@ -198,20 +196,31 @@ def check_backend(plan: RunPlan, backend: Backend) -> None:
         requirements.check_pattern(plan.config, choose(names))
 
 
-def _plan_defaults(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> RunPlan:
+def _plan_defaults(plan: RunPlan, backend: Backend) -> RunPlan:
     """Return the plan with the scenarios and the faults of its default run."""
-    unplayable = _list_unplayable(plan, backend, has_groups=has_groups)
+    unplayable = _list_unplayable(plan, backend)
     names, left_out = _choose_default_faults(plan, backend, unplayable)
-    recipe = default_recipe(plan.config, plan.system, plan.workload, _playable(plan, unplayable), choose(names))
+    playable = _playable(plan, unplayable)
+    is_covered = _scenarios_replace_faults(plan, playable)
+    recipe = default_recipe(plan.config, plan.system, plan.workload, playable, choose(names), is_covered=is_covered)
     if not plan.assignment.has_faults:
         names = ()
     plan = replace(plan, fault_names=names, left_out=left_out, unplayable=unplayable)
     return _build(plan, plan.assignment.narrow(recipe))
 
 
-def _list_unplayable(plan: RunPlan, backend: Backend, *, has_groups: bool = False) -> dict[str, str]:
+def _scenarios_replace_faults(plan: RunPlan, playable: Sequence[type[Scenario]]) -> bool:
+    """Return whether a default run needs only a few random faults after its scenarios.
+
+    It needs all if most scenarios are impossible, as without `status`; if they test only one of several Raft groups;
+    or if the workload has no objects, so that they cannot ask about what they have done.
+    """
+    return 2 * len(playable) >= len(SCENARIOS) and not plan.has_groups and has_objects(plan.workload)
+
+
+def _list_unplayable(plan: RunPlan, backend: Backend) -> dict[str, str]:
     names = scenarios_of(plan.config)
-    reasons = {name: SEVERAL_GROUPS if has_groups else explain_unplayable(name, plan, backend) for name in names}
+    reasons = {name: explain_unplayable(name, plan, backend) for name in names}
     as_given = {current_name(name): name for name in (*profile_of(plan.system).without, *plan.config.skipped_faults)}
     return {as_given.get(name, name): reason for name, reason in reasons.items() if reason}
 
@@ -227,6 +236,8 @@ def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
     assert kind is not None, name
     if config.aim == NO_AIM:
         return "--aim none asks for random requests only"
+    if plan.has_groups and not (has_objects(plan.workload) and "group_of" in plan.system.capabilities()):
+        return "with several Raft groups, it needs a workload with objects, and the hook group_of"
     return (
         scenarios.explain_wrong_workload(kind, config, plan.workload)
         or scenarios.explain_impossible_scenario(kind, config, plan.system, backend)
@@ -241,7 +252,9 @@ def _choose_default_faults(
     faults = plan.default_faults
     assert faults is not None
     playable = _playable(plan, unplayable)
-    groups = faults.after([kind.word for kind in playable]) if scenarios_replace_faults(playable) else faults.groups
+    groups = (
+        faults.after([kind.word for kind in playable]) if _scenarios_replace_faults(plan, playable) else faults.groups
+    )
     chosen, left_out = _choose_possible(groups, plan, backend)
     if all(find(name).is_outage or issubclass(find(name), AtCrashPoint) for name in chosen):
         outages = [(name,) for name in chosen]
@@ -433,11 +446,10 @@ def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
 
     Raises Refused if the user named such a fault. In a given schedule, its steps are skipped with the reason.
     """
-    has_groups = len(cluster.groups.names) > 1
-    plan = _plan_aim(plan, cluster.backend, has_groups=has_groups)
-    unplayable = _list_unplayable(plan, cluster.backend, has_groups=has_groups)
-    if plan.default_faults is not None and unplayable.keys() != plan.unplayable.keys():
-        plan = _plan_defaults(plan, cluster.backend, has_groups=has_groups)
+    plan = _plan_aim(replace(plan, has_groups=len(cluster.groups.names) > 1), cluster.backend)
+    unplayable = _list_unplayable(plan, cluster.backend)
+    if plan.default_faults is not None and (plan.has_groups or unplayable.keys() != plan.unplayable.keys()):
+        plan = _plan_defaults(plan, cluster.backend)
     plan = _without_unwanted_skips(plan)
     kinds = [kind for kind in plan.faults if kind.needs & {"clock", "skip"}]
     if not kinds:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from capsize.cluster.system import System
 from capsize.config import DEFAULT, OUTAGE_SHARE, RunConfig, is_given
 from capsize.nemesis.fault import Fault
-from capsize.nemesis.scenario import SCENARIOS, Scenario
+from capsize.nemesis.scenario import Scenario
 from capsize.nemesis.schedule import Step
 from capsize.run.phases.load_time import quiet_start_s, random_share_s
 from capsize.run.plan import time_faults
@@ -39,27 +39,25 @@ def _after_scenarios(recipe: Recipe, config: RunConfig, scenarios: tuple[Step, .
     return replace(recipe, fixed=scenarios)
 
 
-def scenarios_replace_faults(playable: Sequence[type[Scenario]]) -> bool:
-    """Return whether a default run can play enough scenarios to need only a few random faults.
-
-    It cannot if the adapter has no `status`.
-    """
-    return 2 * len(playable) >= len(SCENARIOS)
-
-
 def default_recipe(
     config: RunConfig,
     system: System,
     workload: Workload,
     playable: Sequence[type[Scenario]],
     faults: Sequence[type[Fault]],
+    *,
+    is_covered: bool,
 ) -> Recipe:
-    """Return the recipe of a default run: the scenarios as far as time allows, and then the faults."""
+    """Return the recipe of a default run: the scenarios as far as time allows, and then the faults.
+
+    `is_covered` says that the scenarios stand in for most faults.
+    """
     span_s = random_share_s(config, bool(playable))
     quiet_s, max_required = quiet_start_s(config) if playable else 0.0, None
-    if config.is_open_ended and config.faults != (DEFAULT,):  # no scenario stands in for the faults of a later run
+    is_later_run = config.faults != (DEFAULT,)  # no scenario stands in for the faults of a campaign's later runs
+    if config.is_open_ended and (is_later_run or not is_covered):
         span_s = config.time_limit_s
-    elif not scenarios_replace_faults(playable):
+    elif not is_covered:
         span_s = max(span_s, config.time_limit_s - USUAL_PLAY_S * len(playable) - quiet_s)
     elif not config.is_open_ended:  # a short share would otherwise outlast the time limit by far
         max_required = max(1, int(span_s / USUAL_FAULT_S))

@@ -17,6 +17,7 @@ from capsize.history.cluster.node_status import LETTERS, is_learner
 from capsize.history.cluster.timeline import STEP_OF_SCENARIO
 from capsize.history.operation import Invocation
 from capsize.nemesis.catching_up import Goal
+from capsize.nemesis.faults import choose
 from capsize.nemesis.faults.partition import Partition
 from capsize.run.clients.lanes import Answer
 from capsize.run.clients.sender import Sender
@@ -25,7 +26,7 @@ from capsize.run.liveness.last_requests import LastRequests
 from capsize.run.phases.teardown import is_running
 from capsize.run.plan.planner import explain_unavailable
 from capsize.run.scenarios.blocks import Blocks, block
-from capsize.run.scenarios.manual_nemesis import InjectedFault, ManualNemesis, NotLanded
+from capsize.run.scenarios.manual_nemesis import PREPARED, InjectedFault, ManualNemesis, NotLanded
 from capsize.run.scenarios.recording import HiddenBySnapshot, Recording, WantsSnapshots
 from capsize.text.joining import joined
 from capsize.waiter import Waiter
@@ -263,8 +264,14 @@ class ClusterControl:
 
     def why_not(self, fault: str) -> str:
         """Return why `can` is false; "" if it is true."""
+        cluster, (kind,) = self.run.cluster, choose((fault,))
+        if kind.hooks and self.group not in (None, cluster.main_group):
+            return f"{fault}: the adapter's hooks mean the group {cluster.main_group}"
         if fault not in self._obstacles:
-            self._obstacles[fault] = explain_unavailable(fault, self.run.plan, self.run.cluster.backend)
+            is_unprepared = bool((kind.needs & PREPARED) - cluster.prepared)
+            self._obstacles[fault] = explain_unavailable(fault, self.run.plan, cluster.backend) or (
+                f"{fault}: the nodes were not started for it" if is_unprepared else ""
+            )
         return self._obstacles[fault]
 
     def require(self, condition: object, reason: str, *, snapshots: Literal["more", "fewer"] | None = None) -> None:

@@ -102,8 +102,7 @@ class Leadership:
 
     def _transfer(self, node: Node) -> bool:
         session = self._session
-        is_main_group = session.group in (None, session.run.cluster.main_group)
-        if not is_main_group or not session.can(TransferLeadership.word):
+        if not session.can(TransferLeadership.word):
             return False
         if self._failed_transfers >= TRIES and session.can("partition"):
             return False

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from capsize.cluster.node import Node
-from capsize.errors import CapsizeError, UsageError, in_words
+from capsize.errors import CapsizeError, Refused, UsageError, in_words
 from capsize.nemesis.faults.membership import readmit
 from capsize.run.scenarios.control import ClusterControl
 from capsize.run.scenarios.manual_nemesis import InjectedFault, NotLanded
@@ -24,6 +24,8 @@ class Members:
         """Remove a voter, and with `wipe` also its data; or remove a learner."""
         __tracebackhide__ = True
         session = self._session
+        if session.group not in (None, session.run.cluster.main_group):
+            raise Refused(session.why_not("remove-member"))
         if self.removal_of(node) is None:
             session.nemesis.strike("wipe-rejoin" if wipe else "remove-member", on=node)
             return

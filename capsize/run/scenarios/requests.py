@@ -8,11 +8,14 @@ from collections.abc import Generator, Sequence
 from functools import cached_property
 
 from capsize.checker.spec.timers import WATCH
+from capsize.errors import in_words
 from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
+from capsize.run.monitors.key_groups import TRIES_PER_GROUP
 from capsize.run.scenarios.answers import Answers
 from capsize.run.scenarios.control import ClusterControl
 from capsize.run.scenarios.load_objects import LoadObjects, LoadTally
+from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.objects import Objects
 from capsize.workloads.framework.key_objects import KeyObjects
 from capsize.workloads.framework.objects import ObjectSource, has_objects
@@ -22,6 +25,8 @@ OBJECTS = 12
 WATCHED = 4
 FILLERS, FILLER_COMMANDS = 4, 40
 """`fill_log` uses `FILLERS` objects at a time, and replaces them after `FILLER_COMMANDS` commands each."""
+GROUP_SEARCH_S = 2.0
+"""How long capsize looks for keys of one Raft group; a scenario then does with fewer."""
 
 
 class Requests:
@@ -76,10 +81,34 @@ class Requests:
     def _new_objects(self, count: int, source: ObjectSource | None = None) -> Objects:
         if (source := source or self._source) is None:
             return LoadObjects(self._session, self.load, self._tally, count)
-        keys = source.new_keys(count)
-        if source.has_own_keys:
+        cluster = self._run.cluster
+        if source.has_own_keys and len(cluster.groups.names) > 1 and self._session.has("group_of"):
+            batches = [[key] for key in self._keys_of_one_group(source, count)]
+        else:
+            batches = [source.new_keys(count)]
+        for keys in batches if source.has_own_keys else ():
             self._run.recorder.scripts(keys[0], [source.script_of(key) for key in keys])
-        return Objects(self._session, source, keys, self.answers)
+        return Objects(self._session, source, [key for keys in batches for key in keys], self.answers)
+
+    def _keys_of_one_group(self, source: ObjectSource, count: int) -> list[int]:
+        """Return up to `count` new keys of the session's Raft group. If it has none yet, the first key chooses it."""
+        session, key_groups, keys = self._session, self._run.groups.keys, list[int]()
+        end_s = session.waiter.now_s() + GROUP_SEARCH_S
+        for _ in range(TRIES_PER_GROUP * len(self._run.cluster.groups.names) * count):
+            (key,) = source.new_keys(1)
+            try:
+                group = key_groups.ask_now(key)
+            except Exception as error:  # a client call
+                raise NotLanded(f"the hook group_of failed: {in_words(error)}") from None
+            session.group = session.group or group
+            if group is not None and group == session.group:
+                keys.append(key)
+            if len(keys) == count or session.waiter.now_s() > end_s:
+                break
+        if not keys:
+            group, session.group = session.group, None  # the second try chooses again
+            raise NotLanded(f"the hook group_of put no new key into {group or 'any group'}")
+        return keys
 
     def fill_log(self, entries: int) -> int:
         """Send about `entries` commands to objects that are used for nothing else; return how many succeeded."""

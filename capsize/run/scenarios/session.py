@@ -28,7 +28,7 @@ from capsize.nemesis.trigger import Failpoint, RecordedPoint
 from capsize.run.clients.load import Load
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.plan.scenarios import name_in
-from capsize.run.scenarios import crash_points
+from capsize.run.scenarios import crash_points, races
 from capsize.run.scenarios.blocks import block, calling_line
 from capsize.run.scenarios.compaction import Compaction
 from capsize.run.scenarios.control import ClusterControl, Nodes
@@ -332,6 +332,14 @@ class Session(ClusterControl):
     def fill_log(self, entries: int) -> int:
         """Send about `entries` commands to objects of their own, which the next `examine` reads; return how many."""
         return self.requests.fill_log(entries)
+
+    def race(self) -> None:
+        """For a class, let those commands collide whose order matters, and send commands just when a timer is due."""
+        races.race_with_scripts(self, self.rng)
+
+    def outlast_timers(self) -> None:
+        """For a class with short timers, keep some objects busy with commands until their timers have run out."""
+        races.keep_objects_busy(self)
 
     @block
     def load(self, *, rate: float | None = None) -> Generator[Load, None, None]:

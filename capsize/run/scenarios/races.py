@@ -1,0 +1,57 @@
+"""Plays the scripts of a class that need no fault: commands that race with each other, or with a timer."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from random import Random
+
+from capsize.checker.cases.aim import Aim
+from capsize.checker.cases.script import Event
+from capsize.run.scenarios.control import ClusterControl
+from capsize.run.scripts.deck import Deck
+from capsize.run.scripts.races import collide, meet_deadlines
+from capsize.run.timers.busy_objects import EVERY_S, BusyObjects
+from capsize.run.timers.objects import TimedObjects
+
+COLLISIONS, COLLISIONS_S = 400, 2.5
+"""A narrow race needs hundreds of tries. The collisions stop after this many tries or this many seconds."""
+
+
+def race_with_scripts(session: ClusterControl, rng: Random) -> None:
+    """Run the scripts for races, if the workload is a class that has scripts.
+
+    The scripts cover pairs of commands whose outcome depends on their order, and commands that race with a timer.
+    """
+    scripts = session.run.clients.player
+    if scripts is None or not scripts.workload.has_scripts:
+        return
+    player = replace(scripts, clients=session.sender.clients, waiter=session.waiter)
+    aim, exploration = Aim.parse(session.run.config.aim), player.workload.exploration
+    collisions, deadlines = (Deck(aim.scripts(exploration, each), rng) for each in (Event.COLLISION, Event.DEADLINE))
+    until_s = session.waiter.now_s() + COLLISIONS_S
+    timers = session.beside(lambda: meet_deadlines(deadlines, player, rng, until_s))
+    collide(collisions, player, rng, COLLISIONS, until_s)
+    timers.result()
+
+
+def keep_objects_busy(session: ClusterControl) -> None:
+    """Let timers run out on objects that keep getting commands. No other request may disturb their deadlines."""
+    scripts = session.run.clients.player
+    if scripts is None or not scripts.workload.delays:
+        return
+    player = replace(scripts, clients=session.sender.clients, waiter=session.waiter)
+    busy = BusyObjects(TimedObjects(player, session.run.clock, session.run.probes.limits))
+    if not busy.start():
+        return
+    sending = session.waiter.child()
+
+    def send_commands() -> None:
+        for _ in sending.ticks(EVERY_S):
+            busy.send_commands()
+
+    commands = session.beside(send_commands)
+    try:
+        busy.await_timers()
+    finally:
+        sending.cancel()
+    commands.result()
