@@ -9,7 +9,7 @@ from capsize.cluster.node import Node
 from capsize.errors import Refused, in_words
 from capsize.run.scenarios.control import ClusterControl
 from capsize.run.scenarios.node_watch import NodeWatch
-from capsize.run.scenarios.recording import WantsSnapshots
+from capsize.run.scenarios.recording import NoSnapshot, WantsSnapshots
 
 HOOK_S = 2.0
 """How long a snapshot may take to show after its request."""
@@ -19,10 +19,6 @@ MAX_ENTRIES, FILL_S = 1500, 6.0
 """The log is filled with at most this many commands, for at most this time."""
 PROVOKE_S = 2.0
 BATCH = 16
-
-
-class NoSnapshot(WantsSnapshots):
-    """No snapshot showed, although the log was filled as far as capsize goes."""
 
 
 class Compaction:

@@ -9,11 +9,11 @@ from typing import NamedTuple, NoReturn
 
 from capsize.cluster.node import Node
 from capsize.errors import UsageError
-from capsize.run.scenarios.compaction import MAX_ENTRIES, Compaction, NoSnapshot
+from capsize.run.scenarios.compaction import MAX_ENTRIES, Compaction
 from capsize.run.scenarios.control import ClusterControl, progress_of
 from capsize.run.scenarios.log_marks import LogMarks, written_by
 from capsize.run.scenarios.node_watch import NodeWatch, log_kinds
-from capsize.run.scenarios.recording import WantsSnapshots, WorthAnotherTry
+from capsize.run.scenarios.recording import NoSnapshot, WantsSnapshots, WorthAnotherTry
 
 EARLIER_ENTRIES, MARKED_ENTRIES = 16, 8
 LATER_ENTRIES = 4
@@ -57,7 +57,7 @@ class Lagging:
         """Fill the log, and let the others take snapshots, until `node` should need one."""
         session, effort = self._session, EFFORTS[self._effort]
         if self._never is not None:
-            raise WantsSnapshots(self._never)
+            raise NoSnapshot(self._never)
         leader = session.leader(without=node)
         last = progress_of(session.status(leader))
         self._fill(effort.entries - EARLIER_ENTRIES - MARKED_ENTRIES)
@@ -106,7 +106,7 @@ class Lagging:
         while status.base_index is not None and last is not None and status.base_index <= last:
             if entries >= MAX_ENTRIES:
                 self._never = f"{leader.name} still had the missed entries after {entries:,} more commands; {ADVICE}"
-                raise WantsSnapshots(self._never)
+                raise NoSnapshot(self._never)
             entries += self._fill(max(entries, EFFORTS[0].entries))
             self._compaction.snapshot(leader)
             status = session.status(leader)
@@ -143,7 +143,7 @@ class Lagging:
             self._effort = self._enough
             raise WantsSnapshots(reason)
         self._never = f"{reason}; {self._compaction.why_none if self._compaction.has_seen_none else ADVICE}"
-        raise WantsSnapshots(self._never)
+        raise NoSnapshot(self._never)
 
     def forget(self) -> None:
         """End the recording of writes on the nodes that were left behind."""

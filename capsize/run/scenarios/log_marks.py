@@ -19,7 +19,7 @@ log = logging.getLogger(__name__)
 MARK_BYTES = 12
 MIN_MARKS, MAX_MARKS = 24, 400
 """With fewer marks, the nodes' files have too little in common: they may be encrypted."""
-APPENDED_FROM, ABSENT_UP_TO = 0.25, 0.1
+APPENDED_FROM, ABSENT_UP_TO = 0.4, 0.15
 """The share of the marks that a node has written. Batches change some bytes, and later entries repeat a few."""
 PADDING = re.compile(rb"\0{16,}")
 

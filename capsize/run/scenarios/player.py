@@ -22,7 +22,7 @@ from capsize.run.scenarios.builtin import function_of
 from capsize.run.scenarios.control import LeftBehind
 from capsize.run.scenarios.every_node import look_at_every_node, still_serves
 from capsize.run.scenarios.manual_nemesis import NotLanded
-from capsize.run.scenarios.recording import Recording, WorthAnotherTry
+from capsize.run.scenarios.recording import NoSnapshot, Recording, WorthAnotherTry
 from capsize.run.scenarios.session import ExpectationFailed, Session
 from capsize.seed import stream
 from capsize.supervisor import SupervisedThread
@@ -256,6 +256,7 @@ class ScenarioPlayer:
                     raise NotLanded("it did not end within its duration_s") from None
                 self._depend_on_laggard(number, waiter)
                 is_last = session.tries == tries and not isinstance(reason, WorthAnotherTry)
+                is_last |= isinstance(reason, NoSnapshot)
                 if is_last or waiter.is_cancelled or self.problem is not None:
                     raise
                 session.tries += not isinstance(reason, WorthAnotherTry)

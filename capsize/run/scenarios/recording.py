@@ -19,6 +19,10 @@ class WantsSnapshots(NotLanded):
     """The server took or sent no snapshot. More snapshots, or a shorter log behind them, would change that."""
 
 
+class NoSnapshot(WantsSnapshots):
+    """The server took or sent no snapshot, although capsize went as far as it can. A second try would not help."""
+
+
 class WorthAnotherTry(WantsSnapshots):
     """The session has learned how to get further. This try of the scenario does not count."""
 
