@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from capsize.diagnosis.root_cause import RootCause
 
 FINDING = "finding"
-"""The key in run.json for the name of the finding that the run was kept for."""
+"""The key in run.json for the anomaly that the report opens with, such as the finding that the run was kept for."""
 Files = Callable[[str], bytes]
 """Returns the content of a run's file, by its name. Raises OSError."""
 

@@ -109,6 +109,17 @@ class FurtherClusters:
             self.give_up(f"the run was interrupted ({signal})")
         return None
 
+    def new_anomaly(self, verdict: Verdict) -> str | None:
+        """Return the anomaly that a further cluster's screen should open with; None if that is its first one.
+
+        A bug that shows from the first write on would otherwise head every screen.
+        """
+        earlier = {result.anomaly for each in self.ended for result in results_of(each.verdict)}
+        failures = [result for result in results_of(verdict) if result.anomaly is not None]
+        if not any(result.is_before_faults and result.anomaly in earlier for result in failures):
+            return None
+        return next((result.anomaly for result in failures if not result.is_before_faults), None)
+
     def give_up(self, reason: str) -> None:
         """Note that a further cluster is needed, but does not run."""
         self.unfinished = reason

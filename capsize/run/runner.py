@@ -20,6 +20,7 @@ from capsize.history import store
 from capsize.history.cluster.schedule_steps import begun_scenarios
 from capsize.history.verdict import Verdict
 from capsize.nemesis.scenario import Scenario
+from capsize.report.stored_run import FINDING
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.further_clusters import EndedCluster, FurtherClusters, NextCluster
 from capsize.run.interrupts import EndedEarly, Interrupted, Interruption, interruptible
@@ -220,6 +221,8 @@ class _Runner:
         Ending(session, scenarios).run()
         with session.advise_on_errors():
             verdict = session.check(remove=True)
+            if (anomaly := self._clusters.new_anomaly(verdict)) is not None:
+                record.update(**{FINDING: anomaly})
         faults, families = session.plan.fault_names, record.metadata.get("families")
         self._finished.append(Finished(plan.config, record.folder, verdict, None, "", faults, families, config))
         self._session = session

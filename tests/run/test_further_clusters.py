@@ -112,6 +112,14 @@ def test_a_failure_before_any_fault_does_not_end_a_run_whose_clusters_find_more(
         assert run.end(failed(NAMES[index]), *left(*NAMES[index + 1 :]), unsynced) is not None
 
 
+def test_a_screen_opens_with_what_is_new_on_its_cluster():
+    run, unsynced = Run(), failed(None, "acknowledged-before-durable", early=True)
+    verdict = Verdict("run", {}, figures={"scenarios": figure_of([failed("join", "crashed"), unsynced])})
+    assert run.clusters.new_anomaly(verdict) is None
+    run.end(failed("restart"), *left("join"), unsynced)
+    assert run.clusters.new_anomaly(verdict) == "crashed"
+
+
 def test_an_ignored_bug_that_shows_on_every_cluster_does_not_hide_the_other_scenarios():
     run = Run(ignore=["stale-read"])
     for index in range(3):
