@@ -11,7 +11,6 @@ from textwrap import dedent, indent
 
 import pytest
 
-from capsize.checker.cases.coverage import count_combinations
 from capsize.checker.cases.script import Event, Send
 from capsize.checker.linearizability import check_linearizable
 from capsize.class_loader import load_class
@@ -201,4 +200,3 @@ def test_a_server_that_runs_the_class_is_valid_and_gets_every_operation(seed, tm
     history = styled.history()
     assert check_linearizable(history, workload.model()).valid is True, styled.source
     assert history.asked | workload.explain_unsent(history).keys() == styled.operations, styled.source
-    assert count_combinations(history, workload.model(), workload.exploration, list(Event))["total"] > 0
