@@ -122,6 +122,18 @@ class Combination(NamedTuple):
         """What the table says about each of its values."""
         return [values[name] for name, values in zip(self, PARTS.values(), strict=True)]
 
+    @property
+    def nodes(self) -> int:
+        """The size of the smallest cluster in which it can be played."""
+        return max(value.nodes for value in self.values)
+
+    @property
+    def snapshots(self) -> bool | None:
+        """True if it needs snapshots, False if one would replace the tail that it is about, and otherwise None."""
+        if self.meanwhile == "snapshot":
+            return True
+        return False if self.who == "leader" and self.away == "cut" else None
+
     def says(self) -> str:
         """Return its description.
 

@@ -120,13 +120,12 @@ def _generated(parts: str, name: str | None = None, description: str | None = No
     """Return the row of the generated scenario `parts`, perhaps under a name of its own."""
     combination = Combination.parse(parts)
     values = combination.values
-    loses_tail = combination.who == "leader" and combination.away == "cut"
     return _scenario(
         name or parts,
         description or combination.says(),
         *dict.fromkeys(fault for value in values for fault in value.faults),
-        nodes=max(value.nodes for value in values),
-        snapshots=True if combination.meanwhile == "snapshot" else False if loses_tail else None,
+        nodes=combination.nodes,
+        snapshots=combination.snapshots,
         takes_quorum=any(value.takes_quorum for value in values),
         takes_target=combination.who != "founder",
         parts=combination,

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from capsize.campaign.hunt.focus import RETRY_EVERY, Focus, list_outages, list_scenarios
-from capsize.campaign.hunt.scenario_pairs import nth_pair
+from capsize.campaign.hunt.focus import RETRY_EVERY, Focus, list_outages
+from capsize.campaign.hunt.scenario_runs import ScenarioRuns
 from capsize.campaign.hunt.search import as_stored
 from capsize.campaign.hunt.tried import MAX_MISSES, Tried
 from capsize.campaign.testbeds.real_nodes import real_nodes
@@ -36,7 +36,7 @@ def focus_of(system: str = "raft", **given: object) -> Focus:
     return (
         Focus(nodes)
         if "faults" in given
-        else Focus(nodes, list_outages(nodes, backend), list_scenarios(nodes, backend))
+        else Focus(nodes, list_outages(nodes, backend), ScenarioRuns.by_default(nodes, backend))
     )
 
 
@@ -53,23 +53,16 @@ def scenarios_of(trial: Trial) -> list[tuple[str, str]]:
     return [(step.kind, step.fault.target) for step in trial.schedule.steps if isinstance(step.fault, Scenario)]
 
 
-def test_no_pair_of_scenarios_comes_again_before_all_have_come() -> None:
-    kinds = list(SCENARIOS.values())
-    pairs = [nth_pair(kinds, index, 7) for index in range(len(kinds) ** 2)]
-    assert len(set(pairs)) == len(pairs)
-    first_round = pairs[: len(kinds)]
-    assert {first for first, _ in first_round} == {second for _, second in first_round} == set(kinds)
-
-
 @pytest.mark.slow
-def test_every_fourth_run_plays_pairs_of_scenarios_on_one_node() -> None:
-    played = [trial for trial in trials(focus_of(workload="bank,kv"), 8) if scenarios_of(trial)]
-    assert [trial.seed for trial in played] == [1, 5]
-    for trial in played:
-        assert [target for _, target in scenarios_of(trial)] == ["one", "recovered"] * 3
-        assert all(step.optional and isinstance(step.fault, Scenario) for step in trial.schedule.steps)
-        assert trial.options["workload"] == "kv"
-    assert not any(map(scenarios_of, trials(focus_of(workload="bank"), 2)))
+def test_five_of_eight_runs_play_generated_scenarios_and_one_those_of_a_default_run() -> None:
+    first, written, *others = trials(focus_of(workload="bank,kv"), 8)
+    assert [bool(scenarios_of(trial)) for trial in others] == [True, False, True, True, False, True]
+    assert all(step.optional and step.fault.parts for step in first.schedule.steps)
+    assert all(step.optional and step.kind in SCENARIOS for step in written.schedule.steps)
+    assert [target for _, target in scenarios_of(written)] == ["one", "recovered"] * 5
+    assert len(kinds_of(written)) == 10
+    assert first.options["workload"] == written.options["workload"] == "kv"
+    assert all(map(scenarios_of, trials(focus_of(workload="bank"), 2)))
 
 
 @pytest.mark.slow
@@ -82,8 +75,10 @@ def test_a_hunt_plays_only_the_scenarios_that_are_named_and_work() -> None:
     assert len(trial.schedule.steps) == 2
     mixed = trials(focus_of(faults=("restart", "kill"), workload="register"), 2)
     assert [set(kinds_of(trial)) for trial in mixed] == [{"kill"}, {"restart"}]
-    with pytest.raises(Refused, match="bank has no objects"):
-        focus_of(faults=("restart",), workload="register,bank")
+    focus = focus_of(faults=("leader/cut/members/large/plain/leads",))
+    assert (focus.nodes.choices["workload"], min(focus.nodes.choices["nodes"])) == (("large",), 4)
+    with pytest.raises(Refused, match="needs the workload large"):
+        focus_of(faults=("leader/cut/commands/large/plain/leads",), workload="register,large")
 
 
 def test_a_worker_loads_a_users_scenario_by_its_name(tmp_path: Path) -> None:
@@ -95,10 +90,9 @@ def test_a_worker_loads_a_users_scenario_by_its_name(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_twelve_runs_meet_every_family_with_few_kinds_each() -> None:
-    focus = focus_of()
-    first = [trial for trial in trials(focus, 12) if not scenarios_of(trial)]
-    assert len(first) == 9
+def test_nine_runs_with_faults_meet_every_family_with_few_kinds_each() -> None:
+    focus = replace(focus_of(), scenarios=None)
+    first = trials(focus, 9)
     assert set(map(family_of, kinds_of(*first))) == {"long outages", *map(family_of, focus.nodes.faults)}
     for kinds in map(kinds_of, first):
         assert len(kinds) <= 6
@@ -120,7 +114,7 @@ def test_what_does_not_work_is_left_out_and_tried_again_much_later() -> None:
 @pytest.mark.parametrize("system", sorted(installed_systems()))
 def test_a_run_refuses_none_of_these_trials(system: str, tmp_path: Path) -> None:
     focus, backend, path = focus_of(system), LocalBackend("test-focus"), tmp_path / "schedule.json"
-    for trial in trials(focus, 12):
+    for trial in (*trials(focus, 3), *trials(replace(focus, scenarios=None), 9)):
         path.write_text(trial.schedule.to_text())
         plan = plan_for_backend(plan_run(focus.nodes.config(trial, path)), backend)
         assert plan.schedule.steps

@@ -1,4 +1,4 @@
-"""Gives each run of a hunt on real nodes a few kinds of faults, and many chances for each.
+"""Gives each run of a hunt on real nodes its scenarios, or a few kinds of faults with many chances for each.
 
 Ten minutes have room for only a few dozen runs, and independent samples would miss whole families of faults. So faults,
 workloads and rhythms are dealt like cards: none comes again before all have come.
@@ -8,31 +8,47 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from enum import Enum, auto
+from typing import Any
 
 from capsize.campaign.hunt.crash_runs import CRASH_RUN_EVERY, CRASHES, crash_rhythm, crash_run_faults
+from capsize.campaign.hunt.deck import deal, deal_workload, without
 from capsize.campaign.hunt.rhythm import RHYTHMS, focused_recipe, time_needed_s
-from capsize.campaign.hunt.scenario_pairs import PAIR_RUN_EVERY, PAIR_RUN_LIMIT_S, pair_steps
+from capsize.campaign.hunt.scenario_runs import ScenarioRuns
 from capsize.campaign.hunt.tried import Tried
-from capsize.campaign.testbeds.real_nodes import RealNodes, with_objects
+from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.trial import Trial
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.loading.find import make
-from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES, RunConfig, SchedulePattern
+from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES, RunConfig
 from capsize.history.cluster import rollbacks
 from capsize.nemesis.crash_points.steps import chooses_point
 from capsize.nemesis.families import TYPICAL_FAULTS, family_of
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import choose, find
 from capsize.nemesis.faults.skip_time import SkipTime
-from capsize.nemesis.scenario import SCENARIOS, Scenario
-from capsize.run.plan.planner import explain_left_out, explain_unplayable, plan_run, takes_rollbacks
-from capsize.run.plan.recipe import Recipe
+from capsize.nemesis.scenario import Scenario
+from capsize.run.plan.planner import explain_left_out, plan_run, takes_rollbacks
 from capsize.run.plan.scenarios import split_kinds
 from capsize.run.plan.time_faults import timer_lengths_s
-from capsize.seed import stream
 
-T = TypeVar("T")
+
+class Turn(Enum):
+    """What a run plays: generated scenarios, those of a default run, those of --faults, or random faults."""
+
+    GENERATED = auto()
+    WRITTEN = auto()
+    NAMED = auto()
+    FAULTS = auto()
+
+
+WITH_GENERATED = (
+    *(Turn.GENERATED, Turn.WRITTEN, Turn.GENERATED, Turn.FAULTS),
+    *(Turn.GENERATED, Turn.GENERATED, Turn.FAULTS, Turn.GENERATED),
+)
+WITH_WRITTEN = (Turn.FAULTS, Turn.WRITTEN, Turn.FAULTS, Turn.FAULTS)
+WITH_NAMED = (Turn.FAULTS, Turn.NAMED, Turn.FAULTS, Turn.FAULTS)
+"""The turns of a hunt's runs, by the scenarios that it has."""
 LOADS: Mapping[str, tuple[Any, ...]] = {
     "nodes": (3, 3, 3, 4, 5, 5, 5),
     "time_limit_s": (15.0, 20.0),
@@ -58,31 +74,11 @@ PROVEN = frozenset(
 """The faults of default runs. They come twice as often as their variants."""
 
 
-def deal(cards: Sequence[T], position: int, seed: int, deck: str) -> T:
-    """Return the card at `position` of a deck that is shuffled anew whenever it is used up.
-
-    >>> sorted(deal("abc", position, 7, "letters") for position in range(3, 6))
-    ['a', 'b', 'c']
-    """
-    rounds, index = divmod(position, len(cards))
-    return stream(seed, "deck", deck, rounds).sample(cards, len(cards))[index]
-
-
 def list_outages(nodes: RealNodes, backend: Backend) -> tuple[str, ...]:
     """Return the long outages that are possible in all runs of a hunt, and fair to its system."""
     fewest = min(nodes.choices.get("nodes", (nodes.base.nodes,)))
     plan = plan_run(replace(nodes.base, faults=(DEFAULT,), nodes=fewest))
     return tuple(name for name in OUTAGES if not explain_left_out(name, plan, backend))
-
-
-def list_scenarios(nodes: RealNodes, backend: Backend) -> tuple[str, ...]:
-    """Return the scenarios that affect a node, are possible in all runs of a hunt, and are fair to its system."""
-    fewest = min(nodes.choices.get("nodes", (nodes.base.nodes,)))
-    for workload in with_objects(nodes.base, nodes.choices["workload"])[:1]:
-        plan = plan_run(replace(nodes.base, faults=(DEFAULT,), nodes=fewest, workload=workload))
-        harmful = [name for name, kind in SCENARIOS.items() if kind.needs or kind.hooks]
-        return tuple(name for name in harmful if not explain_unplayable(name, plan, backend))
-    return ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,52 +87,49 @@ class Focus:
 
     nodes: RealNodes
     outages: tuple[str, ...] = ()
-    scenarios: tuple[str, ...] = ()
+    scenarios: ScenarioRuns | None = None
+    """None if the user has named the faults."""
 
-    def refine(self, trial: Trial, position: int, seed: int, tried: Tried) -> Trial:
+    def refine(self, trial: Trial, position: int, seed: int, tried: Tried, running: Collection[Trial] = ()) -> Trial:
         """Return what runs in place of a generated trial, at this `position` of the hunt with this `seed`."""
-        base = self.nodes.base
-        scenarios, faults = split_kinds(choose((*base.faults, *self.scenarios) or ("none",)))
-        if scenarios and not base.then:
-            pair_runs, rest = divmod(position, PAIR_RUN_EVERY)
-            if not faults or rest == 1:
-                return self._play_pairs(trial, scenarios, pair_runs if faults else position, seed, tried)
-            position -= pair_runs + (rest > 1)  # runs with pairs do not count, so no other trial is skipped
+        runs = self.scenarios or ScenarioRuns(self.nodes)
+        named, faults = split_kinds(choose(self.nodes.base.faults or ("none",)))
+        turns: tuple[Turn, ...] = (Turn.FAULTS,)
+        if named and not self.nodes.base.then:
+            turns = WITH_NAMED if faults else (Turn.NAMED,)
+        elif runs.generated and (_is_retry(trial) or not tried.generated.is_futile):
+            turns = tuple(turn for turn in WITH_GENERATED if runs.written or turn != Turn.WRITTEN)
+        elif runs.written:
+            turns = WITH_WRITTEN
+        rounds, index = divmod(position, len(turns))
+        turn = turns[index]
+        position = rounds * turns.count(turn) + turns[:index].count(turn)  # so that no kind of run skips a card
+        left_out = () if _is_retry(trial) else tried.left_out_faults
+        if turn == Turn.GENERATED:
+            return runs.play_generated(trial, position, seed, tried, running)
+        if turn == Turn.WRITTEN:
+            return runs.play_written(trial, position, seed, tried, left_out)
+        if turn == Turn.NAMED:
+            return runs.play_named(trial, named, position, seed, tried, left_out)
         trial = self._choose(trial, position, seed, tried)
         if not any(map(chooses_point, trial.schedule.steps)):
             return trial
         return replace(trial, schedule=replace(trial.schedule, crash_points=tried.crash_points))
-
-    def _play_pairs(self, trial: Trial, kinds: Sequence[type[Scenario]], number: int, seed: int, tried: Tried) -> Trial:
-        nodes = self.nodes
-        workloads = nodes.choices["workload"]
-        if self.scenarios:
-            workloads = with_objects(nodes.base, workloads)
-        workload = _deal_workload(_without(workloads, tried.left_out_workloads), number, seed)
-        options = replace(nodes, choices={**nodes.choices, "workload": (workload,)}).sample_options(trial.seed)
-        if "time_limit_s" in options:
-            options["time_limit_s"] = PAIR_RUN_LIMIT_S
-        limit_s = options.get("time_limit_s", nodes.base.time_limit_s)
-        first, *later = pair_steps(kinds, number, seed, limit_s, () if _is_retry(trial) else tried.left_out_faults)
-        # A hunt whose named scenarios never reach their states has proved nothing.
-        steps = (replace(first, optional=bool(self.scenarios)), *later)
-        recipe = Recipe((), 0.0, SchedulePattern(), outage_s=0.0, fixed=steps)
-        return replace(nodes.build_trial(trial.seed, options, recipe), generation=trial.generation)
 
     def _choose(self, trial: Trial, position: int, seed: int, tried: Tried) -> Trial:
         known = tried.crash_points
         if _is_retry(trial):
             tried = Tried()
         base = self.nodes.base
-        faults = _without(base.faults, tried.left_out_faults)
-        workloads = _without(self.nodes.choices["workload"], tried.left_out_workloads)
+        faults = without(base.faults, tried.left_out_faults)
+        workloads = without(self.nodes.choices["workload"], tried.left_out_workloads)
         nodes = replace(self.nodes, base=replace(base, faults=faults))
         if not faults or base.then or (trial.generation and position % SWARM_EVERY == 0):  # upgrades have own stages
             swarm = replace(nodes, choices={**nodes.choices, "workload": workloads}).generate(trial.seed)
             return replace(swarm, generation=trial.generation)
 
         plain = [name for name in base.faults if not issubclass(find(name), Scenario)]
-        names = _without((*plain, *self.outages), tried.left_out_faults)
+        names = without((*plain, *self.outages), tried.left_out_faults)
         crash_runs, rest = divmod(position, CRASH_RUN_EVERY)
         has_crashes = not set(CRASHES).isdisjoint(faults)
         is_crash_run = has_crashes and rest == 0 and (not trial.generation or bool(known.untried))
@@ -152,7 +145,7 @@ class Focus:
             else:
                 kinds = [kind for kind in kinds if not _rolls_back(kind)]
         dealt = {name: (deal(LOADS[name], position, seed, name),) for name in LOADS if name in nodes.choices}
-        dealt["workload"] = (_deal_workload(workloads, position, seed),)
+        dealt["workload"] = (deal_workload(workloads, position, seed),)
         if SkipTime.word in faults and SkipTime not in kinds and _has_timers(base, *dealt["workload"], kinds):
             kinds.append(SkipTime)
         options = replace(nodes, choices={**nodes.choices, **dealt}).sample_options(trial.seed)
@@ -167,17 +160,6 @@ class Focus:
 
 def _is_retry(trial: Trial) -> bool:
     return trial.generation % RETRY_EVERY == RETRY_EVERY - 1
-
-
-def _without(names: Sequence[str], left_out: Collection[str]) -> tuple[str, ...]:
-    """Return the names that are not left out; all of them if none would remain."""
-    return tuple(name for name in names if name not in left_out) or tuple(names)
-
-
-def _deal_workload(workloads: Sequence[str], position: int, seed: int) -> str:
-    """Every second run has the first workload: many others are built on its operations, and show less of them."""
-    first, *others = workloads
-    return deal(others, position // 2, seed, "workload") if others and position % 2 else first
 
 
 def _deal_faults(names: Sequence[str], position: int, seed: int) -> list[type[Fault]]:

@@ -96,6 +96,8 @@ class Hunt:
         self.search.restore(self.folder.read_learned())
         self.triage = Triage(self.folder, testbed, self.state, ignore=ignore, log=log)
         self._focus = focus
+        if focus is not None and focus.scenarios is not None:
+            self.state.tried.generated.limit_to(focus.scenarios.possible(self.state.tried))
         self._log = log
         self._show = show
         self._finished = self.folder.read_results(self.search.learned)
@@ -147,7 +149,8 @@ class Hunt:
         situations = Counter(self.search.situations)
         for result in self._finished:
             situations.update(result.situations)
-        return status_line(self.runs, len(self.confirmed), situations, self.state.curve)
+        covered = self.state.tried.generated.progress()
+        return status_line(self.runs, len(self.confirmed), situations, self.state.curve, covered)
 
     def run(self, limits: Limits, workers: Workers | None = None) -> str:
         """Hunt until a limit is reached or a signal comes; return why it ended.
@@ -247,7 +250,8 @@ class Hunt:
     def _refine(self, trial: Trial, position: int) -> Trial:
         if self._focus is None:
             return trial
-        return self._focus.refine(trial, position, self.state.seed, self.state.tried)
+        running = [job.trial for job in self._running.values() if isinstance(job, NewTrial)]
+        return self._focus.refine(trial, position, self.state.seed, self.state.tried, running)
 
     def _collect_jobs(self, interruption: Interruption) -> None:
         """Wait up to `POLL_S` for jobs to finish, and hand their results to the generation or the triage."""

@@ -8,7 +8,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from capsize.analysis import scenario_results
 from capsize.campaign.finding.recorded_schedule import read_timeline
+from capsize.campaign.hunt.generated_plays import GeneratedPlays
 from capsize.history import store
 from capsize.history.cluster.crash_points import KnownPoints
 from capsize.history.cluster.scenarios import EVERY_NODE
@@ -16,7 +18,8 @@ from capsize.history.cluster.timeline import SCENARIO
 from capsize.history.health_figures import HealthFigures
 from capsize.history.json_object import JsonObject
 from capsize.nemesis.families import family_of
-from capsize.nemesis.scenario import built_in_scenario
+from capsize.nemesis.parts import is_generated_name
+from capsize.nemesis.scenario import SCENARIOS, built_in_scenario
 from capsize.text.formatting import count
 
 MAX_MISSES = 5
@@ -50,6 +53,7 @@ class Tried:
     unhealed_runs: Counter[str] = field(default_factory=Counter[str])
     """By fault, the runs in which its heal failed."""
     crash_points: KnownPoints = field(default_factory=KnownPoints, kw_only=True)
+    generated: GeneratedPlays = field(default_factory=GeneratedPlays, kw_only=True)
     unplayed: set[str] = field(default_factory=set[str], kw_only=True)
     """The scenarios that did not begin in the last run that had them. Only campaigns use this, so it is not stored."""
 
@@ -59,6 +63,8 @@ class Tried:
         health = HealthFigures.of(verdict.child("figures"))
         self.unknown_runs += verdict.get("valid") == "unknown"
         self.operations += health.operations or 0
+        checklist = verdict.child("figures").child(scenario_results.FIGURE).children("results")
+        self.generated.add_run(map(scenario_results.ScenarioResult.from_json, checklist))
         return [*self._add_workload(workload, health.outcomes), *self.add_faults(run)]
 
     def _add_workload(self, workload: str, outcomes: Mapping[str, Any]) -> list[str]:
@@ -82,6 +88,8 @@ class Tried:
         timeline = read_timeline(run / store.HISTORY)
         faults = [fault for fault in timeline.faults.values() if fault.step is None and fault.within is None]
         scenarios = [fault for fault in timeline.faults.values() if fault.step == SCENARIO and fault.name != EVERY_NODE]
+        if self.generated.possible:  # there are thousands, and `generated` counts them
+            scenarios = [each for each in scenarios if each.name in SCENARIOS or not is_generated_name(each.name)]
         played = [scenario for scenario in scenarios if "intend" in scenario.last]
         self.unplayed = (self.unplayed | {each.name for each in scenarios}) - {each.name for each in played}
         faults += played
@@ -122,6 +130,8 @@ class Tried:
         if families:
             kinds = count(len(self.landed), "kind")
             rows.append(("faults", f"{families.total():,} landed, of {kinds}: {_list_counts(families)}"))
+        if covered := self.generated.summary():
+            rows.append(("covered", covered))
         if self.crash_points.seen:
             rows.append(("points", str(self.crash_points)))
         if left_out := [*self.left_out_workloads, *self.left_out_faults]:
@@ -142,6 +152,7 @@ class Tried:
             "healed": sorted(self.healed),
             "unhealed_runs": dict(self.unhealed_runs),
             "crash_points": self.crash_points.to_json(),
+            "generated": self.generated.to_json(),
         }
 
     @classmethod
@@ -159,6 +170,7 @@ class Tried:
             set(data.get("healed", ())),
             Counter(data.get("unhealed_runs", {})),
             crash_points=KnownPoints.from_json(data.get("crash_points")),
+            generated=GeneratedPlays.from_json(data.get("generated")),
         )
 
 

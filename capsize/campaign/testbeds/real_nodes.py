@@ -38,7 +38,7 @@ from capsize.run.plan.planner import (
 )
 from capsize.run.plan.recipe import Recipe, build_schedule
 from capsize.run.plan.requirements import explain_unfair
-from capsize.run.plan.scenarios import split_kinds, steps_in_rounds
+from capsize.run.plan.scenarios import explain_wrong_workload, split_kinds, steps_in_rounds
 from capsize.run.plan.settings import generate_settings
 from capsize.run.plan.upgrade import require_upgrade_fault
 from capsize.run.runner import run
@@ -92,7 +92,7 @@ class RealNodes(Testbed):
     def sample_options(self, seed: int) -> dict[str, Any]:
         """Return values for all free fields of a trial's config, and for the system's settings."""
         options: dict[str, Any] = {name: stream(seed, name).choice(values) for name, values in self.choices.items()}
-        settings = generate_settings(self._config_for(seed, options), supports_workload).options
+        settings = generate_settings(self.config_for(seed, options), supports_workload).options
         if sampled := {name: value for name, value in settings.items() if name not in self.base.options}:
             options["options"] = sampled
         return options
@@ -102,7 +102,7 @@ class RealNodes(Testbed):
         options, system = self.sample_options(seed), make(self.base.system, self.base.options)
         scenarios, faults = split_kinds(choose(self.base.faults or ("none",)))
         kinds = list(faults)
-        if any(map(_rolls_back, kinds)) and not takes_rollbacks(self._config_for(seed, options)):
+        if any(map(_rolls_back, kinds)) and not takes_rollbacks(self.config_for(seed, options)):
             kinds = [kind for kind in kinds if not _rolls_back(kind)] or list(choose(("none",)))
         if any("monotonic" in kind.needs for kind in kinds) and stream(seed, "clocks").random() < 0.5:
             kinds = [kind for kind in kinds if not kind.needs & {"clock", "skip"} or "monotonic" in kind.needs]
@@ -117,7 +117,7 @@ class RealNodes(Testbed):
             if "time_limit_s" in options:
                 options["time_limit_s"] = max(options["time_limit_s"], stages.time_limit_s)
             kinds, fixed = [kind for kind in other_kinds(kinds) if kind.claims != "members"], (*fixed, *stages.steps)
-        span_s = random_share_s(self._config_for(seed, options), bool(scenarios))
+        span_s = random_share_s(self.config_for(seed, options), bool(scenarios))
         recipe = Recipe(
             tuple(kinds), span_s, SWARM, OUTAGE_SHARE * span_s, fixed=fixed, at_rare_states=True, upgrades_anywhere=True
         )
@@ -125,7 +125,7 @@ class RealNodes(Testbed):
 
     def build_trial(self, seed: int, options: Mapping[str, Any], recipe: Recipe) -> Trial:
         """Return a trial whose schedule is built from `recipe`. It has unfair faults only if the user named them."""
-        plan = plan_run(replace(self._config_for(seed, options), faults=()))
+        plan = plan_run(replace(self.config_for(seed, options), faults=()))
         recipe = replace(recipe, only_fair=bool(self.left_out))
         return Trial(seed, options, build_schedule(recipe, plan.config, plan.system, plan.workload))
 
@@ -141,9 +141,10 @@ class RealNodes(Testbed):
 
     def config(self, trial: Trial, schedule: Path) -> RunConfig:
         """Return the config that runs a trial, with its schedule in the given file."""
-        return replace(self._config_for(trial.seed, trial.options), schedule=str(schedule))
+        return replace(self.config_for(trial.seed, trial.options), schedule=str(schedule))
 
-    def _config_for(self, seed: int, options: Mapping[str, Any]) -> RunConfig:
+    def config_for(self, seed: int, options: Mapping[str, Any]) -> RunConfig:
+        """Return the config of a trial with these options, without its schedule."""
         own = {**options.get("options", {}), **self.base.options}
         return replace(self.base, **{**options, "seed": seed, "options": own})
 
@@ -209,7 +210,12 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
         choices.pop("nodes", None)
     scenarios = tuple(name for name in base.faults if built_in_scenario(name))
     if scenarios and "workload" not in given:
-        choices["workload"] = with_objects(base, choices["workload"]) or choices["workload"]
+        suitable = _suitable_for(scenarios, base, choices["workload"]) or choices["workload"]
+        choices["workload"] = with_objects(base, suitable) or suitable
+    if scenarios and "nodes" in choices:
+        fewest = max(kind.nodes for kind in split_kinds(choose(scenarios))[0])
+        choices["nodes"] = tuple(size for size in choices["nodes"] if size >= fewest)
+        base = replace(base, nodes=max(base.nodes, fewest))
     sized = replace(base, nodes=min(choices.get("nodes", (base.nodes,))))
     for_rollbacks = tuple(name for name in choices["workload"] if takes_rollbacks(replace(sized, workload=name)))
     if (
@@ -233,8 +239,18 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
 
 
 def with_objects(base: RunConfig, workloads: Sequence[str]) -> tuple[str, ...]:
-    """Return those workloads with which capsize's own scenarios can be played."""
+    """Return those workloads that give scenarios objects of their own."""
     return tuple(name for name in workloads if has_objects(plan_run(replace(base, workload=name, faults=())).workload))
+
+
+def _suitable_for(scenarios: Sequence[str], base: RunConfig, workloads: Sequence[str]) -> tuple[str, ...]:
+    kinds, _ = split_kinds(choose(scenarios))
+    plans = {name: plan_run(replace(base, workload=name, faults=())) for name in workloads}
+    return tuple(
+        name
+        for name, plan in plans.items()
+        if not any(explain_wrong_workload(kind, plan.config, plan.workload) for kind in kinds)
+    )
 
 
 def _rolls_back(kind: type[Fault]) -> bool:

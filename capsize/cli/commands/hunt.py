@@ -17,10 +17,11 @@ from typing import Any
 import click
 
 from capsize.api.run_config import run_config
-from capsize.campaign.hunt.focus import Focus, list_outages, list_scenarios
+from capsize.campaign.hunt.focus import Focus, list_outages
 from capsize.campaign.hunt.folder import claim_folder
 from capsize.campaign.hunt.issue import preemptions_of
 from capsize.campaign.hunt.loop import Hunt, Limits
+from capsize.campaign.hunt.scenario_runs import ScenarioRuns
 from capsize.campaign.testbeds.library import with_library
 from capsize.campaign.testbeds.real_nodes import RealNodes, real_nodes
 from capsize.campaign.testbeds.simulated import DEPENDS_ON_IDS, simulated_testbed
@@ -97,8 +98,8 @@ def hunt(
 ) -> int:
     """Search for bugs for minutes or hours, and write them up.
 
-    Each run gets random faults, workload, sizes and settings. Values that you set with an option stay fixed. When a run
-    fails, the hunt reproduces the failure, shrinks it, and writes an issue.
+    Each run gets scenarios or random faults, and a workload, sizes and settings. Values that you set with an option
+    stay fixed. When a run fails, the hunt reproduces the failure, shrinks it, and writes an issue.
 
     The same command continues an unfinished hunt.
     """
@@ -200,7 +201,7 @@ def _focus(nodes: RealNodes, *, has_default_faults: bool) -> Focus:
     base = nodes.base
     name = backend_for(make(base.system, base.options), base.backend)
     backend, _ = backend_for_run(replace(base, backend=name), "hunt")
-    return Focus(nodes, list_outages(nodes, backend), list_scenarios(nodes, backend))
+    return Focus(nodes, list_outages(nodes, backend), ScenarioRuns.by_default(nodes, backend))
 
 
 def _simulator(
@@ -282,7 +283,7 @@ def as_text(hunt: Hunt, ended: str, took_s: float, repeat: str, *, over: bool = 
     if hunt.state.open_stall:
         lines.append(f"  note    a stall is unconfirmed, in the run {hunt.state.open_stall}")
     for label, text in hunt.state.tried.summary():
-        if label in ("note", "points") or not hunt.confirmed:
+        if label in ("note", "covered", "points") or not hunt.confirmed:
             lines += textwrap.wrap(text, 120, initial_indent=f"  {label:<8}", subsequent_indent=" " * 10)
     if note := note_on_unknown_runs(hunt):
         lines.append(f"  note    {note}")

@@ -48,6 +48,8 @@ def listing(shelf: str, shows_all: bool, backend: str | None, store: Path, as_js
         return 0
     if shelf == "faults":
         lines = list(_fault_details(_shelf(shelf, store, backend), shows_all=shows_all))
+    elif shelf == "scenarios":
+        lines = [*_details(_shelf(shelf, store, backend)), "", *_parts()]
     elif shelf:
         lines = list(_details(_shelf(shelf, store, backend))) or [f"no {shelf} in {store}"]
     else:
@@ -84,6 +86,17 @@ def _overview(backend: str | None, *, shows_all: bool) -> Iterator[str]:
     yield from ("", "models", *_wrapped("  ", MODELS), "")
     yield "For details:  capsize list systems|workloads|scenarios|faults|models"
     yield "Other lists:  capsize list mutants|quirks|runs"
+
+
+def _parts() -> Iterator[str]:
+    """Yield the parts of generated scenarios with their values."""
+    from capsize.nemesis.parts import PARTS, SEPARATOR
+
+    yield "Hunts and campaigns generate more: a node is away, and returns. --faults takes"
+    yield f"one value of each part, as {SEPARATOR.join(PARTS).upper()}:"
+    width = max(map(len, PARTS))
+    for part, values in PARTS.items():
+        yield from _wrapped(f"  {part:{width}}  ", values)
 
 
 def _common_faults() -> list[str]:

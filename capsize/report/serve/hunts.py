@@ -100,10 +100,26 @@ def hunt_page(store: Confined, name: str) -> dict[str, Any] | None:
     tried = JsonObject.of(store.object(name, HUNT)).child("tried")
     return hunt | {
         "crash_points": point_table(KnownPoints.from_json(tried.get("crash_points"))),
+        "generated": _generated(tried.child("generated")),
         "situations": situations,
         "matrix": matrix(situations, hunt["faults"]),
         "curve": _curve(hunt["points"]),
     }
+
+
+def _generated(stored: JsonObject) -> dict[str, Any] | None:
+    """Return what the generated scenarios have covered; None if the hunt has none."""
+    if not (values := stored.children("values")):
+        return None
+    shares = {
+        name: (stored.child(name).whole("covered") or 0, stored.child(name).whole("possible") or 0)
+        for name in ("pairs", "triples")
+    }
+    rows = [
+        (visible(row.text("part"), 40), visible(row.text("value"), 40), row.whole("played"), row.whole("reached"))
+        for row in values
+    ]
+    return {**shares, "rows": rows}
 
 
 def _hunt(store: Confined, name: str) -> dict[str, Any] | None:

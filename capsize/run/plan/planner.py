@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from random import Random
 
@@ -46,6 +47,7 @@ from capsize.run.plan import requirements, scenarios, time_faults
 from capsize.run.plan.aim import ACROSS_UPGRADE, RESTART_ALL, AimedScenarios, check_aim, choose_scenarios
 from capsize.run.plan.assignment import Assignment
 from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults, scenarios_of
+from capsize.run.plan.generated import generated_for_campaign
 from capsize.run.plan.missing_hooks import join_left_out
 from capsize.run.plan.recipe import Recipe, aim_schedule, at_known_failpoints, build_schedule
 from capsize.run.plan.run_recipes import default_recipe, named_recipe
@@ -202,6 +204,9 @@ def _plan_defaults(plan: RunPlan, backend: Backend) -> RunPlan:
     names, left_out = _choose_default_faults(plan, backend, unplayable)
     playable = _playable(plan, unplayable)
     is_covered = _scenarios_replace_faults(plan, playable)
+    explain = partial(explain_unplayable, plan=plan, backend=backend)
+    generated = generated_for_campaign(plan.config, plan.system, explain)
+    playable = [*generated[:1], *playable, *generated[1:]]
     recipe = default_recipe(plan.config, plan.system, plan.workload, playable, choose(names), is_covered=is_covered)
     if not plan.assignment.has_faults:
         names = ()

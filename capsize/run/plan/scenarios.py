@@ -92,7 +92,8 @@ def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system:
     """
     if kind.nodes > config.nodes:
         return f"needs {kind.nodes} nodes or more; --nodes is {config.nodes}"
-    if missing := [hook for hook in OPTIONAL if hook in kind.hooks - system.capabilities()]:
+    lacking = kind.hooks - system.capabilities()
+    if missing := [hook for hook in OPTIONAL if hook in lacking]:
         return f"needs {', '.join(missing)}, which the adapter of {config.system} does not have"
     if kind.request_ids and not deduplicates(system):
         return NEEDS_REQUEST_IDS

@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 
 from capsize.analysis.coverage_point import CoveragePoint
+from capsize.campaign.hunt.generated_plays import GeneratedPlays
 from capsize.errors import StoreError
+from capsize.nemesis.parts import Combination
 from capsize.report.serve.confined import Confined
 from capsize.report.serve.hunts import hunt_page, hunts, matrix
 from capsize.report.serve.pages import html
@@ -36,6 +38,16 @@ def a_hunt(root: Path) -> Path:
     }))  # fmt: skip
     (finding / "issue.md").write_text(f"# {HOSTILE}")
     return root
+
+
+def test_a_hunt_shows_what_its_generated_scenarios_have_covered(tmp_path: Path) -> None:
+    plays = GeneratedPlays.from_json({"plays": {"leader/cut/commands/few/plain/leads": ["new reached", "aged missed"]}})
+    plays.limit_to(frozenset([Combination.parse("leader/cut/commands/few/plain/leads")]))
+    path = a_hunt(tmp_path) / "hunt-etcd" / "hunt.json"
+    path.write_text(json.dumps(json.loads(path.read_text()) | {"tried": {"generated": plays.to_json()}}))
+    page = hunt_page(Confined(tmp_path), "hunt-etcd")
+    assert ("away", "cut", 2, 1) in page["generated"]["rows"]
+    assert "21 of 27 pairs of values, and 35 of 50 triples" in html("hunt.html.j2", title="hunt", hunt=page)
 
 
 def test_a_hunt_shows_what_it_found_and_what_it_never_saw(tmp_path: Path) -> None:

@@ -3,6 +3,7 @@
 import json
 import shlex
 from dataclasses import replace
+from itertools import combinations
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,8 @@ from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.config import DEFAULT_RUNS, FaultProfile
 from capsize.errors import Refused, UsageError
 from capsize.nemesis.faults import FAULTS
-from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario
+from capsize.nemesis.parts import Combination
+from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario, built_in_scenario
 from capsize.nemesis.schedule import parse
 from capsize.run.phases.load_time import quiet_start_s
 from capsize.run.plan.planner import (
@@ -194,10 +196,23 @@ def test_a_cluster_that_shows_several_groups_gets_faults_instead() -> None:
 
 def test_the_later_runs_of_a_campaign_share_the_scenarios_and_keep_the_time_for_their_faults() -> None:
     plans = {name: planned(f"--faults {name}") for name in list(DEFAULT_RUNS)[1:]}
-    assert all(0 < len(played(plan)) < len(SCENARIOS) / 2 and plan.random_share_s == 30 for plan in plans.values())
-    assert {name for plan in plans.values() for name in (*played(plan), *plan.unplayable)} == set(SCENARIOS)
+    assert all(0 < len(SCENARIOS.keys() & played(plan)) < len(SCENARIOS) / 2 for plan in plans.values())
+    assert all(plan.random_share_s == 30 for plan in plans.values())
+    assert {name for plan in plans.values() for name in (*played(plan), *plan.unplayable)} >= set(SCENARIOS)
     for name, plan in plans.items():
-        assert DEFAULT_RUNS[name].usual_sizes not in [SCENARIOS[each].snapshots for each in played(plan)]
+        assert DEFAULT_RUNS[name].usual_sizes not in [built_in_scenario(each).snapshots for each in played(plan)]
+
+
+@pytest.mark.slow
+def test_the_later_runs_of_a_campaign_continue_each_others_generated_scenarios() -> None:
+    plans = [planned(f"--faults default-{number} --seed {number} --skip-faults shape") for number in (2, 3, 4)]
+    runs = [[Combination.parse(name) for name in played(plan) if name not in SCENARIOS] for plan in plans]
+    assert all(played(plan)[0] == own[0].name and len(own) > 3 for plan, own in zip(plans, runs, strict=True))
+    seen = set()
+    for parts in (parts for each in runs for parts in each):
+        assert parts.away != "late"
+        assert len(set(combinations(parts, 2)) - seen) > 1
+        seen.update(combinations(parts, 2))
 
 
 def test_named_scenarios_are_played_once_in_their_order_before_the_faults() -> None:
