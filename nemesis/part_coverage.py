@@ -24,7 +24,11 @@ Values = tuple[str, ...]
 
 PAIRS, TRIPLES = 2, 3
 MAX_TRIES = 3
-"""A scenario, pair or triple that was played this often without being reached is no longer aimed at."""
+"""A scenario or triple that was played this often without being reached is no longer aimed at."""
+MAX_PAIR_TRIES = 6
+"""A pair gets more, because its misses are often due to another value."""
+HOPELESS = 1 / 6
+"""The triples do not wait for the pairs of scenarios with so small a chance."""
 SAMPLE = 200
 """How many candidates are compared for each choice."""
 ROUNDS = {"plain": 1, "crash": 5}
@@ -83,7 +87,9 @@ class PartCoverage:
             self._completed.update(keys)
         if play.is_reached:
             self.covered.update(keys)
-        self._closed.update(key for key in keys if play.is_reached or self._played[key] >= MAX_TRIES)
+        for key in keys:
+            if play.is_reached or self._played[key] >= (MAX_PAIR_TRIES if len(key) == PAIRS else MAX_TRIES):
+                self._closed.add(key)
 
     def chance(self, parts: Combination) -> float:
         """Return an estimate of how likely a scenario is played to its end: that of its worst value or pair."""
@@ -106,6 +112,8 @@ class PartCoverage:
     def _best(self, candidates: Sequence[Combination], age: Age, closed: set[Values]) -> Combination:
         for size in (PAIRS, TRIPLES):
             useful = (parts for parts in candidates if not closed.issuperset(subsets((*parts, age), size)))
+            if size == PAIRS:
+                useful = (parts for parts in useful if self.chance(parts) > HOPELESS)
             gains = {
                 parts: sum(key not in closed for key in subsets((*parts, age), size))
                 for parts in itertools.islice(useful, SAMPLE)

@@ -127,6 +127,10 @@ class Combination(NamedTuple):
         """The size of the smallest cluster in which it can be played."""
         return max(value.nodes for value in self.values)
 
+    def suits(self, nodes: int) -> bool:
+        """Return whether it can be reached with so many voters. Two majorities of an even number share two nodes."""
+        return nodes >= self.nodes and (self.then != "votes" or nodes % 2 == 1)
+
     @property
     def snapshots(self) -> bool | None:
         """True if it needs snapshots, False if one would replace the tail that it is about, and otherwise None."""

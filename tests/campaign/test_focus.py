@@ -72,7 +72,7 @@ def test_a_hunt_plays_only_the_scenarios_that_are_named_and_work() -> None:
     assert set(kinds_of(*trials(focus, 2))) == {"restart", "second-term"}
     (trial,) = trials(focus, 1, Tried(left_out_faults={"restart": "why"}))
     assert trial.schedule.steps[0].optional is False
-    assert len(trial.schedule.steps) == 2
+    assert set(kinds_of(trial)) == {"second-term"}
     mixed = trials(focus_of(faults=("restart", "kill"), workload="register"), 2)
     assert [set(kinds_of(trial)) for trial in mixed] == [{"kill"}, {"restart"}]
     focus = focus_of(faults=("leader/cut/members/large/plain/leads",))

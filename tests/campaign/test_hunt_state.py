@@ -29,6 +29,7 @@ STORED = {
     "fruitless": {"cas": None, "members": 2},
     "status": "35 runs",
     "missing": "no read saw a written value",
+    "open_stall": None,
     "tried": Tried(operations=9, left_out_faults={"kill": "why"}).to_json(),
 }
 

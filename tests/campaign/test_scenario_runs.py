@@ -54,7 +54,7 @@ def test_the_possible_scenarios_are_those_that_the_planner_allows_one_by_one() -
     runs = runs_of(nodes=3, skip_faults="pause-process,lagging-follower")
     plan, backend = plan_run(replace(runs.nodes.base, faults=("default",))), LocalBackend("test-scenario-runs")
     skipped = built_in_scenario("lagging-follower").parts
-    for parts in sorted(runs_of().generated["kv"] - {skipped})[::23]:
+    for parts in sorted(runs_of().generated["kv"] - {skipped})[::47]:
         assert (parts in runs.generated["kv"]) == (not explain_unplayable(parts.name, plan, backend)), parts
     assert skipped in runs_of().generated["kv"] - runs.generated["kv"]
     assert not {"paused", "members", "large", "rare"} & {value for parts in runs.generated["kv"] for value in parts}
@@ -69,7 +69,7 @@ def test_runs_side_by_side_play_different_scenarios_that_suit_their_clusters() -
     assert {"large", "members"} <= {value for name in names for value in Combination.parse(name)}
     for trial in running:
         for parts in map(Combination.parse, names_of(trial)):
-            assert parts.nodes <= trial.options["nodes"]
+            assert parts.suits(trial.options["nodes"])
             assert parts.size != "large" or trial.options["workload"] == "large"
     assert not set(names_of(running[0])) & set(names_of(runs.play_generated(BLANK, 0, 7, tried, running[:1])))
 

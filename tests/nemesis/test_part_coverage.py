@@ -46,11 +46,11 @@ def test_only_a_reached_scenario_covers_and_only_at_its_age() -> None:
 
 def test_a_value_that_is_always_missed_does_not_hold_up_the_others() -> None:
     coverage, rng, played = PartCoverage(), Random(1), []
-    for _ in range(60):
+    for _ in range(28):
         played.append(parts := next(coverage.choose(SOME, rng, age="aged")))
         coverage.add(Play(parts, "aged", parts.away != "late", parts.away != "late"))
     assert subsets_of([parts for parts in SOME if parts.away != "late"], 2) <= coverage.covered
-    assert sum(parts.away == "late" for parts in played) <= len(PARTS["who"]) * MAX_TRIES + MAX_TRIES
+    assert sum(parts.away == "late" for parts in played) <= 2 * MAX_TRIES
 
 
 def test_a_return_with_a_fault_takes_more_of_the_budget() -> None:

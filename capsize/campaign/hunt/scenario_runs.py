@@ -100,11 +100,11 @@ class ScenarioRuns:
         more = next((wish for wish in wishes if wish is not None), None)
         workloads = without(list(self.generated), tried.left_out_workloads)
         workload = self._deal_workload([name for name in workloads if first in self.generated[name]], number, seed)
-        options = self._options(trial.seed, workload, [size for size in NODES if size >= first.nodes], number, seed)
+        options = self._options(trial.seed, workload, [size for size in NODES if first.suits(size)], number, seed)
         if more is not None:
             options = self._with_snapshots(trial.seed, options, more=more)
         size, opposite = options.get("nodes", self.nodes.base.nodes), () if more is None else (not more,)
-        fitting = {parts for parts in self.generated[workload] if parts.nodes <= size} - {first}
+        fitting = {parts for parts in self.generated[workload] if parts.suits(size)} - {first}
         fitting = {parts for parts in fitting if parts.snapshots not in opposite}
         again = [parts for parts, wish in repeats.items() if parts in fitting and wish in (None, more)][:MAX_REPEATS]
         planned += [Play(first, "new"), *(Play(parts, "aged") for parts in again)]

@@ -213,9 +213,9 @@ def real_nodes(base: RunConfig, given: Mapping[str, Any], root: Path) -> tuple[R
         suitable = _suitable_for(scenarios, base, choices["workload"]) or choices["workload"]
         choices["workload"] = with_objects(base, suitable) or suitable
     if scenarios and "nodes" in choices:
-        fewest = max(kind.nodes for kind in split_kinds(choose(scenarios))[0])
-        choices["nodes"] = tuple(size for size in choices["nodes"] if size >= fewest)
-        base = replace(base, nodes=max(base.nodes, fewest))
+        generated = [kind.parts for kind in split_kinds(choose(scenarios))[0] if kind.parts is not None]
+        choices["nodes"] = tuple(size for size in choices["nodes"] if all(parts.suits(size) for parts in generated))
+        base = replace(base, nodes=max(base.nodes, min(choices["nodes"])))
     sized = replace(base, nodes=min(choices.get("nodes", (base.nodes,))))
     for_rollbacks = tuple(name for name in choices["workload"] if takes_rollbacks(replace(sized, workload=name)))
     if (

@@ -48,7 +48,8 @@ def possible_combinations(config: RunConfig, system: System, explain: Callable[[
     kinds = map(built_in_scenario, (*config.skipped_faults, *profile_of(system).without))
     skipped = {kind.parts for kind in kinds if kind is not None}
     groups = ([parts for parts in group if parts not in skipped] for group in _alike())
-    return tuple(parts for group in groups if group and not explain(group[0].name) for parts in group)
+    suitable = (group for group in groups if group and group[0].suits(config.nodes))
+    return tuple(parts for group in suitable if not explain(group[0].name) for parts in group)
 
 
 @cache
@@ -62,6 +63,7 @@ def _alike() -> list[list[Combination]]:
             frozenset(value.workload for value in values),
             any(value.takes_quorum for value in values),
             parts.nodes,
+            parts.then == "votes",
             parts.snapshots is True,
         )
         groups.setdefault(needs, []).append(parts)

@@ -30,6 +30,8 @@ AFTER_FAILURE_S = 0.5
 
 def play(parts: Combination, session: Session) -> None:
     """Play the scenario that consists of these parts."""
+    if parts.then == "votes" and (voters := len(session.voters())) % 2 == 0:
+        raise Refused(f"with {voters} voters, no node alone holds the last writes of a majority; use an odd number")
     if parts.back == "plain":
         _play_round(session, parts, None)
         return
