@@ -8,6 +8,7 @@ age counts as a further part, because a cluster's past changes what a scenario d
 from __future__ import annotations
 
 import itertools
+import math
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
@@ -29,7 +30,7 @@ MAX_PAIR_TRIES = 6
 """A pair gets more, because its misses are often due to another value."""
 HOPELESS = 1 / 6
 """The triples do not wait for the pairs of scenarios with so small a chance."""
-SAMPLE = 200
+SAMPLE = 100
 """How many candidates are compared for each choice."""
 ROUNDS = {"plain": 1, "crash": 5}
 FAILED_OPERATION_ROUNDS = 3
@@ -93,7 +94,14 @@ class PartCoverage:
 
     def chance(self, parts: Combination) -> float:
         """Return an estimate of how likely a scenario is played to its end: that of its worst value or pair."""
-        return min((self._completed[key] + 1) / (self._played[key] + 1) for key in subsets(parts, 1, PAIRS))
+        return min(map(self._rate, subsets(parts, 1, PAIRS)))
+
+    def _rate(self, key: Values) -> float:
+        return (self._completed[key] + 1) / (self._played[key] + 1)
+
+    def _worth(self, parts: Combination) -> float:
+        """Values that were missed together are tried apart next, which shows the one that is to blame."""
+        return math.prod(map(self._rate, subsets(parts, 1))) * self.chance(parts) / cost(parts)
 
     def choose(
         self, candidates: Sequence[Combination], rng: Random, *, age: Age, planned: Collection[Play] = ()
@@ -106,7 +114,8 @@ class PartCoverage:
             best = self._best(left, age, closed)
             yield best
             left.remove(best)
-            rng.shuffle(left)
+            start = rng.randrange(len(left) + 1)  # so that the next sample has other candidates
+            left = left[start:] + left[:start]
             closed.update(subsets((*best, age), PAIRS, TRIPLES))
 
     def _best(self, candidates: Sequence[Combination], age: Age, closed: set[Values]) -> Combination:
@@ -119,7 +128,7 @@ class PartCoverage:
                 for parts in itertools.islice(useful, SAMPLE)
             }
             if gains:
-                return max(gains, key=lambda parts: gains[parts] * self.chance(parts) / cost(parts))
+                return max(gains, key=lambda parts: gains[parts] * self._worth(parts))
         return max(candidates[:SAMPLE], key=lambda parts: self.chance(parts) / (self._played[tuple(parts)] + 1))
 
 

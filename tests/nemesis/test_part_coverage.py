@@ -5,6 +5,8 @@ from __future__ import annotations
 from itertools import combinations, islice
 from random import Random
 
+import pytest
+
 from capsize.nemesis.part_coverage import AGES, MAX_TRIES, PartCoverage, Play, within_budget
 from capsize.nemesis.parts import PARTS, Combination, fair_combinations
 
@@ -44,8 +46,9 @@ def test_only_a_reached_scenario_covers_and_only_at_its_age() -> None:
     assert next(coverage.choose([first, second], Random(1), age="aged")) == second
 
 
-def test_a_value_that_is_always_missed_does_not_hold_up_the_others() -> None:
-    coverage, rng, played = PartCoverage(), Random(1), []
+@pytest.mark.parametrize("seed", range(3))
+def test_a_value_that_is_always_missed_does_not_hold_up_the_others(seed: int) -> None:
+    coverage, rng, played = PartCoverage(), Random(seed), []
     for _ in range(28):
         played.append(parts := next(coverage.choose(SOME, rng, age="aged")))
         coverage.add(Play(parts, "aged", parts.away != "late", parts.away != "late"))

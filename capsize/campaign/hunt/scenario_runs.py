@@ -20,10 +20,10 @@ from capsize.nemesis.parts import Combination
 from capsize.nemesis.scenario import SCENARIOS, Scenario, built_in_scenario
 from capsize.nemesis.schedule import Step
 from capsize.run.plan.generated import possible_combinations
-from capsize.run.plan.planner import RunPlan, explain_unplayable, plan_run, supports_workload
+from capsize.run.plan.planner import explain_unplayable, plan_run, supports_workload
 from capsize.run.plan.recipe import Recipe
 from capsize.run.plan.run_recipes import USUAL_PLAY_S
-from capsize.run.plan.scenarios import explain_wrong_workload, scenario_step
+from capsize.run.plan.scenarios import scenario_step
 from capsize.run.plan.settings import vary_snapshots
 from capsize.seed import stream
 
@@ -57,24 +57,12 @@ class ScenarioRuns:
         harmful = [name for name, kind in SCENARIOS.items() if kind.needs or kind.hooks]
         written: dict[str, tuple[str, ...]] = {}
         generated: dict[str, frozenset[Combination]] = {}
-        reasons: dict[str, str] = {}
-
-        def explain_once(plan: RunPlan, name: str) -> str:
-            """Only the first question has another answer for each workload. The others take much longer."""
-            kind = built_in_scenario(name)
-            assert kind is not None, name
-            if reason := explain_wrong_workload(kind, plan.config, plan.workload):
-                return reason
-            if name not in reasons:
-                reasons[name] = explain_unplayable(name, plan, backend)
-            return reasons[name]
-
         for workload in () if nodes.base.then else nodes.choices["workload"]:  # upgrades have their own stages
             config = replace(nodes.base, faults=(DEFAULT,), workload=workload)
             smallest, largest = (plan_run(replace(config, nodes=size)) for size in (min(sizes), max(sizes)))
             if names := tuple(name for name in harmful if not explain_unplayable(name, smallest, backend)):
                 written[workload] = names
-            explain = partial(explain_once, largest)
+            explain = partial(explain_unplayable, plan=largest, backend=backend)
             if combinations := possible_combinations(largest.config, largest.system, explain):
                 generated[workload] = frozenset(combinations)
         return cls(nodes, written, generated)

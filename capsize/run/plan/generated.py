@@ -8,11 +8,13 @@ from functools import cache
 from capsize.cluster.system import System
 from capsize.config import DEFAULT, DEFAULT_RUNS, RunConfig
 from capsize.nemesis.part_coverage import PartCoverage, Play, within_budget
-from capsize.nemesis.parts import Combination, fair_combinations
+from capsize.nemesis.parts import PARTS, Combination, PartValue, fair_combinations
 from capsize.nemesis.scenario import SCENARIOS, Scenario, built_in_scenario
 from capsize.run.plan.defaults import profile_of
 from capsize.seed import stream
 
+Need = tuple[str, Hashable]
+"""One thing that a scenario needs of its run. Whether it is met does not depend on the others."""
 CAMPAIGN_ROUNDS = 15
 """The cost of the generated scenarios in each later run of a campaign."""
 
@@ -47,24 +49,32 @@ def possible_combinations(config: RunConfig, system: System, explain: Callable[[
     """Return the generated scenarios that capsize may choose. `explain` says why it may not choose one, by its name."""
     kinds = map(built_in_scenario, (*config.skipped_faults, *profile_of(system).without))
     skipped = {kind.parts for kind in kinds if kind is not None}
-    groups = ([parts for parts in group if parts not in skipped] for group in _alike())
-    suitable = (group for group in groups if group and group[0].suits(config.nodes))
-    return tuple(parts for group in suitable if not explain(group[0].name) for parts in group)
+    possible: list[Combination] = []
+    met, unmet = set[Need](), set[Need]()
+    for needs, alike in _by_needs():  # asking about thousands would take long, so ask only about new needs
+        group = [parts for parts in alike if parts not in skipped]
+        if not group or not needs.isdisjoint(unmet) or not group[0].suits(config.nodes):
+            continue
+        if needs <= met or not explain(group[0].name):
+            met |= needs
+            possible += group
+        elif len(needs - met) == 1:
+            unmet |= needs - met
+    return tuple(possible)
 
 
 @cache
-def _alike() -> list[list[Combination]]:
-    """Return the fair combinations in groups with the same needs, so that one of each is enough to ask about."""
-    groups: dict[Hashable, list[Combination]] = {}
+def _by_needs() -> list[tuple[frozenset[Need], list[Combination]]]:
+    """Return the fair combinations in groups with the same needs, those with the fewest first."""
+    of_value = {name: _needs_of(value) for values in PARTS.values() for name, value in values.items()}
+    of_value["snapshot"].add(("fault", "snapshot"))
+    of_value["votes"].add(("nodes", "odd"))
+    groups: dict[frozenset[Need], list[Combination]] = {}
     for parts in fair_combinations():
-        values = parts.values
-        needs = (
-            frozenset(fault for value in values for fault in value.faults),
-            frozenset(value.workload for value in values),
-            any(value.takes_quorum for value in values),
-            parts.nodes,
-            parts.then == "votes",
-            parts.snapshots is True,
-        )
-        groups.setdefault(needs, []).append(parts)
-    return list(groups.values())
+        groups.setdefault(frozenset[Need]().union(*map(of_value.__getitem__, parts)), []).append(parts)
+    return sorted(groups.items(), key=lambda item: len(item[0]))
+
+
+def _needs_of(value: PartValue) -> set[Need]:
+    others = {("nodes", value.nodes), ("workload", value.workload), ("takes_quorum", value.takes_quorum)}
+    return {*(("fault", fault) for fault in value.faults), *others}

@@ -194,6 +194,7 @@ def test_a_cluster_that_shows_several_groups_gets_faults_instead() -> None:
     assert plan.fault_names == planned("--workload bank").fault_names
 
 
+@pytest.mark.slow
 def test_the_later_runs_of_a_campaign_share_the_scenarios_and_keep_the_time_for_their_faults() -> None:
     plans = {name: planned(f"--faults {name}") for name in list(DEFAULT_RUNS)[1:]}
     assert all(0 < len(SCENARIOS.keys() & played(plan)) < len(SCENARIOS) / 2 for plan in plans.values())
