@@ -39,6 +39,8 @@ class HealthFigures:
     longest_gap_s: float | None
     failed_without_leader: list[str]
     """The kinds of operations that never succeeded, and were hardly tried while a node led."""
+    seldom_landed: list[str]
+    """The kinds of faults and scenarios that landed too seldom. Each is one reason for an unknown coverage."""
 
     @classmethod
     def of(cls, figures: Mapping[str, Any]) -> HealthFigures:
@@ -58,6 +60,7 @@ class HealthFigures:
             wanted_rate=health.child("rate").number("wanted"),
             asked_rate=health.child("rate").number("asked"),
             longest_gap_s=health.number("longest_gap_s"),
+            seldom_landed=list(health.texts("seldom_landed")),
             failed_without_leader=health.texts("failed_without_leader"),
         )
 

@@ -92,9 +92,24 @@ class Health:
         }
         if unknown := unknown_replies(history, (WRITE_PROBE, READ_PROBE, KEY_PROBE)):
             figures["unknown_replies"] = unknown
+        if seldom := self._seldom_landed(by_kind):
+            figures["seldom_landed"] = list(seldom)
         if leaderless := _failed_without_leader(history):
             figures["failed_without_leader"] = leaderless
         return Verdict("health", axes, figures=figures)
+
+    def _seldom_landed(self, by_kind: Mapping[str, Sequence[RecordedFault]]) -> dict[str, str]:
+        """Return the kinds of faults that landed too seldom for a valid verdict, each with its reason."""
+        reasons: dict[str, str] = {}
+        for kind, faults in by_kind.items():
+            faults = [fault for fault in faults if fault.within is None]  # otherwise its scenario was not reached
+            landed, missed = sum(fault.landed is True for fault in faults), [f for f in faults if f.landed is False]
+            if not landed and (missed or kind in self.kinds):
+                why = "; ".join(dict.fromkeys(map(_why, faults))) or "it was never tried"
+                reasons[kind] = f"{kind} never landed: {why}"
+            elif landed < len(missed):
+                reasons[kind] = f"{kind} landed in only {landed} of {landed + len(missed)} tries: {_why(missed[0])}"
+        return reasons
 
     def _coverage(
         self, history: History, timeline: Timeline, by_kind: Mapping[str, Sequence[RecordedFault]], final: FinalReads
@@ -117,14 +132,7 @@ class Health:
             if not by.get("ok") and sum(by.values()) >= TRIES_THAT_SHOULD_DO:
                 why = f"; {NO_NODE_LED}" if f in _failed_without_leader(history) else ""
                 because.append(f"none of {sum(by.values())} {f} operations succeeded{_usual_error(history, f)}{why}")
-        for kind, faults in by_kind.items():
-            faults = [fault for fault in faults if fault.within is None]  # otherwise its scenario was not reached
-            landed, missed = sum(fault.landed is True for fault in faults), [f for f in faults if f.landed is False]
-            if not landed and (missed or kind in self.kinds):
-                why = "; ".join(dict.fromkeys(map(_why, faults))) or "it was never tried"
-                because.append(f"{kind} never landed: {why}")
-            elif landed < len(missed):
-                because.append(f"{kind} landed in only {landed} of {landed + len(missed)} tries: {_why(missed[0])}")
+        because += self._seldom_landed(by_kind).values()
         for fault in timeline.faults.values():
             if fault.healed is False and fault.step == SCENARIO:
                 because.append(str(fault.detail("heal-probe").get("reason")))

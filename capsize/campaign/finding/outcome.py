@@ -311,10 +311,9 @@ def _failures_of(guilty: Collection[str], result: TrialResult, folder: Path) -> 
 
 def _lacks_only(unreached: Sequence[UnreachedPlay], verdict: Verdict) -> bool:
     """Return whether these scenarios are all that keeps the run from being valid."""
-    names = tuple(f"{play.kind} " for play in unreached)
-    reasons = [reason for reason, _ in verdict.reasons(Axis.COVERAGE)]
+    lacking = {play.kind for play in unreached}.intersection(HealthFigures.of(verdict.figures).seldom_landed)
     is_rest_valid = all(finding.valid is True for axis, finding in verdict.axes.items() if axis is not Axis.COVERAGE)
-    return is_rest_valid and bool(reasons) and all(reason.startswith(names) for reason in reasons)
+    return is_rest_valid and 0 < len(lacking) == len(list(verdict.reasons(Axis.COVERAGE)))
 
 
 def _proved_ns(anomalies: Sequence[Anomaly]) -> int | None:

@@ -3,13 +3,14 @@
 import json
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from stand_in_bug import Bug, new_search, original, run_search
 
 from capsize.campaign.finding.confirmation import Replay, weigh
 from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.outcome import Outcome, Strike, SuspectPoint, observe, played_events
+from capsize.campaign.finding.outcome import Outcome, Strike, SuspectPoint, _lacks_only, observe, played_events
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.replay_memory import ReplayMemory
 from capsize.campaign.finding.reproducer import RealReproducer
@@ -174,3 +175,13 @@ def test_a_search_writes_down_what_its_failures_had_in_common():
     finding = run_search(new_search(bug, original("ab", 4)), bug)
     assert (finding.landed, finding.script) == ({"a": 1}, "collision")
     assert (finding.point, finding.after_crashes, finding.file_operations) == ("after write log", 1, ("write log",))
+
+
+@pytest.mark.parametrize(
+    ("seldom", "reasons", "expected"),
+    [(["lost-tail"], 1, True), (["lost-tail"], 2, False), (["kill"], 1, False), (["lost-tail", "kill"], 2, False)],
+)
+def test_a_run_lacks_only_its_scenarios_if_they_account_for_every_reason(seldom, reasons, expected):
+    coverage = OnAxis("unknown", tuple(f"reason {number}" for number in range(reasons)))
+    verdict = Verdict("run", {Axis.COVERAGE: coverage}, figures={"health": {"seldom_landed": seldom}})
+    assert _lacks_only([SimpleNamespace(kind="lost-tail")], verdict) is expected

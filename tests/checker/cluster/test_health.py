@@ -88,6 +88,8 @@ def test_a_chosen_fault_that_was_never_tried_is_missing() -> None:
     assert "partition never landed: it was never tried" in coverage(
         LOAD, LANDED, FINAL, DONE, kinds=("kill-leader", "partition")
     )
+    figures = judged(LOAD, LANDED, FINAL, DONE, kinds=("kill-leader", "partition")).figures
+    assert figures["seldom_landed"] == ["partition"]
 
 
 def test_a_fault_whose_probe_saw_nothing_is_missing() -> None:
