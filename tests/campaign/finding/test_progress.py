@@ -72,9 +72,11 @@ def run(tmp_path, *parts, anomaly=None, axes=None, sought="stale-read", **more):
     folder.mkdir()
     (folder / store.HISTORY).write_text("".join(json.dumps(each) + "\n" for each in in_order(SERVED, END, *parts)))
     (folder / store.RUN).write_text("{}")
-    coverage = Health([NAME]).check(history_of(SERVED, END, *parts), Budget()).axes[Axis.COVERAGE]
+    health = Health([NAME]).check(history_of(SERVED, END, *parts), Budget())
+    coverage = health.axes[Axis.COVERAGE]
     anomalies = () if anomaly is None else (anomaly,)
     verdict = Verdict("run", {Axis.SAFETY: OnAxis(not anomalies), Axis.COVERAGE: coverage, **(axes or {})}, anomalies)
+    verdict = replace(verdict, figures={"health": health.figures})
     (folder / store.VERDICT).write_text(json.dumps(verdict.to_json()))
     names = tuple(each.name for each in anomalies)
     result = TrialResult(Trial(1, {}, SCHEDULE), verdict.valid, names, evidence=folder.name)
