@@ -2,8 +2,9 @@
 
 Sound servers show each of these for a moment. A status is not read at one instant, a snapshot is stored before it is
 applied, and an entry may be committed before this node has written it. Some servers count only commands as applied, so
-that their applied index never reaches the others. So each rule needs answers over some time, and what a sound server
-might still show is only a note.
+that their applied index never reaches the others. A follower of hashicorp/raft may install a snapshot that is older
+than its own, and applies the later entries again only with the next commit. So each rule needs answers over some time,
+and what a sound server might still show is only a note.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from capsize.text.formatting import seconds
 
 WRITTEN_NS = 2_000_000_000
 """An undisturbed node has written an entry that it has held for this long."""
-NOTED_STALL_NS = 5_000_000_000
+LASTING_NS = 5_000_000_000
 MIN_STALL_S = 10.0
 """A state machine may pause for maintenance, however fast its cluster elects a leader."""
 OUTSIDE_A_NODE = frozenset({"links", "packets", "messages", "clients", "request"})
@@ -76,21 +77,34 @@ class Positions:
                 before = JsonObject.of(first.line).child("before").whole("applied_index")
                 if before is None or self._roster.may_have_restarted(first.node, first.last_call_ns, first.time_ns):
                     continue
-                last = (below[number : number + CONFIRMED])[-1]
+                last = next((each for each in below[number:] if self._stayed_in_spite_of_commits(first, each)), first)
                 because = (
                     f"{first.node}'s applied index fell from {before:,} to {_index(first, 'applied'):,} at "
                     f"{seconds(first.time_ns)}, although its snapshot reaches to {_index(first, 'base'):,}.",
-                    "Its process kept running. The entries up to a snapshot are gone, so it cannot apply them again.",
+                    f"It was still below at {seconds(last.time_ns)}, although there was no fault, and the other nodes "
+                    "went on.",
                 )
-                is_confirmed = last is not first and not self._roster.may_have_restarted(
-                    first.node, first.call_ns, last.time_ns
-                )
-                yield Hint("applied-below-snapshot", first.node, because, (first, last), is_note=not is_confirmed)
+                yield Hint("applied-below-snapshot", first.node, because, (first, last), is_note=last is first)
             if below and _index(below[0], "applied") < _index(below[-1], "applied") < _index(below[0], "base"):
                 yield from self._applies_below_snapshot(below[0], below[-1])
 
+    def _stayed_in_spite_of_commits(self, first: Status, last: Status) -> bool:
+        return (
+            _apart(first, last, LASTING_NS)
+            and self._others_went_on(first, last)
+            and not faults_between(self._faults, first.call_ns, last.time_ns)
+            and self._could_work(first, last)
+        )
+
+    def _others_went_on(self, first: Status, last: Status) -> bool:
+        return self._most_applied_by(last) > self._most_applied_by(first)
+
+    def _most_applied_by(self, status: Status) -> int:
+        """Return the highest index that any node had applied at the time of an answer."""
+        return self._most_applied[bisect_right(self._times_ns, status.time_ns)]
+
     def _applies_below_snapshot(self, first: Status, last: Status) -> Iterator[Hint]:
-        if last.call_ns - first.time_ns >= WRITTEN_NS and self._could_work(first, last):
+        if _apart(first, last, WRITTEN_NS) and self._could_work(first, last):
             because = (
                 f"{first.node} went on applying entries below its snapshot at {_index(first, 'base'):,}, from "
                 f"{seconds(first.time_ns)} to {seconds(last.time_ns)}.",
@@ -101,8 +115,8 @@ class Positions:
     def _stall(self, answers: Sequence[Status]) -> Hint | None:
         """Return the stall in a node's answers with one applied index.
 
-        A node that is not known to have the entries may be waiting for them. It gets as long as after the last heal,
-        and every fault starts that time again.
+        A node has the shorter limit if it has the entries, and learns of further commits. Any other one may be waiting
+        for a message. It gets as long as after the last heal, and every fault starts that time again.
         """
         held_ns = ns(max(MIN_STALL_S, self._limits.node_s if self._limits.election_s else self._limits.silence_s))
         awaited_ns = max(held_ns, ns(self._limits.silence_s))
@@ -119,17 +133,22 @@ class Positions:
             is_faulted = bool(faults_between(self._faults, previous.call_ns, status.time_ns))
             unfaulted = None if is_faulted else unfaulted or status
             if status.node not in self._roster.excused(status.time_ns):
-                for first, limit_ns in ((holding, held_ns), (unfaulted, awaited_ns)):
-                    if first is not None and status.call_ns - first.time_ns >= limit_ns:
-                        return _stall_hint(first, status, is_note=False)
-            if status.call_ns - behind.time_ns >= NOTED_STALL_NS:
+                if (
+                    holding
+                    and _apart(holding, status, held_ns)
+                    and _index(status, "commit") > _index(holding, "commit")
+                ):
+                    return _stall_hint(holding, status, is_note=False)
+                if unfaulted and _apart(unfaulted, status, awaited_ns) and self._others_went_on(unfaulted, status):
+                    return _stall_hint(unfaulted, status, is_note=False)
+            if _apart(behind, status, LASTING_NS):
                 note = _stall_hint(behind, status, is_note=True)
         return note
 
     def _is_behind(self, status: Status) -> bool:
         """Return whether the node knows of later committed entries, and some node has applied more by now."""
-        most_applied = self._most_applied[bisect_right(self._times_ns, status.time_ns)]
-        return _index(status, "applied") < min(most_applied, max(_index(status, "commit"), _index(status, "base")))
+        known = max(_index(status, "commit"), _index(status, "base"))
+        return _index(status, "applied") < min(self._most_applied_by(status), known)
 
     def _has_unapplied_command(self, status: Status) -> bool:
         """Return whether the node has a committed entry that it has not applied, and that counts on some node."""
@@ -158,7 +177,7 @@ class Positions:
             if unwritten and not self._could_work(unwritten[-1], status):
                 unwritten = []
             unwritten = [*(each for each in unwritten if _committed(each) <= _end_of_log(status)), status]
-            while status.call_ns - unwritten[0].time_ns >= WRITTEN_NS:
+            while _apart(unwritten[0], status, WRITTEN_NS):
                 written = unwritten.pop(0)
         if written is not None:
             yield from self._drop(written, shorter)
@@ -188,6 +207,10 @@ def _stall_hint(first: Status, last: Status, *, is_note: bool) -> Hint:
         "Other nodes had applied more, and no fault held its process or its disk.",
     )
     return Hint("apply-stalled", last.node, because, (first, last), is_note=is_note)
+
+
+def _apart(earlier: Status, later: Status, least_ns: int) -> bool:
+    return later.call_ns - earlier.time_ns >= least_ns
 
 
 def _index(status: Status, name: str) -> int:

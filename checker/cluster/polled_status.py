@@ -6,7 +6,7 @@
                                 its vote on stable storage (Figure 2: currentTerm, votedFor)
     term-went-back              the term decreased although the process kept running
     commit-went-back            commit or applied index decreased although the process kept running (§5.3)
-    applied-below-snapshot      the applied index fell below the node's own snapshot
+    applied-below-snapshot      the applied index fell below the node's own snapshot, and stayed there
     apply-stalled               the applied index stayed behind entries that the node knew to be committed
     committed-entries-dropped   a restart took committed entries from the node's log
 

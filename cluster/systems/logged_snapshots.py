@@ -63,5 +63,6 @@ class LoggedSnapshots:
             if match := self._begun.search(line):
                 reading.begun = int(match[1], self._radix)
             if reading.begun is not None and self._saved.search(line):
-                reading.begun, reading.saved = None, reading.begun
+                reading.saved = reading.begun
+                reading.begun = None
         return True

@@ -75,14 +75,18 @@ def test_a_term_must_not_fall_in_a_running_process(parts, expected):
 # -- below the snapshot ----------------------------------------------------------------------------------------------
 AT_90 = says(1, applied=90, base=50)
 FALLS = says(2, applied=40, base=50, before={"applied_index": 90})
+STAYS, GOES_ON = says(8, applied=42, base=50), says(5, node="n2", applied=99)
 
 
 @pytest.mark.parametrize(
     ("parts", "expected"),
     [
-        pytest.param([AT_90, FALLS, says(2.25, applied=42, base=50)], ["applied-below-snapshot"], id="falls and stays"),
+        pytest.param([AT_90, FALLS, STAYS, GOES_ON], ["applied-below-snapshot"], id="falls and stays"),
+        pytest.param([AT_90, FALLS, says(6.5, applied=42, base=50), GOES_ON], ["note"], id="for some seconds"),
+        pytest.param([AT_90, FALLS, STAYS], NOTE, id="in an idle cluster"),
+        pytest.param([AT_90, FALLS, STAYS, GOES_ON, fault("partition", 3, 4, "n3")], NOTE, id="cut off"),
         pytest.param([AT_90, FALLS, says(2.25, applied=95, base=50)], NOTE, id="falls once"),
-        pytest.param([AT_90, FALLS, fault("kill", 3, 4), says(5, applied=1, base=50)], NOTE, id="then a restart"),
+        pytest.param([AT_90, FALLS, line(3, "crash", node="n1"), STAYS, GOES_ON], NOTE, id="then a restart"),
         pytest.param([AT_90, fault("kill", 1.5, 1.9), FALLS, says(3, applied=40, base=50)], NOTHING, id="it loads"),
         pytest.param([AT_90, each_second(2, 3, applied=90, base=200)], NOTHING, id="it installs a snapshot"),
         pytest.param([says(2, applied=90, base=200), says(5, applied=99, base=200)], NOTE, id="it goes on below"),
@@ -96,42 +100,55 @@ def test_the_applied_index_must_not_fall_below_the_snapshot(parts, expected):
 # -- behind the commit index -----------------------------------------------------------------------------------------
 LIMITS = line(0, "liveness", election_s=4, declared=True, recovery_s=30)
 """A node that has the entries gets 12 s, and any other one 30 s."""
-OTHER_NODE = says(0, node="n2", applied=60)
-HOLDS, KNOWS = {"applied": 40, "commit": 60, "last": 60}, {"applied": 40, "commit": 60}
+OTHER_NODE = [*says(0, node="n2", applied=60), *says(20, node="n2", applied=90)]
+KNOWS = {"applied": 40, "commit": 60}
 STALLED = ["apply-stalled"]
+
+
+def holds(until_s, commit=60, **fields):
+    """The node has the entries, and learns of one further commit."""
+    fields = {"applied": 40, "last": commit, **fields}
+    return [*says(1, commit=commit, **fields), *each_second(2, until_s, commit=commit + 1, **fields)]
 
 
 @pytest.mark.parametrize(
     ("parts", "expected"),
     [
-        pytest.param([each_second(1, 14, **HOLDS)], STALLED, id="it has the entries"),
-        pytest.param([each_second(1, 14, applied=40, base=60)], STALLED, id="it has the snapshot"),
-        pytest.param([each_second(1, 12, **HOLDS)], NOTE, id="within the limit"),
-        pytest.param([each_second(1, 5, **HOLDS)], NOTHING, id="briefly"),
-        pytest.param([each_second(1, 14, **HOLDS), fault("partition", 2, 9)], STALLED, id="cut off"),
-        pytest.param([each_second(1, 14, **HOLDS), fault("kill", 2, 9, "n3")], STALLED, id="another node is down"),
-        pytest.param([each_second(1, 14, **HOLDS), fault("slow-disk", 4, 11)], NOTHING, id="its disk is slow"),
-        pytest.param([each_second(1, 14, **HOLDS), line(5, "crash", node="n1")], NOTE, id="it crashed"),
-        pytest.param([each_second(1, 14, **HOLDS), line(9, "stood-still", for_s=3)], NOTHING, id="the machine slept"),
-        pytest.param([each_second(1, 14, **HOLDS), fault("bit-flip", 0.1, 0.5)], NOTE, id="its files were damaged"),
+        pytest.param([holds(14)], STALLED, id="it has the entries"),
+        pytest.param([holds(14, last=0, base=60)], STALLED, id="it has the snapshot"),
+        pytest.param([each_second(1, 14, **KNOWS, last=60)], NOTE, id="it has heard of no further commit"),
+        pytest.param([holds(12)], NOTE, id="within the limit"),
+        pytest.param([holds(5)], NOTHING, id="briefly"),
+        pytest.param([holds(14), fault("partition", 2, 9)], STALLED, id="cut off"),
+        pytest.param([holds(14), fault("kill", 2, 9, "n3")], STALLED, id="another node is down"),
+        pytest.param([holds(14), fault("slow-disk", 4, 11)], NOTHING, id="its disk is slow"),
+        pytest.param([holds(14), line(5, "crash", node="n1")], NOTE, id="it crashed"),
+        pytest.param([holds(14), line(9, "stood-still", for_s=3)], NOTHING, id="the machine slept"),
+        pytest.param([holds(14), fault("bit-flip", 0.1, 0.5)], NOTE, id="its files were damaged"),
         pytest.param([each_second(1, 30, **KNOWS)], NOTE, id="it may wait for the entries"),
-        pytest.param([each_second(1, 30, applied=40, commit=50, last=50)], NOTE, id="the entries may be no-ops"),
+        pytest.param([holds(30, commit=50)], NOTE, id="the entries may be no-ops"),
         pytest.param([each_second(1, 33, **KNOWS)], STALLED, id="it waits too long"),
         pytest.param([each_second(1, 33, **KNOWS), fault("partition", 2, 9, "n3")], NOTE, id="it waits during a cut"),
-        pytest.param([each_second(1, 33, applied=60, commit=61, last=61)], NOTHING, id="no node counts the last entry"),
+        pytest.param([each_second(1, 33, applied=90, commit=91, last=91)], NOTHING, id="no node counts the last entry"),
         pytest.param([each_second(1, 33, applied=40, commit=40, last=40)], NOTHING, id="it knows of no more"),
         pytest.param([each_second(1, 33, applied=0, commit=60, last=60)], NOTHING, id="a witness applies nothing"),
-        pytest.param([says(at_s, **HOLDS | {"applied": at_s}) for at_s in range(1, 40)], NOTHING, id="it is slow"),
+        pytest.param(
+            [says(at_s, applied=at_s, commit=60 + at_s, last=99) for at_s in range(1, 40)], NOTHING, id="it is slow"
+        ),
     ],
 )
 def test_a_node_must_apply_what_it_knows_to_be_committed(parts, expected):
     assert found(LIMITS, OTHER_NODE, *parts) == expected
 
 
+def test_a_node_may_wait_for_the_next_commit_of_an_idle_cluster():
+    assert found(LIMITS, OTHER_NODE[:1], each_second(1, 40, **KNOWS)) == NOTE
+
+
 @pytest.mark.parametrize("election_s", [0, 1])
 def test_a_short_election_does_not_shorten_a_pause_for_maintenance(election_s):
     limits = line(0, "liveness", election_s=election_s, declared=True)
-    assert found(limits, OTHER_NODE, each_second(1, 9 if election_s else 20, **HOLDS)) == NOTE
+    assert found(limits, OTHER_NODE, holds(9 if election_s else 20)) == NOTE
 
 
 # -- after a restart -------------------------------------------------------------------------------------------------
