@@ -265,7 +265,7 @@ def observe(
         if index in scenarios or (fault.landed and (seen_ns is None or fault.start_ns <= seen_ns))
     ]
     figures, health = run.verdict.figures, HealthFigures.of(run.verdict.figures)
-    crashed = _points_of_scenarios(timeline, "points", "crashed_at")
+    crashed = _points_of_scenarios(timeline, "points")
     attempt = Attempt.from_json(JsonObject.of(figures.get(FIGURE)))
     return replace(
         outcome,
@@ -277,7 +277,7 @@ def observe(
         points=_suspect_points(timeline, shown, {each.step: scheduled[each.step] for each in strikes}),
         scenarios=scenarios,
         scenario_points=tuple(sorted(crashed)),
-        missed_points=tuple(sorted(_points_of_scenarios(timeline, "known", "crash_points") - crashed)),
+        missed_points=tuple(sorted(_points_of_scenarios(timeline, "known") - crashed)),
         scenario_faults=_faults_within(timeline, (scheduled[each.step] for each in strikes)),
         in_last_look=in_last_look,
         unasked=unasked,
@@ -339,9 +339,9 @@ def _last_look(timeline: Timeline, seen_ns: int | None) -> tuple[bool, tuple[str
     return has_shown, tuple(sorted(JsonObject(look.detail("probe")).child("unasked"))) if look.landed else None
 
 
-def _points_of_scenarios(timeline: Timeline, *keys: str) -> set[str]:
+def _points_of_scenarios(timeline: Timeline, key: str) -> set[str]:
     details = [JsonObject(each.detail(phase)) for each in begun_scenarios(timeline) for phase in ("inject", "probe")]
-    return {point for detail in details for key in keys for point in detail.texts(key)}
+    return {point for detail in details for point in detail.texts(key)}
 
 
 def _faults_within(timeline: Timeline, scenarios: Iterable[RecordedFault]) -> tuple[str, ...]:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
+from capsize.checker.liveness.majorities import ARRANGED_ELECTION
 from capsize.history.cluster.scenarios import LACKS, is_reached
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 
-LEAD = "lead"
+ELECTIONS = ("lead", ARRANGED_ELECTION)
+"""The steps that make a node lead."""
 
 
 class UnreachedPlay(NamedTuple):
@@ -20,7 +23,7 @@ class UnreachedPlay(NamedTuple):
     reason: str
     """Why it was not reached."""
     begun: tuple[str, ...] = ()
-    """Its faults and steps, each once, in the order in which they began."""
+    """Its faults and steps before its first event, each once, in the order in which they began."""
     missed: tuple[str, ...] = ()
     """Those of them that it gave up."""
     is_complete: bool = False
@@ -32,9 +35,10 @@ class UnreachedPlay(NamedTuple):
         """Return whether it carried out these faults and steps, and then began a new step, or was given up at a fault.
 
         Only that shows that it has left the part in which the failures came. A scenario that ends there, repeats a
-        fault or adds one may still be trying to reach the state that the bug needs.
+        fault or adds one may still be trying to reach the state that the bug needs. Without evidence, nothing shows
+        that the earlier steps had their effect.
         """
-        if any(name not in self.begun or name in self.missed for name in steps):
+        if self.is_complete or any(name not in self.begun or name in self.missed for name in steps):
             return False
         further = self.begun[max((self.begun.index(name) for name in steps), default=-1) + 1 :]
         return any(name not in self.faults or name in self.missed for name in further[:1])
@@ -46,7 +50,8 @@ def unreached_plays(timeline: Timeline, scheduled: Mapping[int, RecordedFault]) 
     for index, scenario in scheduled.items():
         if scenario.step != SCENARIO or "intend" not in scenario.last or is_reached(scenario):
             continue
-        inner = _own_steps(timeline, scenario)
+        state_ns = min((line.time_ns for line in scenario.lines if line.value["phase"] == "inject"), default=math.inf)
+        inner = [each for each in _own_steps(timeline, scenario) if each.lines[0].time_ns < state_ns]
         begun = tuple(dict.fromkeys(each.name for each in inner))
         done = {each.name for each in inner if _was_carried_out(each)}
         lacks = ", ".join(JsonObject(scenario.detail("probe")).texts(LACKS))
@@ -81,7 +86,7 @@ _STATE_PHASES = ("inject", "probe")
 def _own_steps(timeline: Timeline, scenario: RecordedFault) -> list[RecordedFault]:
     """Return a scenario's faults and steps, without those that make a node lead: these depend on the present leader."""
     inner = [each for each in timeline.faults.values() if each.within == scenario.lines[0].fault_id]
-    elections = [(each.lines[0].time_ns, each.lines[-1].time_ns) for each in inner if each.name == LEAD]
+    elections = [(each.lines[0].time_ns, each.lines[-1].time_ns) for each in inner if each.name in ELECTIONS]
     return [each for each in inner if not any(start <= each.lines[0].time_ns <= end for start, end in elections)]
 
 

@@ -180,7 +180,8 @@ class LoadPhase:
             if config.stop_at_anomaly and (problem := self._early_stop.warning()):
                 session.log(warning(problem))
         # A cluster that the bug has broken could take minutes more. To pass with --ignore, it must end properly.
-        if "stopped" in session.record.metadata and (config.stop_at_anomaly or not config.ignores_anomalies):
+        has_failed = "stopped" in session.record.metadata or (config.stop_at_anomaly and session.liveness.has_stalled)
+        if has_failed and (config.stop_at_anomaly or not config.ignores_anomalies):
             ending_s = ENDING_S + session.plan.system.election_s + session.plan.workload.settles_s
             if not config.stop_at_anomaly:  # a single run is worth its final reads, even after split votes
                 ending_s += session.probes.limits.usual_s

@@ -47,6 +47,7 @@ NO_SNAPSHOT = [
     line(at_s, "take-snapshot", phase=phase, id=3, within=1, step="step")
     for at_s, phase in ((4, "intend"), (6, "skip"))
 ]
+HOLD = numbered("hold", "n1", 7, 8, id=6, within=1, step="step")
 ELECTION = [
     *numbered("lead", "n1", 5, 7, id=4, within=1, step="step"),
     *numbered("pause-process", "n2", 5.5, 6, id=5, within=1),
@@ -147,8 +148,11 @@ def test_the_rate_counts_the_runs_that_a_replay_would_count(tmp_path):
         (("partition",), (MISSED, NO_SNAPSHOT), False),
         (("partition", "take-snapshot"), (MISSED, CUT, SNAPSHOT), False),
         (("partition", "take-snapshot"), (without_evidence(), CUT, SNAPSHOT), False),
-        (("take-snapshot",), (MISSED, NO_SNAPSHOT, numbered("hold", "n1", 7, 8, id=6, within=1, step="step")), False),
+        (("take-snapshot",), (MISSED, NO_SNAPSHOT, HOLD), False),
         (("partition",), (MISSED, CUT, SNAPSHOT), True),
+        (("partition",), (without_evidence(), CUT, SNAPSHOT), False),
+        (("partition",), (scenario(1, NAME, 1, 9, "n1", "returned", reached=False), CUT, HOLD), False),
+        (("partition",), (MISSED, CUT, numbered("election", "n1", 7, 8, id=6, within=1, step="step")), False),
         (("partition", "take-snapshot"), (MISSED, CUT, SNAPSHOT, numbered("kill", "n2", 7, 8, id=6, within=1)), False),
         (("partition",), (MISSED, CUT, [line(7, "kill", phase="skip", id=6, within=1)]), True),
     ],
