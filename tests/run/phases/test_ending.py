@@ -155,6 +155,21 @@ def test_a_member_that_is_stuck_is_not_restarted_before_its_stacks_are_taken(exe
     assert [order for order in orders_before[0] if order.startswith("kill")] == []
 
 
+def test_a_run_that_stops_at_an_anomaly_shortens_its_end_after_a_stall(execute, monkeypatch):
+    limits_s = []
+    monkeypatch.setattr(
+        "capsize.run.cluster_run.ClusterRun.end_within", lambda _, seconds, why: limits_s.append(seconds)
+    )
+
+    def hangs(op, world, asked):
+        return len(asked) > SERVED_FIRST / 2 and not limits_s
+
+    monkeypatch.setattr("capsize.run.phases.load_phase.LoadPhase._random_s", lambda _: 60.0)
+    verdict, _, _ = execute("fake_cluster:FakeSystem", "register", hangs, stop_at_anomaly=True)
+    expect_verdict(verdict.valid, False, verdict.axes)
+    assert len(limits_s) == 1
+
+
 def test_a_wrong_answer_is_read_again_after_one_more_commit(execute, monkeypatch):
     apply = FakeClient._apply
 

@@ -23,7 +23,7 @@ def test_only_a_query_that_seems_wrong_is_repeated(is_stale):
         return MagicMock(Answer, outcome="ok", result=None)
 
     session.send, session.append_entry = send, lambda leader: sent.append("commit")
-    objects = Objects(session, source, source.new_keys(1)).fill()
+    objects = Objects(session, source, source.new_keys(1), MagicMock()).fill()
     sent.clear()
     objects.query()
     objects.drain()
