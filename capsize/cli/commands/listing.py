@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import textwrap
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -49,7 +49,7 @@ def listing(shelf: str, shows_all: bool, backend: str | None, store: Path, as_js
     if shelf == "faults":
         lines = list(_fault_details(_shelf(shelf, store, backend), shows_all=shows_all))
     elif shelf == "scenarios":
-        lines = [*_details(_shelf(shelf, store, backend)), "", *_parts()]
+        lines = list(_scenario_details(_shelf(shelf, store, backend)))
     elif shelf:
         lines = list(_details(_shelf(shelf, store, backend))) or [f"no {shelf} in {store}"]
     else:
@@ -88,10 +88,12 @@ def _overview(backend: str | None, *, shows_all: bool) -> Iterator[str]:
     yield "Other lists:  capsize list mutants|quirks|runs"
 
 
-def _parts() -> Iterator[str]:
-    """Yield the parts of generated scenarios with their values."""
-    from capsize.nemesis.parts import PARTS, SEPARATOR
+def _scenario_details(rows: Sequence[dict[str, Any]]) -> Iterator[str]:
+    """Yield the details of the scenarios, and then the parts of generated ones with their values."""
+    from capsize.nemesis.parts import PARTS, SEPARATOR, is_generated_name
 
+    yield from _details(rows, unaligned=[row["name"] for row in rows if is_generated_name(row["name"])])
+    yield ""
     yield "Hunts and campaigns generate more: a node is away, and returns. --faults takes"
     yield f"one value of each part, as {SEPARATOR.join(PARTS).upper()}:"
     width = max(map(len, PARTS))
@@ -124,9 +126,10 @@ def _wrapped(label: str, names: Iterable[str]) -> list[str]:
     )
 
 
-def _details(rows: Sequence[dict[str, Any]]) -> Iterator[str]:
+def _details(rows: Sequence[dict[str, Any]], unaligned: Collection[str] = ()) -> Iterator[str]:
     """Yield each name of one list with its description, its options and the backends that lack it."""
-    width = max((len(str(row["name"])) for row in rows), default=0)
+    names = (str(row["name"]) for row in rows)
+    width = max((len(name) for name in names if name not in unaligned), default=0)
     reasons = _reasons(rows)
     for row in rows:
         more = f"  ({row['more']})" if row.get("more") else ""
