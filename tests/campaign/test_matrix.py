@@ -59,18 +59,18 @@ def store_scenarios(folder, played, unplayed):
 def test_later_default_runs_continue_with_the_scenarios_that_had_no_time(tmp_path, monkeypatch):
     folder = tmp_path / "register" / "run"
     folder.mkdir(parents=True)
-    names, lines, played = list(SCENARIOS), [], []
+    names, lines, played, most = list(SCENARIOS), [], [], len(SCENARIOS) // 3 + 1
 
     def run(config, *_, **__):
         wanted = [name for name in names if name not in config.skipped_faults]
-        played.append(wanted[:7])
-        store_scenarios(folder, wanted[:7], wanted[7:])
+        played.append(wanted[:most])
+        store_scenarios(folder, wanted[:most], wanted[most:])
         return Finished(config, folder, None, None, "")
 
     monkeypatch.setattr(matrix, "run", run)
     monkeypatch.setattr(matrix.CampaignFile, "add", lambda *_: None)
     list(matrix.execute([RunConfig(seed=1)] * 4, tmp_path, argv=[], listener=SimpleNamespace(log=lines.append)))
-    assert played == [names[:7], names[7:14], names[14:], names[:7]]
+    assert played == [names[:most], names[most : 2 * most], names[2 * most :], names[:most]]
     assert not [line for line in lines if line.startswith("left out")], "a scenario answers for its own faults"
 
 

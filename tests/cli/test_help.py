@@ -104,6 +104,7 @@ def test_the_list_of_faults_begins_with_each_family_and_has_the_rest_on_request(
 
 def test_the_scenarios_are_listed_in_the_order_of_a_run(capsys):
     assert first_words(listed("scenarios --backend local", capsys))[: len(SCENARIOS)] == list(SCENARIOS)
+    assert re.search(r"^  then +answers, leads, votes$", listed("scenarios --backend local", capsys), re.MULTILINE)
     rows = json.loads(listed("scenarios --backend local --json", capsys))["scenarios"]
     assert {row["name"]: row["needs"] for row in rows}["lost-tail"] == ["network", "processes"]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
@@ -45,8 +46,13 @@ class Ending(StrEnum):
     WANTS_SNAPSHOTS = "wants-snapshots"
 
 
+Plays = list[tuple[Age, Ending]]
 REACHED = (Ending.REACHED, Ending.FAILED)
 SNAPSHOTS_FOR_REPEAT = {Ending.MISSED: None, Ending.HIDDEN: False, Ending.WANTS_SNAPSHOTS: True}
+
+
+def _no_subsets() -> dict[int, frozenset[Values]]:
+    return {PAIRS: frozenset(), TRIPLES: frozenset()}
 
 
 def _ending_of(result: ScenarioResult) -> Ending:
@@ -59,15 +65,16 @@ def _ending_of(result: ScenarioResult) -> Ending:
     return Ending.HIDDEN if result.is_hidden else Ending.WANTS_SNAPSHOTS if result.wants_snapshots else Ending.MISSED
 
 
+@dataclass(slots=True)
 class GeneratedPlays:
     """The plays of all sessions of a hunt. Call `limit_to` before asking how much they cover."""
 
-    def __init__(self) -> None:
-        self.coverage = PartCoverage()
-        self.possible: frozenset[Combination] = frozenset()
-        """The scenarios that the hunt may choose; empty if the user has named the faults."""
-        self._subsets: dict[int, frozenset[Values]] = {PAIRS: frozenset(), TRIPLES: frozenset()}
-        self._plays: dict[Combination, list[tuple[Age, Ending]]] = {}
+    coverage: PartCoverage = field(default_factory=PartCoverage, compare=False)
+    possible: frozenset[Combination] = field(default=frozenset(), compare=False, repr=False)
+    """The scenarios that the hunt may choose; empty if the user has named the faults."""
+    _subsets: dict[int, frozenset[Values]] = field(default_factory=_no_subsets, compare=False, repr=False)
+    """Their pairs and triples."""
+    _plays: dict[Combination, Plays] = field(default_factory=dict[Combination, Plays])
 
     def limit_to(self, possible: frozenset[Combination]) -> None:
         """Count only the pairs and triples of these scenarios."""
