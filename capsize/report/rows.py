@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from enum import IntEnum, auto
 from typing import Any, Literal
 
+from capsize.checker.liveness.majorities import ARRANGED_ELECTION
 from capsize.diagnosis.answering_node import LOST, POLL_DELAY_NS, AnsweringNodes
 from capsize.diagnosis.exposure import Exposure, exposure_ns
 from capsize.diagnosis.recorded import row_of
@@ -328,7 +329,7 @@ def _without_small_steps(
 
     def is_needed(fault: RecordedFault) -> bool:
         if not is_cut(fault):
-            return fault.step is None or (fault.step != SCENARIO and fault.name != "lead")
+            return fault.step is None or (fault.step != SCENARIO and fault.name not in ("lead", ARRANGED_ELECTION))
         lasts = any(fault.start_ns <= row.time_ns and _start_ns(row) <= end_ns(fault) for row in proof)
         return lasts or longest.get((fault.within, fault.facts.layer)) is fault
 

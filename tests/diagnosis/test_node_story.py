@@ -207,7 +207,7 @@ def test_a_crash_point_or_a_skip_needs_evidence(at_s, between, is_named):
 
 def test_the_small_cuts_of_a_scenario_leave_room_for_other_rows():
     cuts = [numbered("partition", "n2", 12 + n / 10, 12.05 + n / 10, within=1) for n in range(6)]
-    lead = numbered("lead", "n2", 12.8, 13, step="step", within=1)
+    lead = [each for name in ("lead", "election") for each in numbered(name, "n2", 12.8, 13, step="step", within=1)]
     rows = summary_of(INSTALLED, numbered("partition", "n2", 10, 11.5, within=1), lead, *cuts).all_rows
     assert [row.text for row in rows if row.kind == "fault"] == ["partition until 11.500 s"]
 
