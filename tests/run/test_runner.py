@@ -383,7 +383,7 @@ def test_a_run_writes_its_schedule_once(tmp_path: Path, monkeypatch: pytest.Monk
     write = Mock(wraps=store.write_text)
     monkeypatch.setattr(store, "write_text", write)
     with without_last_elections():
-        execute(tmp_path, World(), faults=("default-2",), aim="none", time_limit_s=1.0)
+        execute(tmp_path, World(), faults=("default-2",), time_limit_s=1.0)
     assert [call.args[0].name for call in write.call_args_list].count(store.SCHEDULE) == 1
 
 

@@ -20,6 +20,8 @@ from capsize.workloads import Workload
 
 USUAL_PLAY_S = 4.0
 """About how long a scenario takes."""
+LATER_FAULTS_S = 30.0
+"""The faults of a campaign's later runs need this time. No scenario stands in for them, or takes it from them."""
 USUAL_FAULT_S = 2.0
 """About how long a queued fault takes, with the recovery from it."""
 
@@ -54,8 +56,9 @@ def default_recipe(
     """
     span_s = random_share_s(config, bool(playable))
     quiet_s, max_required = quiet_start_s(config) if playable else 0.0, None
-    is_later_run = config.faults != (DEFAULT,)  # no scenario stands in for the faults of a campaign's later runs
-    if config.is_open_ended and (is_later_run or not is_covered):
+    if config.faults != (DEFAULT,):
+        span_s = max(span_s, min(config.time_limit_s, LATER_FAULTS_S))
+    if config.is_open_ended and not is_covered:
         span_s = config.time_limit_s
     elif not is_covered:
         span_s = max(span_s, config.time_limit_s - USUAL_PLAY_S * len(playable) - quiet_s)

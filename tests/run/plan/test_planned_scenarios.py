@@ -216,6 +216,12 @@ def test_the_later_runs_of_a_campaign_continue_each_others_generated_scenarios()
         seen.update(combinations(parts, 2))
 
 
+@pytest.mark.parametrize(("limit_s", "share_s"), [(20, 20), (40, 30)])
+def test_a_later_run_gives_scenarios_only_the_time_that_its_faults_do_not_need(limit_s, share_s) -> None:
+    plan = planned(f"--faults default-6 --time-limit {limit_s}")
+    assert plan.random_share_s == share_s
+
+
 def test_named_scenarios_are_played_once_in_their_order_before_the_faults() -> None:
     plan = planned("--faults second-term,kill,lost-tail --time-limit 100")
     assert [(step.kind, step.optional) for step in plan.schedule.steps[:3]] == [
