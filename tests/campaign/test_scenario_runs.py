@@ -84,6 +84,14 @@ def test_a_missed_scenario_comes_again_on_a_new_cluster_with_other_options(hint:
     assert not after(*[missed] * MAX_TRIES).generated.repeats(())
 
 
+def test_a_scenario_that_missed_for_another_reason_comes_again_once_all_its_values_were_reached() -> None:
+    missed = ScenarioResult(NAME, Outcome.MISSED)
+    others = ("follower/cut/commands/few/plain/leads", "leader/killed/commands/few/plain/leads")
+    reached = [ScenarioResult(name, Outcome.PASSED, is_reached=True) for name in others]
+    assert not after(missed, reached[0]).generated.repeats(())
+    assert NAME in names_of(runs_of().play_generated(BLANK, 0, 7, after(missed, *reached), ()))
+
+
 @pytest.mark.parametrize(
     ("result", "pairs", "plays"),
     [

@@ -21,6 +21,7 @@ from capsize.nemesis.part_coverage import (
     Play,
     Values,
     possible_subsets,
+    subsets,
 )
 from capsize.nemesis.parts import PARTS, Combination
 from capsize.nemesis.scenario import built_in_scenario
@@ -115,7 +116,11 @@ class GeneratedPlays:
             if parts in self.possible and parts not in running
         }
         hinted = {parts: more for parts, more in missed.items() if more is not None}
-        return hinted | {parts: more for parts, more in missed.items() if self.coverage.chance(parts) >= MIN_CHANCE}
+        return hinted | {parts: more for parts, more in missed.items() if self._is_promising(parts)}
+
+    def _is_promising(self, parts: Combination) -> bool:
+        """A value that was never reached may be impossible here. Other scenarios try it, since its pairs are open."""
+        return self.coverage.covered.issuperset(subsets(parts, 1)) and self.coverage.chance(parts) >= MIN_CHANCE
 
     def _share(self, size: int) -> tuple[int, int]:
         return len(self._subsets[size] & self.coverage.covered), len(self._subsets[size])

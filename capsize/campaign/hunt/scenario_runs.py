@@ -104,7 +104,7 @@ class ScenarioRuns:
     def play_written(self, trial: Trial, number: int, seed: int, tried: Tried, left_out: Collection[str]) -> Trial:
         """Return the hunt's run `number` among those with the scenarios of a default run."""
         workload = self._deal_workload(without(list(self.written), tried.left_out_workloads), number, seed)
-        options = self._options(trial.seed, workload, NODES, number, seed)
+        options = self._options(trial.seed, workload, [size for size in NODES if size % 2], number, seed)
         kinds = [SCENARIOS[name] for name in without(self.written[workload], left_out)]
         return self._build(trial, options, self._deal_steps(kinds, WRITTEN_PER_RUN, options, number, seed))
 

@@ -111,8 +111,10 @@ def stuck_disk(stage: Stage) -> Generator[None, None, None]:
 
 @contextlib.contextmanager
 def slow_sync(stage: Stage) -> Generator[None, None, None]:
+    """Many leaders wait for their own sync before each answer. So hundreds of entries get shorter stalls."""
     session = stage.session
-    with session.nemesis("slow-disk:fsync", on=stage.node, stall_ms=1000 * SLOW_SYNC_ELECTIONS * session.election_s()):
+    stall_s = SLOW_SYNC_ELECTIONS * session.election_s() / (10 if stage.parts.size == "hundreds" else 1)
+    with session.nemesis("slow-disk:fsync", on=stage.node, stall_ms=1000 * stall_s):
         yield
 
 
