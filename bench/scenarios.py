@@ -47,6 +47,7 @@ PLANTED = {
     "lost-tail:figure-8": ("raft", "commit.old_term"),
     "join": ("hashikv", "joiner-bootstraps"),
     "failing-disk": ("raft", "vote.write_error_ignored"),
+    "restart:slow-disk": ("brook", "unready-read"),
 }
 """For each scenario a server of bench/planted, or the reference Raft, and one of its bugs."""
 FREQUENT_SNAPSHOTS = {

@@ -220,6 +220,15 @@ class FakeNode:
     def fail_fsyncs(self, count: int, files: str = "") -> None:
         self._order(f"fail-{count}")
 
+    def fail_operation(self, pattern: str | None) -> None:
+        self._order(f"fail-{pattern}")
+
+    def failed_operation(self) -> str:
+        return "write log"
+
+    def counts(self) -> dict[str, int]:
+        return {}
+
     def settle(self) -> None:
         self._order("settle")
 

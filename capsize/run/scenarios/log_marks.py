@@ -19,8 +19,11 @@ log = logging.getLogger(__name__)
 MARK_BYTES = 12
 MIN_MARKS, MAX_MARKS = 24, 400
 """With fewer marks, the nodes' files have too little in common: they may be encrypted."""
-APPENDED_FROM, ABSENT_UP_TO = 0.4, 0.15
-"""The share of the marks that a node has written. Batches change some bytes, and later entries repeat a few."""
+APPENDED_FROM = 0.15
+"""The share of the marks that a node has written if it has appended the entries.
+
+It is usually over 0.7, but batches change some bytes. Without the entries it is below 0.1: later ones repeat a few.
+"""
 PADDING = re.compile(rb"\0{16,}")
 
 
@@ -48,10 +51,10 @@ class LogMarks:
         return max(sum(mark in written[kind] for mark in marks) / len(marks) for kind, marks in self.by_kind.items())
 
     def were_appended(self, written: Mapping[str, bytes]) -> bool | None:
-        """Return whether these bytes have the marked entries; None if that is not clear."""
+        """Return whether these bytes have the marked entries; None if they are not all known."""
         share = self.share_in(written)
         log.info("share of the marks of the missed entries that the node has written: %s", share)
-        return None if share is None or ABSENT_UP_TO < share < APPENDED_FROM else share >= APPENDED_FROM
+        return None if share is None else share >= APPENDED_FROM
 
 
 def written_by(node: Node, kinds: Iterable[str]) -> dict[str, bytes]:

@@ -26,6 +26,7 @@ from capsize.run.scenarios.recording import NoSnapshot, Recording, WorthAnotherT
 from capsize.run.scenarios.session import ExpectationFailed, Session
 from capsize.seed import stream
 from capsize.supervisor import SupervisedThread
+from capsize.text.joining import joined
 from capsize.text.progress_lines import warning
 from capsize.waiter import Waiter
 
@@ -283,6 +284,8 @@ class ScenarioPlayer:
         if not session.has("status"):
             return
         try:
+            held = [name for name in session.names if self._run.active.impaired(name)]
+            session.require(not held, f"a fault on {joined(held)} could not be healed")
             session.caught_up()
         except NotLanded as reason:
             if not session.waiter.is_cancelled:

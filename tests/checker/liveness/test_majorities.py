@@ -148,3 +148,12 @@ def test_a_fault_that_ends_just_when_a_stall_begins_counts():
     over_ns = KILL[-1]["time_ns"]
     assert majorities(KILL).last_healed(over_ns, ["n1"]) is not None
     assert [majorities(KILL).recovered_ns(nodes, over_ns, {}) // S for nodes in ([], ["n1"])] == [41, 50]
+
+
+@pytest.mark.parametrize(("role", "during"), [("follower", []), ("candidate", [DURING]), ("leader", [DURING])])
+def test_an_election_that_only_one_voter_can_win_is_owed_only_if_that_voter_ever_stands(role, during):
+    election = [
+        event | {"value": event["value"] | {"step": "step", "id": 9}} for event in fault("election", ["n3"], 6, 12)
+    ]
+    events = [line("status", 1, node="n3", role=role, term=1), *CUT, *election]
+    assert periods(sorted(events, key=lambda event: event["time_ns"])) == [BEFORE, *(during or [(5, 6, "23")]), AFTER]

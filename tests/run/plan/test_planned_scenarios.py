@@ -21,16 +21,17 @@ from capsize.errors import Refused, UsageError
 from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.parts import Combination
 from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario, built_in_scenario
+from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario
 from capsize.nemesis.schedule import parse
 from capsize.run.phases.load_time import quiet_start_s
 from capsize.run.plan.planner import (
     RunPlan,
+    explain_unavailable,
     plan_for_backend,
     plan_for_ready_cluster,
     plan_for_running_servers,
     plan_run,
 )
-from capsize.run.plan.scenarios import RESTS_ON, TAKE_QUORUM
 
 EVERYTHING = tuple(CAPABILITIES)
 
@@ -71,7 +72,7 @@ def test_a_default_run_plays_every_scenario_and_then_the_faults_that_they_do_not
         ("--time-limit 300", 240, 80),
         ("--system zookeeper", 30, 10),
         ("--system zookeeper --time-limit 30", 18, 6),
-        ("--workload bank --time-limit 30", 30, 10),
+        ("--aim none --time-limit 30", 30, 10),
     ],
 )
 def test_the_random_faults_get_a_share_of_the_time(words: str, share_s: float, outage_s: float) -> None:
@@ -114,9 +115,9 @@ def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
         ("--skip-faults kill", "restart", "--skip-faults names kill"),
         ("--skip-faults partition", "forwarding-follower", "--skip-faults names partition"),
         ("--skip-faults snapshot", "installed-snapshot", "--skip-faults names snapshot"),
-        ("--skip-faults power-loss:renames", "restart:power", "--skip-faults names power-loss:renames"),
+        ("--skip-faults power-loss", "restart:power", "--skip-faults names power-loss"),
         ("--quorum keep", "failing-disk", "it takes the quorum"),
-        ("--workload bank", "no-fault", "the workload bank has no objects"),
+        ("--workload bank", "resent-commands", "needs objects"),
     ],
 )
 def test_a_scenario_that_is_not_played_has_a_reason_but_no_line(words: str, name: str, reason: str) -> None:
@@ -169,10 +170,38 @@ def test_what_is_unfair_to_a_system_is_not_done_by_a_scenario_either(monkeypatch
     assert plan.unplayable["second-term"] == "default_faults.without names it"
 
 
-def test_the_tables_name_only_known_scenarios_and_faults() -> None:
-    assert {*RESTS_ON, *TAKE_QUORUM} <= set(SCENARIOS)
-    assert {name for names in RESTS_ON.values() for name in names} <= set(FAULTS)
-    assert {name for name, kind in SCENARIOS.items() if kind.needs - {"network"}} <= set(RESTS_ON)
+def test_a_plain_list_of_default_faults_allows_only_the_scenarios_that_rest_on_them(monkeypatch) -> None:
+    monkeypatch.setattr(load("raft"), "default_faults", [("pause-process",)])
+    assert played(planned()) == ["no-fault", "second-term"]
+    monkeypatch.setattr(load("raft"), "default_faults", [("partition:long",), ("kill-leader",)])
+    plan = planned()
+    assert {fault for name in played(plan) for fault in SCENARIOS[name].faults} == {
+        "kill", "crash-point", "partition", "lose-replies",
+    }  # fmt: skip
+    assert plan.unplayable["restart:power"] == "default_faults has no fault like power-loss"
+    assert played(planned("--faults restart:power")) == ["restart:power"]
+
+
+@pytest.mark.parametrize("skipped", ["shape", "delay"])
+def test_no_scenario_delays_messages_if_that_is_skipped(skipped: str) -> None:
+    plan = planned(f"--skip-faults {skipped}")
+    assert "lost-tail:figure-8" not in played(plan)
+    assert explain_unavailable("shape", plan, cluster_of(World(), plan.system, EVERYTHING).backend)
+
+
+@pytest.mark.parametrize(
+    ("scenario", "target"), [("restart:snapshot", "leader"), ("restart", ["n1", "n2"]), ("restart:power", "n1")]
+)
+def test_a_target_that_a_scenario_would_ignore_is_refused(tmp_path: Path, scenario, target) -> None:
+    (tmp_path / "s.json").write_text(json.dumps({"steps": [{"fault": {"fault": scenario, "target": target}}]}))
+    with pytest.raises(UsageError, match="would ignore the target"):
+        planned(f"--schedule {tmp_path}/s.json")
+
+
+def test_a_workload_without_objects_gets_the_scenarios_and_keeps_all_its_faults() -> None:
+    plan = planned("--workload bank")
+    assert played(plan) == [name for name in SCENARIOS if name != "resent-commands"]
+    assert (plan.fault_names, plan.random_share_s) == (planned("--aim none").fault_names, 30)
 
 
 def test_a_system_without_status_keeps_all_its_faults(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -183,14 +212,17 @@ def test_a_system_without_status_keeps_all_its_faults(monkeypatch: pytest.Monkey
     assert plan.random_share_s > 20
 
 
-def test_a_cluster_that_shows_several_groups_gets_faults_instead() -> None:
+@pytest.mark.parametrize("has_hook", [False, True])
+def test_a_cluster_that_shows_several_groups_keeps_all_its_faults(monkeypatch, has_hook: bool) -> None:
+    hooks = load("raft")().capabilities() | ({"group_of"} if has_hook else set())
+    monkeypatch.setattr(load("raft"), "capabilities", lambda self: hooks)
     plan = planned()
     cluster = cluster_of(World(), plan.system, EVERYTHING)
     assert plan_for_running_servers(plan, cluster) == plan
     cluster.groups.hear("n1", NodeStatus("n1", groups={name: GroupStatus("n1") for name in ("a", "b")}))
     plan = plan_for_ready_cluster(plan_for_running_servers(plan, cluster))
-    assert not played(plan)
-    assert set(plan.unplayable.values()) == {"the cluster has several Raft groups"}
+    assert played(plan) == (list(SCENARIOS) if has_hook else [])
+    assert all("the hook group_of" in reason for reason in plan.unplayable.values())
     assert plan.fault_names == planned("--workload bank").fault_names
 
 
@@ -244,7 +276,8 @@ def test_scenarios_alone_are_repeated_only_until_a_given_time_limit() -> None:
         ("--faults new-leader --nodes 2", "new-leader needs 3 nodes"),
         ("--faults join --system zookeeper", "join needs members"),
         ("--faults restart:power", "restart:power needs disks"),
-        ("--faults restart --workload bank", "bank has no objects"),
+        ("--faults follower/cut/rare/few/plain/leads", "needs a Spec class"),
+        ("--faults follower/cut/commands/large/plain/leads", "needs the workload large"),
     ],
 )
 def test_a_named_scenario_that_is_impossible_is_refused(words: str, reason: str) -> None:

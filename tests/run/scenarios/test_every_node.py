@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 from capsize.history.cluster.timeline import Timeline
+from capsize.run.clients.lanes import Answer
 from capsize.run.scenarios.every_node import MAX_QUERIES, look_at_every_node
 from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.workloads.register import Registers
@@ -16,7 +17,17 @@ from capsize.workloads.register import Registers
 NODES = [SimpleNamespace(name=name) for name in ("n1", "n2", "n3")]
 
 
-def look(keys, lines=(), never_leads=None, on_lead=lambda node: None, *, is_local=False, serving=NODES, routes=False):
+def look(
+    keys,
+    lines=(),
+    never_leads=None,
+    on_lead=lambda node: None,
+    *,
+    is_local=False,
+    serving=NODES,
+    routes=False,
+    refused=(),
+):
     """Return the keys that each node was asked about while it led, and what was recorded."""
     session, asked, leaders = Mock(rng=Random(1), nodes=NODES), {}, [NODES[1]]
 
@@ -29,7 +40,9 @@ def look(keys, lines=(), never_leads=None, on_lead=lambda node: None, *, is_loca
     def send(op, node):
         assert is_local or node is leaders[-1]
         asked.setdefault(node.name, set()).add(op.key)
+        return Answer("fail" if (node.name, op.key) in refused else "ok")
 
+    session.requests.answers.owed.return_value = []
     session.run.plan.workload = Mock(
         final_reads=Registers(1, 3).final_reads, query_rules={"read": Mock(local=is_local)}
     )
@@ -85,3 +98,14 @@ def test_local_queries_are_not_claimed_for_a_voter_that_takes_no_clients():
 def test_local_queries_are_claimed_for_no_node_if_the_client_routes_them():
     assert look(range(5), is_local=True, routes=True)[1]["asked"] == []
     assert look(range(5), routes=True)[1]["asked"] == ["n2", "n1", "n3"]
+
+
+def test_a_node_counts_only_if_it_has_answered_for_every_key_that_another_one_has():
+    _, recorded = look(range(5), refused={("n2", 1), ("n2", 3)})
+    assert (recorded["asked"], recorded["keys"]) == (["n1", "n3"], 5)
+    assert recorded["unasked"] == {"n2": "it refused 2 queries that another node answered"}
+
+
+def test_a_key_that_all_nodes_refuse_is_not_counted():
+    _, recorded = look(range(5), refused={(node.name, 4) for node in NODES})
+    assert (len(recorded["asked"]), recorded["keys"], recorded["written"]) == (3, 4, 5)

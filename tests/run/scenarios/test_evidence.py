@@ -1,151 +1,108 @@
-"""What the built-in scenarios accept as evidence of their state."""
+"""What counts as evidence of a snapshot or an append, in a node's status and on capsize's own disk."""
 
 from __future__ import annotations
 
-from functools import partial
-from itertools import chain, repeat
-from unittest.mock import MagicMock, Mock
+from collections import Counter
+from unittest.mock import MagicMock
 
 import pytest
 
 from capsize.cluster.system import NodeStatus
-from capsize.run.scenarios.builtin.crashes import MAX_CRASHES, crash_in_own_snapshot, crash_in_received_snapshot
-from capsize.run.scenarios.builtin.leaders import lost_replies
-from capsize.run.scenarios.builtin.no_fault import no_fault
-from capsize.run.scenarios.builtin.restarts import restart, restart_from_snapshot
-from capsize.run.scenarios.builtin.snapshots import OPEN_FOR, broken_transfer, installed_snapshot
-from capsize.run.scenarios.builtin.tails import cut_off_leader, lost_tail
-from capsize.run.scenarios.manual_nemesis import NotLanded
-from capsize.run.scenarios.session import Session
+from capsize.run.scenarios import lagging
+from capsize.run.scenarios.lagging import Gap, Lagging
+from capsize.run.scenarios.node_watch import NodeWatch
+from capsize.run.scenarios.recording import NoSnapshot, WantsSnapshots, WorthAnotherTry
+
+APPENDS = {"write log": 60, "sync log": 60}
+VOTE = {"create vote.tmp": 1, "rename vote.tmp": 1}
 
 
-def session_with_disk(before, after):
-    """Return a session whose status has no indexes, and whose follower's disk counts these operations."""
-    session = MagicMock(tries=1, first_operations=set())
-    session.require = partial(Session.require, session)
-    session.status.return_value = NodeStatus("n2", "follower")
-    session.run.cluster.backend.capabilities.return_value = {"fuse"}
-    session.follower.return_value.disk.counts = Mock(side_effect=chain([before], repeat(after)))
-    return session
+def watched(new, *, earlier=(), before=(), after=None, has_disk=True, hidden=False):
+    """Return the watch of a node that has made the operations `new`, and whose status went from before to after."""
+    session, node = MagicMock(has_disk=has_disk, has_hidden_snapshots=hidden), MagicMock()
+    session.unrelated_operations, session.seen_operations = set(VOTE), set()
+    counts = Counter(APPENDS) + Counter(dict(earlier))
+    node.name, node.disk.counts = "n2", lambda: dict(counts)
+    session.status.return_value = NodeStatus("n2", "follower", **{"term": 1, **dict(before)})
+    watch = NodeWatch(session, node)
+    counts.update(new)
+    session.status.return_value = NodeStatus("n2", "follower", **{"term": 1, **dict(after or before)})
+    return watch
 
 
-def test_without_indexes_a_node_that_only_appended_has_installed_no_snapshot():
-    session = session_with_disk({"create log": 1}, {"create log": 1, "write log": 9})
-    with pytest.raises(NotLanded, match="caught up from the log"):
-        installed_snapshot(session)
-    session.reached.assert_not_called()
+SNAPSHOTS = {
+    "only appends": (watched(APPENDS), False),
+    "a renamed file": (watched({"rename snapshot.tmp": 1}), True),
+    "a new file": (watched({"create snapshot.*": 1, "write snapshot.*": 1}), True),
+    "a new segment of the log": (watched({"create log": 1}), False),
+    "a vote": (watched(VOTE, after={"term": 2}), False),
+    "a file that is renamed for each commit": (watched({"rename state": 5}, earlier={"rename state": 50}), None),
+    "snapshots inside the log": (watched(APPENDS, hidden=True), None),
+    "no disk and no index": (watched({}, has_disk=False), None),
+    "base_index grew": (watched({}, before={"base_index": 5}, after={"base_index": 9}, has_disk=False), True),
+    "base_index stayed": (watched({"rename db.tmp": 1}, before={"base_index": 5}), False),
+}
 
 
-def test_without_indexes_a_new_file_shows_the_snapshot():
-    session = session_with_disk({}, {"create snapshot": 1})
-    installed_snapshot(session)
-    session.reached.assert_called_once()
+@pytest.mark.parametrize("case", SNAPSHOTS)
+def test_whether_a_node_took_a_snapshot(case):
+    watch, expected = SNAPSHOTS[case]
+    assert watch.took_snapshot() is expected
 
 
-@pytest.mark.parametrize(("schedule", "crashes"), [("", MAX_CRASHES), ("schedule.json", 6)])
-def test_a_repeated_schedule_crashes_at_the_later_points_too(schedule, crashes):
-    session = session_with_disk({}, {f"rename {name}": 1 for name in "abcdef"})
-    session.run.config.schedule = schedule
-    crash_in_own_snapshot(session)
-    recorded = session.reached.call_args.kwargs
-    assert (len(recorded["points"]), len(recorded["known"])) == (crashes, 6)
+def test_the_status_or_else_the_disk_shows_an_append():
+    assert watched({}, before={"last_index": 4}, after={"last_index": 5}, has_disk=False).appended() is True
+    assert watched(APPENDS, before={"last_index": 4}).appended() is False
+    assert (watched({"write log": 1}).appended(), watched(VOTE).appended()) == (True, False)
+    assert watched({}, has_disk=False).appended() is None
 
 
-def test_a_crash_point_is_recorded_even_if_the_node_does_not_restart():
-    session = session_with_disk({}, {"rename a": 1})
-    session.nemesis.heal.side_effect = NotLanded("kill on n2 was not confirmed as healed")
-    crash_in_own_snapshot(session)
-    assert session.reached.call_args.kwargs["points"] == ["after rename a"]
+def test_the_rare_operations_of_a_return_have_neither_the_state_file_nor_the_vote():
+    new = {**APPENDS, **VOTE, "rename state": 9, "rename snapshot.tmp": 1}
+    assert list(watched(new, earlier={"rename state": 50}).operations(rare=True)) == ["rename snapshot.tmp"]
 
 
-def test_a_crash_in_a_received_snapshot_is_recorded_even_if_the_node_does_not_restart():
-    session = session_with_disk({}, {})
-    session.run.plan.system.election_s = 1
-    session.nemesis.begin.return_value.phases = {"intend": {"detail": {"crash_point": {"point": "before create a"}}}}
-    session.nemesis.heal.side_effect = NotLanded("kill on n2 was not confirmed as healed")
-    crash_in_received_snapshot(session)
-    assert session.reached.call_args.kwargs["points"] == ["before create"]
+@pytest.fixture
+def returned(monkeypatch):
+    """Return a function that judges a node which had missed the entries after 10, while the leader compacted to 60."""
+    monkeypatch.setattr(lagging, "written_by", lambda node, kinds: {})
+    judge = Lagging(MagicMock(has_hidden_snapshots=False), MagicMock(has_seen_none=False), MagicMock())
+
+    def has_received(*, appended, base_index=None, new=APPENDS):
+        marks = None if appended is None else MagicMock(**{"were_appended.return_value": appended})
+        judge._gaps["n2"] = Gap(10, frozenset({60}), marks)
+        judge._session.status.return_value = NodeStatus("n2", base_index=base_index)
+        return judge.has_received(watched(new))
+
+    return has_received
 
 
-def test_the_second_crash_in_a_received_snapshot_is_at_the_file_of_the_first():
-    session = session_with_disk({}, {})
-    session.run.plan.system.election_s = 1
-    session.nemesis.begin.return_value.phases = {"intend": {"detail": {"crash_point": {"point": "before create a"}}}}
-    crash_in_received_snapshot(session)
-    armed = [call.kwargs["at"].place for call in session.nemesis.begin.call_args_list]
-    assert armed == ["before create **", "after create a"]
+def test_a_node_that_has_not_appended_the_missed_entries_has_received_a_snapshot(returned):
+    assert returned(appended=False)
+    assert returned(appended=False, base_index=77)
 
 
-def test_without_indexes_a_snapshot_that_arrives_at_once_was_not_broken_off():
-    session = session_with_disk({}, {"rename snapshot": 1})
-    with pytest.raises(NotLanded, match="had caught up before its connections broke"):
-        broken_transfer(session)
+def test_a_node_that_has_written_nothing_has_shown_nothing(returned):
+    assert not returned(appended=False, new={})
 
 
-def test_a_saved_vote_does_not_end_a_broken_transfer():
-    session = session_with_disk({}, {"rename vote": 1})
-    session.first_operations = {"rename vote"}
-    broken_transfer(session)
-    assert session.reached.call_args.kwargs["breaks"] == len(OPEN_FOR)
+def test_without_the_disk_only_the_index_of_the_leaders_snapshot_counts(returned):
+    assert returned(appended=None, base_index=60)
+    assert not returned(appended=None, base_index=64)  # its own, after it has caught up from the log
+    assert not returned(appended=None)
 
 
-@pytest.mark.parametrize(
-    ("after", "event"),
-    [({"write log": 9}, "restarted from its log"), ({"rename a": 1}, "restarted, perhaps from a snapshot")],
-)
-def test_without_indexes_only_the_disk_shows_that_a_node_replays_its_log(after, event):
-    session = session_with_disk({}, after)
-    restart(session)
-    assert session.reached.call_args_list[0].args[1] == event
+@pytest.mark.parametrize("seen", [{"appended": True, "base_index": 60}, {"appended": None, "base_index": 10}])
+def test_a_node_that_caught_up_from_the_log_gets_two_further_efforts(returned, seen):
+    for _ in range(2):
+        with pytest.raises(WorthAnotherTry):
+            returned(**seen)
+    with pytest.raises(NoSnapshot, match="keep fewer entries"):
+        returned(**seen)
 
 
-@pytest.mark.parametrize(
-    ("scenario", "claim"),
-    [
-        (installed_snapshot, "installed"),
-        (broken_transfer, "installed"),
-        (restart, "from its log"),
-        (restart_from_snapshot, "from a snapshot"),
-        (cut_off_leader, "overwritten"),
-        (lost_tail, "overwritten"),
-    ],
-)
-def test_without_indexes_and_our_disk_a_scenario_says_only_what_it_did(scenario, claim):
-    session = session_with_disk({}, {})
-    session.run.cluster.backend.capabilities.return_value = set()
-    scenario(session)
-    assert claim not in session.reached.call_args.args[1]
-
-
-@pytest.mark.parametrize(
-    ("base_index", "earlier", "words"), [(40, {}, "from an older snapshot"), (None, {"rename a": 1}, "perhaps")]
-)
-def test_a_restart_names_an_older_snapshot(base_index, earlier, words):
-    session = session_with_disk(earlier, {**earlier, "write log": 9})
-    session.status.return_value = NodeStatus("n2", "follower", commit_index=90, base_index=base_index)
-    restart(session)
-    assert words in session.reached.call_args.args[1]
-
-
-@pytest.mark.parametrize(("changed", "pointless"), [((0, 12, 0), ["forwarding-follower"]), ((12, 12, 12), [])])
-def test_next_does_not_offer_lost_replies_if_only_one_node_takes_commands(changed, pointless):
-    session = MagicMock(pointless={})
-    session.run.cluster.client_nodes, session.run.clients.player = ["n1", "n2", "n3"], None
-    session.objects().fill().change.side_effect = chain(changed, repeat(12))
-    no_fault(session)
-    assert list(session.pointless) == pointless
-
-
-def test_a_base_index_that_stays_shows_no_installed_snapshot():
-    session = session_with_disk({}, {"create snapshot": 1})
-    session.status.return_value = NodeStatus("n2", "follower", base_index=40)
-    with pytest.raises(NotLanded, match="caught up from the log"):
-        installed_snapshot(session)
-
-
-def test_a_follower_that_lost_replies_is_examined_only_when_it_has_caught_up():
-    session = session_with_disk({}, {})
-    follower, objects = session.follower(), session.objects().fill()
-    objects.examine.side_effect = lambda _: session.caught_up.assert_called_with(follower)
-    lost_replies(session)
-    objects.examine.assert_called_once_with(follower)
+def test_a_leader_that_has_sent_a_snapshot_gets_no_advice_to_keep_fewer_entries(returned):
+    assert returned(appended=False)
+    for _ in range(3):
+        with pytest.raises(WantsSnapshots, match=r"caught up from the log$"):
+            returned(appended=True)

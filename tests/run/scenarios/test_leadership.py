@@ -68,9 +68,10 @@ def test_new_leader_soon_gives_up_an_election_that_its_delay_prevents(start, tmp
     assert "ask, 0.2)" in source
     (pebble / "pebble.py").write_text(source.replace("ask, 0.2)", "ask, 0.05)"))  # the timeout of a vote
     cluster = start(str(pebble / "pebble.toml"))
-    with pytest.raises(NotLanded, match=f"within {cluster.leadership.delayed_election_s:g} s"):
+    limits = cluster.run.probes.limits
+    with pytest.raises(NotLanded, match=f"within {limits.usual_s:g} s"):
         new_leader(cluster)
-    assert cluster.leadership.delayed_election_s < cluster.run.probes.limits.cluster_s
+    assert limits.usual_s < limits.cluster_s
 
 
 @LONG

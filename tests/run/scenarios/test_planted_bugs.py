@@ -20,6 +20,7 @@ REAL = [pytest.mark.slow, pytest.mark.realtime, pytest.mark.fuse, pytest.mark.do
 IN_CI = {"restart:power"}
 """Its bug is in the reference Raft, which needs no compiler."""
 TRIES = 5
+WITH_OWN_NAME = [name for name in SCENARIOS if "/" not in name]
 
 
 @pytest.fixture
@@ -28,13 +29,14 @@ def bench(monkeypatch):
     return importlib.import_module("scenarios")
 
 
-def test_every_scenario_has_a_function_and_a_planted_bug(bench):
-    assert FUNCTIONS.keys() == SCENARIOS.keys() == bench.PLANTED.keys()
+def test_every_scenario_has_a_function_and_all_that_have_a_name_of_their_own_have_a_planted_bug(bench):
+    assert FUNCTIONS.keys() == {name for name, kind in SCENARIOS.items() if kind.parts is None}
+    assert bench.PLANTED.keys() == set(WITH_OWN_NAME)
 
 
 @pytest.mark.parametrize(
     "scenario",
-    [pytest.param(name, marks=REAL if name in IN_CI else [*REAL, pytest.mark.long]) for name in SCENARIOS],
+    [pytest.param(name, marks=REAL if name in IN_CI else [*REAL, pytest.mark.long]) for name in WITH_OWN_NAME],
 )
 def test_a_scenario_finds_its_bug(bench, scenario, tmp_path):
     assert any(bench.finds_its_bug(scenario, seed, tmp_path) for seed in range(1, TRIES + 1))

@@ -5,24 +5,28 @@ from __future__ import annotations
 import json
 import textwrap
 import threading
+from dataclasses import replace
 
 import pytest
 from again import expect_same_verdict
-from fake_cluster import World, cluster_of
+from fake_cluster import FakeClient, FakeSystem, World, cluster_of
 from retry import expect_verdict
 
+from capsize.checker.liveness.limits import Limits
 from capsize.config import RunConfig, SchedulePattern
-from capsize.errors import UsageError
+from capsize.errors import DefiniteError, UsageError
 from capsize.history import load_history
 from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
 from capsize.nemesis.faults import find
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run.clients.lanes import Answer
 from capsize.run.phases.ending import Ending
 from capsize.run.plan.planner import CreatedCluster
 from capsize.run.runner import run
 from capsize.run.scenarios import player
+from capsize.run.scenarios.builtin import FUNCTIONS
 from capsize.run.scenarios.session import Session
 
 pytestmark = [pytest.mark.slow, pytest.mark.realtime]
@@ -216,3 +220,141 @@ def test_a_missed_scenario_looks_for_a_bypass_of_the_proxy(tmp_path, monkeypatch
     monkeypatch.setattr(player.ClusterRun, "warn_if_bypassed", lambda session, check: checks.append(check))
     play(tmp_path, World(3), 'session.require(False, "no new leader was elected")')
     assert checks[-1] is player.connections_warning
+
+
+@pytest.mark.parametrize(
+    ("body", "message"),
+    [
+        ('session.cut("n1")\nsession.sleep(0)', "mine.py:2: session.cut(…) does nothing without `with`"),
+        ('kept = session.nemesis("kill")', "mine.py:2: session.nemesis(…) does nothing without `with`"),
+        ('session.load()\nsession.require(False, "no load")', "mine.py:2: session.load(…)"),
+        ('session.lead(["n1", "n2"])', "expected one node, but got n1 and n2 (mine.py:2)"),
+        ("session.restart(3)", "3 is not a node"),
+        ('session.nemesis.strike("kill", colour=1)', "unknown field of the fault kill 'colour'"),
+        ('session.expect(lambda: False, "never")', "expect got a function"),
+        ('import pytest\npytest.fail("no")', "raised Failed: no (mine.py:3)"),
+    ],
+)
+def test_misuse_is_refused_with_its_line(tmp_path, body, message):
+    verdict = play(tmp_path, World(3), body)[0].verdict
+    assert verdict.valid == "unknown"
+    assert message in verdict.axes[Axis.HARNESS].because[0]
+
+
+def test_a_clock_fault_needs_nodes_that_were_started_for_it(tmp_path, monkeypatch):
+    monkeypatch.setattr("fake_cluster.FakeBackend.capabilities", lambda self: frozenset({"processes", "clock"}))
+    body = 'assert not session.can("clock-jump")\nsession.nemesis.strike("clock-jump")'
+    finished, faults = play(tmp_path, World(3), body)
+    assert "add clock-jump to --faults (mine.py:3)" in finished.verdict.axes[Axis.HARNESS].because[0]
+    assert len(faults) == 1
+
+
+def test_nodes_names_and_lists_of_both_are_accepted_and_so_are_a_faults_fields(tmp_path):
+    body = """
+        client = session.client(["n1"])
+        client.write("sizes", [1, {"a": [2]}], within_s=5)
+        result = client.read("sizes", within_s=5)
+        assert result == [1, {"a": [2]}] and type(result) is list and type(result[1]) is dict
+        assert session.others("n3", [session.node("n1")]) == [session.node("n2")]
+        with session.nemesis("partition", on=session.others("n1", "n2"), shape="isolate", others=[session.node("n2")]):
+            session.reached("n3", "was cut off")
+        session.caught_up("n3", session.others("n3"))
+    """
+    finished, (_, cut) = play(tmp_path, World(3), body)
+    expect_verdict(finished.verdict.valid, True, finished.verdict.axes)
+    assert (cut.targets, list(cut.plan["others"])) == (("n3",), ["n2"])
+
+
+def test_a_failed_expectation_is_an_anomaly_with_its_line(tmp_path):
+    body = """
+        session.objects(2).fill()
+        session.expect(True, "this one holds")
+        session.expect(session.leader().name == "n2", "n2 does not lead")
+        session.restart("n2")
+    """
+    finished, faults = play(tmp_path, World(3), body)
+    (anomaly,) = finished.verdict.anomalies
+    assert (finished.verdict.valid, anomaly.name) == (False, "expectation-failed")
+    assert {"file": "mine.py", "line": 4, "message": "n2 does not lead"}.items() <= anomaly.details.items()
+    assert len(faults) == 1
+    assert json.loads((finished.folder / "history.jsonl").read_text().partition("\n")[0])["version"] == 8
+    expect_same_verdict(finished.folder)
+
+
+def test_a_skipped_fault_is_injected_by_no_scenario(tmp_path):
+    finished, (scenario,) = play(tmp_path, World(3), 'session.restart("n2")', skip_faults="kill")
+    assert (finished.verdict.valid, scenario.skipped) == ("unknown", "--skip-faults names kill")
+
+
+def test_a_built_in_scenario_may_inject_only_what_its_row_declares_or_the_adapter_allows(tmp_path, monkeypatch):
+    def second_term(session):
+        session.nemesis.heal(session.nemesis.strike("pause-process", on="n3"))
+        session.restart("n3")
+
+    monkeypatch.setitem(FUNCTIONS, "second-term", second_term)
+    monkeypatch.setattr(FakeSystem, "default_faults", [("pause-process",)])
+    others = ",".join(name for name in SCENARIOS if name != "second-term")
+    config = RunConfig(seed=7, system="fake_cluster:FakeSystem", nodes=3, skip_faults=others, time_limit_s=2.0)
+    world = World(3)
+    finished = run(
+        config, tmp_path, open_backend=lambda plan, _: CreatedCluster(cluster_of(world, plan.system), "fake")
+    )
+    faults = Timeline.of(load_history(finished.folder / "history.jsonl")).faults.values()
+    assert {each.name for each in faults if each.step is None} == {"pause-process"}
+    assert next(iter(faults)).skipped == "default_faults has no fault like kill"
+
+
+def test_a_target_that_a_users_scenario_ignores_is_refused(tmp_path):
+    (tmp_path / "aimed.py").write_text("def scenario(session):\n    session.objects(2).fill()\n")
+    step = {"fault": {"fault": f"{tmp_path / 'aimed.py'}:scenario", "target": "n2"}}
+    (tmp_path / "schedule.json").write_text(json.dumps({"steps": [step]}))
+    finished, _ = play(tmp_path, World(3), "pass", schedule=str(tmp_path / "schedule.json"))
+    assert "its step has a target" in finished.verdict.axes[Axis.HARNESS].because[0]
+
+
+@pytest.mark.parametrize(("between", "valid"), [("pass", "unknown"), ("objects.change()", True)])
+def test_a_leader_must_not_keep_refusing_a_query_unless_its_object_may_have_changed(
+    tmp_path, monkeypatch, between, valid
+):
+    world, apply = World(3), FakeClient._apply
+
+    def refusing(client, op):
+        if op.f == "read" and op.key == getattr(world, "unreadable", None):
+            raise DefiniteError("cannot decode the value")
+        return apply(client, op)
+
+    monkeypatch.setattr(FakeClient, "_apply", refusing)
+    monkeypatch.setattr(Limits, "node_s", 0.5)
+    body = f"""
+        objects = session.objects(2).fill()
+        objects.query()
+        {between}
+        session.nodes[0].world.unreadable = objects.keys[0]
+        session.examine("n1", objects)
+    """
+    verdict = play(tmp_path, world, body)[0].verdict
+    expect_verdict(verdict.valid, valid, verdict.axes)
+    assert any("refused read of 2000000" in each for each in verdict.axes[Axis.COVERAGE].because) == (valid is not True)
+
+
+def test_a_node_that_stays_behind_is_judged_at_once_and_then_made_to_vote(tmp_path, monkeypatch):
+    world, status = World(3), FakeSystem.status
+
+    def with_index(system, node):
+        is_stuck = node.name == "n3" and "partition" in world.bugs
+        world.stuck_at = world.stuck_at if is_stuck else world.writes if node.name == "n3" else world.stuck_at
+        if world.drops["n2"]:  # the vote repairs it, so the end of the run sees nothing
+            world.bugs.discard("partition")
+        return replace(status(system, node), applied_index=1 + (world.stuck_at if is_stuck else world.writes))
+
+    world.stuck_at = 0
+    monkeypatch.setattr(FakeSystem, "status", with_index)
+    body = """
+        session.nodes[0].world.bugs.add("partition")
+        session.objects(2).fill()
+        session.caught_up("n3")
+    """
+    finished, (scenario, cut) = play(tmp_path, world, body, recovery_timeout_s=1.0)
+    expect_verdict(finished.verdict.valid, False, finished.verdict.axes)
+    assert [(each.name, each.facts.nodes) for each in finished.verdict.anomalies] == [("replica-left-behind", ("n3",))]
+    assert (scenario.skipped, cut.targets) == ("n3 did not catch up", ("n1",))

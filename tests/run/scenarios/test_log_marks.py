@@ -1,0 +1,71 @@
+"""Whether a node has appended the entries that it missed, for logs of several formats."""
+
+import json
+import os
+import struct
+import zlib
+
+import pytest
+
+from capsize.run.scenarios.log_marks import LogMarks
+
+
+def command(index):
+    return json.dumps({"op": "put", "key": 2_000_000 + index % 4, "value": 600_000_000 + 3 * index}).encode()
+
+
+def lines(node, indexes):
+    return b"".join(b'{"index": %d, "term": 2, "command": %s}\n' % (index, command(index)) for index in indexes)
+
+
+def chained(node, indexes):
+    """Each batch has a header, and each record a checksum that differs between the nodes."""
+    records = (struct.pack("<QQ", index, 2) + command(index) for index in indexes)
+    framed = b"".join(struct.pack("<II", len(each), zlib.crc32(each, node)) + each for each in records)
+    return struct.pack("<4sI", b"BTCH", len(indexes)) + framed
+
+
+def pages(node, indexes):
+    """Each batch writes the last page of a tree again, with the entries that it already has."""
+    on_page = range(max(FIRST[node], indexes[0] - indexes[0] % 32), indexes[-1] + 1)
+    return b"".join(struct.pack(">Q", index) + command(index) for index in on_page).ljust(8192, b"\0")
+
+
+def encrypted(node, indexes):
+    return os.urandom(80 * len(indexes))
+
+
+FIRST = {1: 0, 2: 0, 3: 0, 4: 130}
+"""The first entry of each node's log. Node 4 has got the earlier ones as a snapshot."""
+EARLIER, MARKED, LATER = range(100, 116), range(116, 124), range(130, 140)
+
+
+def marks_of(encode):
+    def one_by_one(node, indexes):
+        return b"".join(encode(node, [index]) for index in indexes)
+
+    looks = [[{"log": one_by_one(node, seen)} for node in (1, 2)] for seen in (EARLIER, [*EARLIER, *MARKED])]
+    return LogMarks.of(*looks)
+
+
+@pytest.mark.parametrize("encode", [lines, chained, pages])
+def test_a_node_that_appends_the_entries_in_one_batch_has_their_marks(encode):
+    assert marks_of(encode).were_appended({"log": encode(3, range(70, 140))}) is True
+
+
+@pytest.mark.parametrize("encode", [lines, chained, pages])
+def test_a_snapshot_inside_the_log_and_later_entries_are_not_the_missed_entries(encode):
+    state = json.dumps({2_000_000 + index % 4: 600_000_000 + 3 * index for index in MARKED}).encode()
+    assert marks_of(encode).were_appended({"log": state + encode(4, LATER)}) is False
+
+
+def test_encrypted_logs_have_no_marks():
+    assert marks_of(encrypted) is None
+
+
+def test_a_log_that_was_too_long_to_record_shows_nothing():
+    assert marks_of(lines).were_appended({}) is None
+
+
+def test_some_of_the_entries_rule_a_snapshot_out():
+    assert marks_of(lines).were_appended({"log": lines(3, MARKED[:2])}) is True

@@ -1,0 +1,86 @@
+"""Users' scenarios on the real reference Raft: members, hooks, failed operations, and sound but odd nodes."""
+
+from __future__ import annotations
+
+import textwrap
+
+import pytest
+from retry import expect_verdict
+
+from capsize.config import RunConfig
+from capsize.history import load_history
+from capsize.history.cluster.timeline import Timeline
+from capsize.run.runner import run
+
+pytestmark = [pytest.mark.slow, pytest.mark.realtime]
+
+
+def play(tmp_path, body=None, *, faults=(), workload="register", **options):
+    if body is not None:
+        source = "def scenario(session):\n" + textwrap.indent(textwrap.dedent(body).strip(), "    ") + "\n"
+        (tmp_path / "mine.py").write_text(source)
+        faults = (f"{tmp_path / 'mine.py'}:scenario",)
+    config = RunConfig(seed=1, nodes=3, backend="local", workload=workload, faults=faults, options=options)
+    finished = run(config, tmp_path / "store")
+    return finished.verdict, list(Timeline.of(load_history(finished.folder / "history.jsonl")).faults.values())
+
+
+def test_members_and_learners_come_and_go_also_by_a_direct_call_of_a_hook(tmp_path):
+    body = """
+        objects, node = session.objects(2).fill(), session.follower()
+        session.remove_member(node.name)
+        session.add_member([node], learner=True)
+        assert list(session.system.learners(session.leader())) == [node.name] and node not in session.voters()
+        session.remove_member(node)
+        assert not session.system.learners(session.leader())
+        session.add_member(node)
+        session.examine(node, objects)
+
+        gone = session.follower()
+        session.system.snapshot(node)
+        session.system.remove_member(node, gone)
+        assert type(session.system) is not type(session.run.cluster.system)
+        assert isinstance(session.system, type(session.run.cluster.system))
+        session.restart(session.others(gone))
+        objects.change(session.leader())
+    """
+    verdict, faults = play(tmp_path, body)
+    expect_verdict(verdict.valid, True, verdict.axes)
+    landed = [each.name for each in faults if each.landed and each.name not in ("lead", "transfer-leader", "kill")]
+    assert landed[1:] == ["remove-member", "add-learner", "remove-learner", "snapshot", "remove-member"]
+
+
+@pytest.mark.fuse
+@pytest.mark.parametrize(("mutant", "is_valid"), [("", True), ("snap.write_error_ignored", False)])
+def test_one_failed_write_of_a_received_snapshot_loses_nothing(tmp_path, mutant, is_valid):
+    scenario = "follower/cut/snapshot/few/failed-write/leads"
+    verdict, faults = play(tmp_path, faults=(scenario,), mutant=mutant)
+    expect_verdict(verdict.valid, is_valid, verdict.axes)
+    assert any(each.name == "fail-operation" and each.landed for each in faults)
+
+
+def test_a_stall_that_is_arranged_for_a_voter_that_never_stands_is_no_bug(tmp_path):
+    body = """
+        import contextlib
+        from capsize.testing import NotLanded
+        session.objects(2).fill()
+        with contextlib.suppress(NotLanded):
+            session.lead("n3", election=True)
+        assert [session.follower().name for _ in range(8)].count("n3") == 0
+    """
+    verdict, faults = play(tmp_path, body, quirk="elections.never_stands")
+    expect_verdict(verdict.valid, True, verdict.axes)
+    assert "did not stand" in next(each for each in faults if each.name == "lead").skipped
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("quirk", ["status.slow", "start.listens_late"])
+def test_a_scenario_waits_as_long_as_the_limits_allow(tmp_path, quirk):
+    verdict, _ = play(tmp_path, faults=("restart",), quirk=quirk)
+    expect_verdict(verdict.valid, True, verdict.axes)
+
+
+@pytest.mark.parametrize("workload", ["lock", pytest.param("bank", marks=pytest.mark.long)])
+def test_a_workload_without_objects_plays_scenarios_with_its_own_clients(tmp_path, workload):
+    verdict, _ = play(tmp_path, faults=("second-term", "installed-snapshot"), workload=workload)
+    expect_verdict(verdict.valid, True, verdict.axes)
