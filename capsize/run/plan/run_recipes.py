@@ -65,9 +65,12 @@ def default_recipe(
     elif not config.is_open_ended:  # a short share would otherwise outlast the time limit by far
         max_required = max(1, int(span_s / USUAL_FAULT_S))
     recipe = fault_recipe(config, system, faults, span_s)
+    outages = max(1, sum(kind.is_outage for kind in faults))
     outage_s = profile_of(system).outage_s or max(MIN_OUTAGE_S, recipe.outage_s)
     if config.is_open_ended:  # the load waits for them, so they need not share their time
-        outage_s *= max(1, sum(kind.is_outage for kind in faults))
+        outage_s *= outages
+    elif profile_of(system).outage_s is None:
+        outage_s = max(outage_s, outages * MIN_OUTAGE_S)
     return replace(
         _after_scenarios(recipe, config, tuple(scenario_step(kind, optional=True) for kind in playable)),
         every_s={**default_intervals_s(system), **time_faults.default_interval_s(workload, span_s), **recipe.every_s},

@@ -293,14 +293,14 @@ class ManualNemesis:
             step = Step(0.0, UNTIL_HEALED_S, word, nth, fault)
         self._nths[word] = nth + 1
         if fields:
-            given = {name: _with_names(value) for name, value in fields.items()}
+            given = {name: self._with_names(value) for name, value in fields.items()}
             step = replace(step, fault=fault_from_json({**step.fault.to_json(), **given}))
         if at is not None:
             node = "leader" if step.fault.target == "leader" and find(word).needs_status() else "one"
             when = at if isinstance(at, Failpoint) else Failpoint(place=at)
             step = replace(step, when=replace(when, node=node), fault=replace(step.fault, target=node))
         if on is not None:
-            target = _with_names(on)
+            target = self._with_names(on)
             target = target if isinstance(target, str) else tuple(target)
             check_target(target, [node.name for node in self._session.cluster.nodes])
             step = replace(step, fault=replace(step.fault, target=target))
@@ -325,10 +325,9 @@ class ManualNemesis:
             where = "the faults of the test's marker" if self._within is None else "--faults"
             raise UsageError(f"{step.kind} needs nodes that were started for it; add {step.kind} to {where}")
 
-
-def _with_names(value: Any) -> Any:
-    """Return a value with the names of its nodes in their place, and a list in place of any other collection."""
-    if isinstance(value, Node):
-        return value.name
-    is_collection = isinstance(value, Iterable) and not isinstance(value, str | Mapping)
-    return [_with_names(each) for each in value] if is_collection else value
+    def _with_names(self, value: Any) -> Any:
+        """Return a value with the names of its nodes in their place, and a list in place of any other collection."""
+        if value in self._session.cluster.nodes:
+            return value.name
+        is_collection = isinstance(value, Iterable) and not isinstance(value, str | Mapping)
+        return [self._with_names(each) for each in value] if is_collection else value

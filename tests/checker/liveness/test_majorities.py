@@ -155,5 +155,5 @@ def test_an_election_that_only_one_voter_can_win_is_owed_only_if_that_voter_ever
     election = [
         event | {"value": event["value"] | {"step": "step", "id": 9}} for event in fault("election", ["n3"], 6, 12)
     ]
-    events = [line("status", 1, node="n3", role=role, term=1), *CUT, *election]
-    assert periods(sorted(events, key=lambda event: event["time_ns"])) == [BEFORE, *(during or [(5, 6, "23")]), AFTER]
+    events = [*line("status", 1, node="n3", role=role, term=1), *CUT, *election]
+    assert periods(sorted(events, key=lambda event: event["time_ns"])) == [BEFORE, *during, AFTER]

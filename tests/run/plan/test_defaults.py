@@ -118,7 +118,7 @@ def test_every_default_run_has_one_node_away_for_a_third_of_it(name: str) -> Non
 
 @pytest.mark.parametrize(("limit_s", "outages"), [(30, [10]), (36, [6, 6])])
 def test_a_time_limit_has_room_for_the_second_outage_only_if_both_are_long(limit_s: int, outages: list[int]) -> None:
-    steps = planned(f"--time-limit {limit_s}").schedule.steps
+    steps = planned(f"--time-limit {limit_s} --aim none").schedule.steps
     assert [step.duration_s for step in steps if step.fault.is_outage] == outages
 
 

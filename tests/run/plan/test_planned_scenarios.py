@@ -18,10 +18,8 @@ from capsize.cluster.loading.find import load
 from capsize.cluster.system import GroupStatus, NodeStatus
 from capsize.config import DEFAULT_RUNS, FaultProfile
 from capsize.errors import Refused, UsageError
-from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.parts import Combination
 from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario, built_in_scenario
-from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, SCENARIOS, Scenario
 from capsize.nemesis.schedule import parse
 from capsize.run.phases.load_time import quiet_start_s
 from capsize.run.plan.planner import (
