@@ -32,8 +32,7 @@ from capsize.run.monitors import early_stop
 from capsize.run.monitors.early_stop import EarlyStop
 from capsize.run.phases import load_phase
 from capsize.run.phases.ending import Ending
-
-from .test_runner import execute
+from tests.run.test_runner import execute
 
 
 @pytest.mark.slow
