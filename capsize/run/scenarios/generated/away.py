@@ -16,8 +16,8 @@ APPEND_S = 0.15
 """Enough for a leader to append and send what its clients have sent, and too short for an election."""
 TAIL = {"one": 1, "few": 4, "large": 4, "hundreds": 60}
 """By size, how many commands wait at a leader. Each needs a client of its own."""
-LATE_ELECTIONS = 1.2
-"""The delay of `late`. The second try halves it, because some leaders step down when they hear nothing for so long."""
+LATE_ELECTIONS = (1.2, 0.6, 0.3, 0.15)
+"""The delays of `late`. A leader gets the longest one with which it does not step down."""
 SLOW_SYNC_ELECTIONS, SLOW_APPLY_S = 0.5, 1.5
 STATE_SYNC_S = 0.3
 """How long a server may take to sync its state after a command."""
@@ -146,14 +146,22 @@ def slow_apply(stage: Stage) -> Generator[None, None, None]:
 def late(stage: Stage) -> Generator[None, None, None]:
     """A leader is muted while replies are still on their way to it, so it hears of a majority that it has lost."""
     session, node = stage.session, stage.node
-    with session.delay(node, 1000 * LATE_ELECTIONS * session.election_s() / session.tries):
-        if not stage.was_leader:
+    if not stage.was_leader:
+        with session.delay(node, 1000 * LATE_ELECTIONS[0] * session.election_s()):
             yield
-            return
-        session.require(session.status(node).role == "leader", f"{node.name} stepped down when its messages were late")
-        _send_tail(stage)
-        with session.cut(node, shape="mute"):
-            yield
+        return
+    first = session.notes.get("delays that depose a leader", 0)
+    for index, elections in enumerate(LATE_ELECTIONS[first:], start=first):
+        session.notes["delays that depose a leader"] = index
+        with session.delay(node, 1000 * elections * session.election_s()):
+            if session.status(node).role == "leader":
+                _send_tail(stage)
+                with session.cut(node, shape="mute"):
+                    yield
+                return
+        session.caught_up()
+        session.lead(node)
+    session.require(False, f"{node.name} stepped down when its messages were late")
 
 
 AWAY: Mapping[str, Callable[[Stage], AbstractContextManager[None]]] = {
