@@ -231,12 +231,13 @@ class Session(ClusterControl):
     # -- faults ------------------------------------------------------------------------------------------------------
     @block
     def hold(
-        self, nodes: Nodes, at: str | Sequence[str], seconds: float = HOLD_S, *, required: bool = True
+        self, nodes: Nodes, at: str | Sequence[str], seconds: float = HOLD_S, *, times: int = 1, required: bool = True
     ) -> Generator[Callable[[], object], None, None]:
         """Delay each node's next file operation that matches `at`, such as "before rename *.tmp", for `seconds`.
 
-        Only the server thread that makes the call waits. Yields a function that returns whether all nodes have reached
-        the operation. If the hold is `required`, raises NotLanded unless they have by the end of the block.
+        Only the server thread that makes the call waits; with `times`, so do later such calls. Yields a function that
+        returns whether all nodes have reached the operation. If the hold is `required`, raises NotLanded unless they
+        have by the end of the block.
         """
         __tracebackhide__ = True
         targets, patterns = self.nodes_of(nodes), [at] if isinstance(at, str) else list(at)
@@ -246,16 +247,16 @@ class Session(ClusterControl):
             targets = []
         with ExitStack() as holds:
             for target in targets:
-                holds.enter_context(self._hold(target, patterns, seconds))
+                holds.enter_context(self._hold(target, patterns, seconds, times))
             yield lambda: all(target.disk.held(wait_s=0.0) for target in targets)
             with contextlib.suppress(*([] if required else [NotLanded])):
                 holds.close()
 
     @contextlib.contextmanager
-    def _hold(self, node: Node, patterns: list[str], seconds: float) -> Generator[None, None, None]:
+    def _hold(self, node: Node, patterns: list[str], seconds: float, times: int) -> Generator[None, None, None]:
         __tracebackhide__ = True
         with self.step("hold", node, at=patterns, seconds=seconds) as step:
-            node.disk.hold(patterns, seconds)
+            node.disk.hold(patterns, seconds, times)
             try:
                 yield
             finally:

@@ -29,7 +29,7 @@ KNOWN_BUGS = (
         "etcd-watch-ahead-of-itself",
         "a new watch reports progress up to a revision before it has sent the earlier events",
         f"{ISSUES}/15220",
-        ("lost-event", "out-of-order"),
+        ("lost-event", "out-of-order", "silent-watch"),
         fixed_in=("3.4.25", "3.5.8"),
     ),
     KnownBug(

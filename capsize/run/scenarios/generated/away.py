@@ -18,7 +18,9 @@ TAIL = {"one": 1, "few": 4, "large": 4, "hundreds": 60}
 """By size, how many commands wait at a leader. Each needs a client of its own."""
 LATE_ELECTIONS = (1.2, 0.6, 0.3, 0.15)
 """The delays of `late`. A leader gets the longest one with which it does not step down."""
-SLOW_SYNC_ELECTIONS, SLOW_APPLY_S = 0.5, 1.5
+SLOW_SYNC_ELECTIONS = 0.5
+SLOW_APPLY_S, SLOW_APPLIES = 0.2, 100
+"""How long each sync of the state is held, and how many are: enough for all commands of a scenario."""
 STATE_SYNC_S = 0.3
 """How long a server may take to sync its state after a command."""
 
@@ -120,7 +122,7 @@ def slow_sync(stage: Stage) -> Generator[None, None, None]:
 
 @contextlib.contextmanager
 def slow_apply(stage: Stage) -> Generator[None, None, None]:
-    """The sync of a file other than its log is held. So it may commit entries, but not apply them."""
+    """The syncs of files other than its log are held. So it may commit entries, but not apply them."""
     session, node = stage.session, stage.node
     watch = session.watch(node)
     for _ in range(2):
@@ -136,7 +138,7 @@ def slow_apply(stage: Stage) -> Generator[None, None, None]:
         stage.via = session.others(node)[0]
         if not stage.objects[:2].change(stage.via):
             raise Refused("followers do not forward commands, so only the slow leader could answer them")
-    with session.hold(node, [f"before {name}" for name in of_state], SLOW_APPLY_S) as is_held:
+    with session.hold(node, [f"before {name}" for name in of_state], SLOW_APPLY_S, times=SLOW_APPLIES) as is_held:
         stage.commands = stage.objects[:1].submit(stage.via)
         session.require(session.until(is_held, 2 * STATE_SYNC_S), f"{node.name} did not sync its state")
         yield

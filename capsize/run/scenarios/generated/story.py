@@ -18,10 +18,13 @@ from capsize.run.scenarios.generated.then import THEN
 from capsize.run.scenarios.generated.who import WHO
 from capsize.run.scenarios.manual_nemesis import NotLanded
 from capsize.run.scenarios.node_watch import NodeWatch
+from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
 ASKED, ASK_S = 6, 0.15
 """How many objects the node is asked about while it is away, and how long capsize waits before it lets it return."""
+NEW_OBJECTS, NEW_OBJECT_S = 32, 0.03
+"""They are created one after the other, so that most begin while the node is behind."""
 POINT_S = 4.0
 """How long a node may take from its return to a file operation."""
 AFTER_FAILURE_S = 0.5
@@ -97,8 +100,17 @@ def _ask(stage: Stage) -> None:
         return
     stage.queries = [session.beside(partial(each.query, node)) for each in stage.changed[:ASKED]]
     if stage.via is not None:
-        stage.queries += [session.beside(partial(each.change, node)) for each in session.objects().fill(stage.via)]
+        for each in session.objects(NEW_OBJECTS):
+            stage.queries.append(session.beside(partial(_use_at_once, stage, each)))
+            session.sleep(NEW_OBJECT_S)
     session.until(lambda: all(each.done() for each in stage.queries), ASK_S)
+
+
+def _use_at_once(stage: Stage, new: Objects) -> None:
+    """Add to an object through another node, and send the next command to the node, which may not have applied that."""
+    new.add(stage.via)
+    new.change(stage.node)
+    new.query(stage.node)
 
 
 def _absence(stage: Stage) -> str:
