@@ -103,3 +103,22 @@ def test_clients_that_hang_in_a_load_are_replaced(cluster: ClusterUnderTest, wor
         while len(cluster.history) < begun + 20:
             assert time.monotonic() < deadline, "nobody went on"
             time.sleep(0.1)
+
+
+def test_a_result_equals_what_was_written_and_its_frozen_form(cluster: ClusterUnderTest) -> None:
+    client = cluster.client("n1")
+    client.write("x", [1, {"a": [2]}], within_s=60)
+    result = client.read("x", within_s=60)
+    assert result == [1, {"a": [2]}]
+    assert result in {(1, (("a", (2,)),))}
+    assert result != [1, {"a": [3]}]
+
+
+def test_the_end_of_a_test_raises_only_those_errors_of_beside_that_it_has_not_seen(cluster: ClusterUnderTest) -> None:
+    seen, unseen = cluster.beside(lambda: 1 / 0), cluster.beside(lambda: pytest.fail("unseen"))
+    cluster.until(lambda: seen.done() and unseen.done(), 60)
+    with pytest.raises(ZeroDivisionError):
+        seen.result()
+    with pytest.raises(pytest.fail.Exception, match="unseen"):
+        cluster.raise_unnoticed()
+    cluster.raise_unnoticed()
