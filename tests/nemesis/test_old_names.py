@@ -28,6 +28,7 @@ def test_an_old_name_is_the_same_scenario_and_is_stored_as_given(old, current):
     assert fault_from_json(step.fault.to_json()) == pickle.loads(pickle.dumps(step.fault)) == step.fault
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["--skip-faults", "without"])
 def test_an_old_name_leaves_the_scenario_out_of_a_default_run(old, current, how):
     plan = plan_run(RunConfig(faults=("default",), seed=1))
