@@ -42,8 +42,8 @@ class Scenario(Fault):
     faults: ClassVar[tuple[str, ...]] = ()
     """The faults that it cannot do without. It may inject another one only if `Session.can` allows that."""
     takes_quorum: ClassVar[bool] = False
-    takes_target: ClassVar[bool] = True
-    """Whether it is about one node that a step can choose."""
+    about: ClassVar[str] = "follower"
+    """The target that describes its nodes. A step can name the node that becomes this follower or leader."""
     parts: ClassVar[Combination | None] = None
     """For a generated scenario, what it consists of."""
     function: ClassVar[Callable[..., object] | None] = None
@@ -127,29 +127,30 @@ def _generated(parts: str, name: str | None = None, description: str | None = No
         nodes=combination.nodes,
         snapshots=combination.snapshots,
         takes_quorum=any(value.takes_quorum for value in values),
-        takes_target=combination.who != "founder",
+        about={"leader": "leader", "founder": "first"}.get(combination.who, "follower"),
         parts=combination,
     )
 
 
 SCENARIOS: Mapping[str, type[Scenario]] = dict(
     [
-        _scenario(
-            "no-fault", "Send long, varied sequences, and requests that collide", hooks=(), nodes=1, takes_target=False
-        ),
+        _scenario("no-fault", "Send long, varied sequences, and requests that collide", hooks=(), nodes=1, about="all"),
         _scenario("restart", "Let a node replay its log, and then lead", "kill", nodes=1, snapshots=False),
         _scenario(
             "restart:power",
             "Cut the power of all nodes during writes, three times",
             "power-loss",
             hooks=(),
-            takes_target=False,
+            about="all",
             nodes=1,
             takes_quorum=True,
         ),
         _scenario("new-leader", "Ask a new leader about entries whose commit it does not know", "partition"),
         _scenario(
-            "old-leader:deaf", "Let a leader's last entries commit without it while its clients wait", "partition"
+            "old-leader:deaf",
+            "Let a leader's last entries commit without it while its clients wait",
+            "partition",
+            about="leader",
         ),
         _scenario(
             "old-leader:paused",
@@ -157,6 +158,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "pause-process",
             "pause-process:isolated",
             "partition",
+            about="leader",
         ),
         _generated(
             "follower/cut/snapshot/few/plain/leads", "installed-snapshot", "Let a snapshot replace a node's older state"
@@ -176,7 +178,12 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             snapshots=True,
             request_ids=True,
         ),
-        _scenario("second-term", "Let a former leader follow while objects change, and lead again", snapshots=False),
+        _scenario(
+            "second-term",
+            "Let a former leader follow while objects change, and lead again",
+            snapshots=False,
+            about="leader",
+        ),
         _generated(
             "follower/cut/commands/few/plain/answers",
             "lagging-follower",
@@ -193,6 +200,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "partition",
             "kill",
             snapshots=False,
+            about="leader",
         ),
         _scenario(
             "forwarding-follower",
@@ -223,6 +231,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "shape",
             snapshots=False,
             takes_quorum=True,
+            about="leader",
         ),
         _scenario(
             "join",
@@ -240,6 +249,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "full-disk",
             nodes=1,
             takes_quorum=True,
+            about="leader",
         ),
         _scenario(
             "restart:slow-disk",
@@ -247,7 +257,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "kill",
             "slow-disk:fsync",
             nodes=1,
-            takes_target=False,
+            about="all",
             takes_quorum=True,
         ),
         _generated("leader/stuck-disk/commands/few/plain/votes"),

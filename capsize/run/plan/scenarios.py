@@ -31,7 +31,7 @@ OBJECTS_AT_ONCE = 4
 SHORTEST_PLAY_S = 1.0
 """No scenario takes less time than this, which limits how many steps are worth generating."""
 SUBJECTS = ("one", "recovered")
-"""The targets of a scenario, apart from a node's name."""
+"""The targets that any scenario takes."""
 OTHER_NAMES = {"shape": ("delay",)}
 """Scenarios shape links only to delay messages, so skipping either fault stops that."""
 
@@ -79,10 +79,14 @@ def check_steps(config: RunConfig, workload: Workload, schedule: Schedule, nodes
         if reason := explain_wrong_workload(kind, config, workload):
             raise Refused(f"{flag}: {step.kind} {reason}")
         names = [target] if isinstance(target, str) else list(target)
-        if target in SUBJECTS or (kind.takes_target and len(names) == 1 and names[0] in nodes):
+        roles = [kind.about] if kind.function is None else ["follower", "leader"]
+        takes_name = roles[0] in ("follower", "leader")
+        if target in (*SUBJECTS, *roles) or (takes_name and len(names) == 1 and names[0] in nodes):
             continue
-        expected = "expected one, recovered or a node's name" if kind.takes_target else "it is not about one node"
-        raise UsageError(f"{flag}: the scenario {step.kind} would ignore the target {', '.join(names)}; {expected}")
+        expected = ", ".join([*roles, *SUBJECTS]) + (" or a node's name" if takes_name else "")
+        raise UsageError(
+            f"{flag}: the scenario {step.kind} would ignore the target {', '.join(names)}; expected {expected}"
+        )
 
 
 def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system: System, backend: Backend) -> str:

@@ -172,7 +172,7 @@ class ScenarioPlayer:
         session, target = self._session, step.fault.target
         name = self._last_subject if target == "recovered" else target if isinstance(target, str) else target[0]
         session.subject = session.node(name) if name in session.names else None
-        session.has_used_subject = target in SUBJECTS
+        session.has_used_subject = target in (*SUBJECTS, "leader")
 
     def _play(
         self,

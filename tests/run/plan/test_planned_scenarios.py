@@ -196,6 +196,15 @@ def test_a_target_that_a_scenario_would_ignore_is_refused(tmp_path: Path, scenar
         planned(f"--schedule {tmp_path}/s.json")
 
 
+@pytest.mark.parametrize(
+    ("scenario", "target"),
+    [("restart", "follower"), ("lost-tail", "leader"), ("restart:power", "all"), ("join", ["n2"])],
+)
+def test_a_target_that_describes_the_scenarios_node_is_accepted(tmp_path: Path, scenario, target) -> None:
+    (tmp_path / "s.json").write_text(json.dumps({"steps": [{"fault": {"fault": scenario, "target": target}}]}))
+    assert played(planned(f"--schedule {tmp_path}/s.json")) == [scenario]
+
+
 def test_a_workload_without_objects_gets_the_scenarios_and_keeps_all_its_faults() -> None:
     plan = planned("--workload bank")
     assert played(plan) == [name for name in SCENARIOS if name != "resent-commands"]
