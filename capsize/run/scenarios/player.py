@@ -93,7 +93,7 @@ class ScenarioPlayer:
         """
         requests = self._session.requests
         requests.paused_load = self._run.clients.loads[0]
-        requests.paused_load.pause(requests.passing)
+        requests.paused_load.pause(self._session.passing)
         self._thread = SupervisedThread("scenarios", self._play_all, seconds, has_anomaly)
         self._thread.start()
 

@@ -196,7 +196,7 @@ class Session(ClusterControl):
         return min(declared_s, statistics.median(self.elections_s or [declared_s / 2]))
 
     # -- snapshots ---------------------------------------------------------------------------------------------------
-    def snapshot(self, nodes: Nodes, *, verify: bool = True) -> list[str]:
+    def snapshot(self, node: Nodes, *, verify: bool = True) -> list[str]:
         """Make nodes take a snapshot; return the file operations that capsize's own disk saw of the last one.
 
         Without `verify`, only call the hook `snapshot`, if the adapter has it.
@@ -204,9 +204,9 @@ class Session(ClusterControl):
         __tracebackhide__ = True
         operations: list[str] = []
         if not verify:
-            self.compaction.request(self.nodes_of(nodes))
-        for node in self.nodes_of(nodes) if verify else ():
-            operations = self.compaction.snapshot(node)
+            self.compaction.request(self.nodes_of(node))
+        for each in self.nodes_of(node) if verify else ():
+            operations = self.compaction.snapshot(each)
         return operations
 
     def provoke_snapshot(self, node: Nodes, until: Callable[[], object]) -> None:
@@ -231,7 +231,7 @@ class Session(ClusterControl):
     # -- faults ------------------------------------------------------------------------------------------------------
     @block
     def hold(
-        self, nodes: Nodes, at: str | Sequence[str], seconds: float = HOLD_S, *, times: int = 1, required: bool = True
+        self, node: Nodes, at: str | Sequence[str], seconds: float = HOLD_S, *, times: int = 1, required: bool = True
     ) -> Generator[Callable[[], object], None, None]:
         """Delay each node's next file operation that matches `at`, such as "before rename *.tmp", for `seconds`.
 
@@ -240,7 +240,7 @@ class Session(ClusterControl):
         have by the end of the block.
         """
         __tracebackhide__ = True
-        targets, patterns = self.nodes_of(nodes), [at] if isinstance(at, str) else list(at)
+        targets, patterns = self.nodes_of(node), [at] if isinstance(at, str) else list(at)
         if not self.can("slow-disk:fsync"):
             if required:
                 raise Refused(f"hold needs capsize's own disk: {self.why_not('slow-disk:fsync')}")
@@ -333,6 +333,11 @@ class Session(ClusterControl):
     def fill_log(self, entries: int) -> int:
         """Send about `entries` commands to objects of their own, which the next `examine` reads; return how many."""
         return self.requests.fill_log(entries)
+
+    @property
+    def passing(self) -> tuple[str, ...]:
+        """The kinds of requests that the random load still sends during scenarios."""
+        return self.requests.passing
 
     def race(self) -> None:
         """For a class, let those commands collide whose order matters, and send commands just when a timer is due."""
