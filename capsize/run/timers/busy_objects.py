@@ -2,13 +2,23 @@
 
 from __future__ import annotations
 
+import math
+from typing import NamedTuple
+
 from capsize.checker.cases.script import Send
 from capsize.run.timers.objects import TimedObjects, TimerKind
-from capsize.workloads.framework.spec_objects import ServerObject
+from capsize.workloads.framework.spec_objects import MAX_TIMERS, ServerObject
 
 EVERY_S = 0.1
-MAX_COMMANDS = 150
-"""For each object. Every command may add a timer that the checker must follow."""
+MAX_ROUNDS = 150
+
+
+class _Traffic(NamedTuple):
+    """The command that keeps an object busy, and the rounds in which it is sent."""
+
+    target: ServerObject
+    command: Send
+    rounds: range
 
 
 class BusyObjects:
@@ -19,7 +29,7 @@ class BusyObjects:
 
     def __init__(self, objects: TimedObjects) -> None:
         self._objects = objects
-        self._commands: list[tuple[ServerObject, Send]] = []
+        self._traffic: list[_Traffic] = []
         self._rounds = 0
 
     def start(self) -> bool:
@@ -29,23 +39,30 @@ class BusyObjects:
             return False
         shortest = {kind[0]: kind for kind in reversed(objects.short_kinds) if kind[1].late is not None}
         for kind in shortest.values():
-            if (command := self._further_command(kind)) is not None:
-                self._commands += [(target, command) for target in objects.start([kind])]
-        return bool(self._commands)
+            self._start(kind)
+        return bool(self._traffic)
 
-    def _further_command(self, kind: TimerKind) -> Send | None:
-        """Return a command that starts the method's longest timer, whose end then hides no other."""
-        setups = self._objects.workload.exploration.timer_setups
-        longest = max((each for each in setups if each[0] == kind[0]), key=lambda each: each[1].seconds)
-        sends = (action for action in reversed(setups[longest]) if isinstance(action, Send))
-        return next((action for action in sends if longest[1] in action.starts), None)
+    def _start(self, kind: TimerKind) -> None:
+        """Start a timer, and choose the command that starts its method's longest one, whose end then hides no other."""
+        (method, delay), setups = kind, self._objects.workload.exploration.timer_setups
+        longest = max((each for name, each in setups if name == method), key=lambda each: each.seconds)
+        sends = (action for action in reversed(setups[method, longest]) if isinstance(action, Send))
+        command = next((action for action in sends if longest in action.starts), None)
+        if command is None:
+            return
+        rounds = range(1, MAX_ROUNDS + 1)
+        if longest.seconds <= MAX_ROUNDS * EVERY_S:  # the checker must try every order of the timers that are due
+            apart = max(1, math.ceil((delay.seconds + (delay.late or 0)) / EVERY_S / MAX_TIMERS))
+            rounds = range(apart, apart * MAX_TIMERS + 1, apart)
+        self._traffic += [_Traffic(target, command, rounds) for target in self._objects.start([kind])]
 
     def send_commands(self) -> None:
-        """Send one command to each object."""
+        """Send the commands of the next round."""
         self._rounds += 1
-        for target, command in self._commands if self._rounds <= MAX_COMMANDS else ():
-            self._objects.player.act(target, command)
+        for target, command, rounds in self._traffic:
+            if self._rounds in rounds:
+                self._objects.player.act(target, command)
 
     def await_timers(self) -> None:
         """Query the objects until their first timers have run, or have missed their deadlines for certain."""
-        self._objects.await_timers(target for target, _ in self._commands)
+        self._objects.await_timers(each.target for each in self._traffic)

@@ -359,6 +359,27 @@ class PutsItsSweepOff(ExpiresMessages):
         super().publish(key, text, ttl)
 
 
+class ShortMessages(Messages):
+    @command(text=unique("message {}"), ttl=[2])
+    def publish(self, text, ttl):
+        self.count += 1
+        self.after(ttl, self.expire, text, late=3)
+
+
+class SweepsRarely(ExpiresMessages):
+    spec = ShortMessages
+
+    def read(self, key):
+        return sum(self.now_s() // 2.9 * 2.9 < due_s for due_s in self.due_s.get(key, ()))
+
+
+class StartsAllTimersAgain(ExpiresMessages):
+    spec = ShortMessages
+
+    def publish(self, key, text, ttl):
+        self.due_s[key] = [self.now_s() + ttl] * (len(self.due_s.get(key, ())) + 1)
+
+
 @pytest.fixture
 def cluster(design, tmp_path):
     cluster = design(tmp_path)
@@ -500,13 +521,22 @@ def test_watchers_read_until_they_have_each_event_or_a_silence_is_proved(cluster
     assert {op.node for op in cluster.recorder.live.history() if op.f == "watch"} == set(NODES)
 
 
-@pytest.mark.parametrize(("design", "names", "max_s"), [(ExpiresMessages, [], 3), (PutsItsSweepOff, ["late-timer"], 5)])
+@pytest.mark.parametrize(
+    ("design", "names", "max_s"),
+    [
+        (ExpiresMessages, [], 3),
+        pytest.param(PutsItsSweepOff, ["late-timer"], 5, marks=pytest.mark.slow),
+        (SweepsRarely, [], 7),
+        pytest.param(StartsAllTimersAgain, ["late-timer"], 8, marks=pytest.mark.slow),
+    ],
+)
 def test_a_timer_must_run_while_its_object_is_busy(cluster, names, max_s, monkeypatch):
-    busy = BusyObjects(cluster.objects)
+    busy, rounds = BusyObjects(cluster.objects), itertools.cycle((2, 3))
     assert busy.start()
-    monkeypatch.setattr(cluster.time, "_on_pause", lambda seconds: busy.send_commands())
+    monkeypatch.setattr(cluster.time, "_on_pause", lambda _: [busy.send_commands() for _ in range(next(rounds))])
     busy.await_timers()
-    assert [anomaly.name for anomaly in cluster.verdict().anomalies] == names
+    verdict = cluster.verdict()
+    assert ([anomaly.name for anomaly in verdict.anomalies], verdict.valid) == (names, not names)
     assert cluster.time.now_s() < max_s
 
 
