@@ -41,14 +41,14 @@ PARTS: Mapping[str, Mapping[str, PartValue]] = {
     },
     "away": {
         "cut": PartValue("was cut off", ("partition",)),
-        "deaf": PartValue("could send but not receive", ("partition",)),
+        "deaf": PartValue("could send but not receive", ("partition", "one-way")),
         "killed": PartValue("was killed", ("kill",)),
         "removed": PartValue("was removed from the members", ("remove-member",)),
         "paused": PartValue("was paused with open links", ("pause-process",)),
         "stuck-disk": PartValue("was stuck on its disk with open links", ("pause-disk", "partition")),
         "slow-sync": PartValue("was slow to sync", ("slow-disk:fsync",)),
         "slow-apply": PartValue("was slow to sync its state", ("slow-disk:fsync",)),
-        "late": PartValue("got its messages late", ("shape", "partition")),
+        "late": PartValue("got its messages late", ("shape", "partition", "one-way")),
     },
     "meanwhile": {
         "commands": PartValue("commands"),

@@ -84,11 +84,13 @@ def _kind(name: str, description: str, **attributes: Any) -> type[Scenario]:
 
 NEEDS: Mapping[str, tuple[str, ...]] = {
     "kill": ("processes",),
+    "kill-all": ("processes",),
     "crash-point": ("processes", "fuse"),
     "pause-process": ("processes",),
     "pause-process:isolated": ("processes", "network"),
     "power-loss": ("power",),
     "partition": ("network",),
+    "one-way": ("network",),
     "lose-replies": ("network",),
     "shape": ("shape",),
     "pause-disk": ("disks",),
@@ -150,6 +152,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "old-leader:deaf",
             "Let a leader's last entries commit without it while its clients wait",
             "partition",
+            "one-way",
             about="leader",
         ),
         _scenario(
@@ -174,6 +177,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "resent-commands",
             "Send commands again with their ids: to a new leader, and after a snapshot and a restart",
             "partition",
+            "one-way",
             "kill",
             snapshots=True,
             request_ids=True,
@@ -207,6 +211,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "Lose the leader's replies to the requests that a follower forwards",
             "lose-replies",
             "partition",
+            "one-way",
         ),
         _scenario(
             "snapshot-crash",
@@ -255,6 +260,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "restart:slow-disk",
             "Restart all nodes on slow disks while queries wait",
             "kill",
+            "kill-all",
             "slow-disk:fsync",
             nodes=1,
             about="all",

@@ -34,6 +34,8 @@ SUBJECTS = ("one", "recovered")
 """The targets that any scenario takes."""
 OTHER_NAMES = {"shape": ("delay",)}
 """Scenarios shape links only to delay messages, so skipping either fault stops that."""
+AMOUNTS_TO = {"restart:power": ("power-loss:all",)}
+"""A scenario can do without these faults, but then does much the same in another way. So skipping them skips it."""
 
 
 def split_kinds(kinds: Sequence[type[Fault]]) -> tuple[tuple[type[Scenario], ...], tuple[type[Fault], ...]]:
@@ -107,7 +109,7 @@ def explain_impossible_scenario(kind: type[Scenario], config: RunConfig, system:
 def explain_unwanted_scenario(kind: type[Scenario], config: RunConfig, system: System) -> str:
     """Return why a scenario is played only if the user names it; "" if capsize may choose it."""
     rests_on = (*kind.faults, "snapshot") if kind.snapshots else kind.faults
-    for name in (kind.word, *rests_on):
+    for name in (kind.word, *rests_on, *AMOUNTS_TO.get(kind.word, ())):
         named = "it" if name == kind.word else name
         if name_in(name, profile_of(system).without):
             return f"default_faults.without names {named}"

@@ -280,6 +280,8 @@ class ClusterControl:
         `snapshots` says which other options would help; a default run then tries them.
         """
         __tracebackhide__ = True
+        if callable(condition):
+            raise UsageError("require got a function, which is always true; call it, or pass it to until first")
         if not condition:
             raise {None: NotLanded, "more": WantsSnapshots, "fewer": HiddenBySnapshot}[snapshots](reason)
 

@@ -26,6 +26,7 @@ class ArmedFault:
         self, nemesis: ManualNemesis, waiter: Waiter, injected: InjectedFault, point: str, hit: list[str]
     ) -> None:
         self._nemesis, self._waiter, self._injected, self._point, self._hit = nemesis, waiter, injected, point, hit
+        self.was_awaited = False
 
     def has_come(self) -> bool:
         """Return whether the node has reached the operation."""
@@ -33,6 +34,7 @@ class ArmedFault:
 
     def wait(self, within_s: float) -> bool:
         """Wait until the fault has landed; return False, and disarm it, if the operation has not come in time."""
+        self.was_awaited = True
         self._waiter.until(lambda: self.has_come() or self._injected.is_decided, within_s, "a file operation")
         try:
             self._nemesis.confirm(self._injected, **({} if self.has_come() else {"within_s": 0.0}))
@@ -41,6 +43,11 @@ class ArmedFault:
         if self._point not in self._hit:
             self._hit.append(self._point)
         return True
+
+    def discard(self) -> None:
+        """Do not count the point, because nobody has looked at what the fault has done."""
+        if self._point in self._hit:
+            self._hit.remove(self._point)
 
 
 def points_between(operations: Iterable[str]) -> list[str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple, NoReturn
 
 from capsize.cluster.node import Node
@@ -38,8 +38,10 @@ class Gap:
     last_index: int | None
     """The node's log ends here at the latest."""
     snapshot_indexes: frozenset[int]
-    """The indexes that the leader's snapshot may have."""
+    """The indexes that the leader's snapshot may have, and that the node would not choose for one of its own."""
     marks: LogMarks | None
+    is_interrupted: bool = False
+    """Whether a fault may hit the node while it catches up. Its status then says little about what was on its way."""
 
 
 class Lagging:
@@ -69,8 +71,15 @@ class Lagging:
             session.restart(other, wait=True)
             session.leader(without=node)
         status = session.status(session.leader(without=node))
-        passed = (index for index in (*indexes, status.base_index) if index and index < (progress_of(status) or 0))
-        self._gaps[node.name] = Gap(last, frozenset(passed), marks)
+        passed = {index for index in (*indexes, status.base_index) if index and index < (progress_of(status) or 0)}
+        shared = {session.status(other).base_index for other in session.others(node, leader)}
+        own = shared - indexes if self._compaction.has_hook else shared  # `node` may well choose the same on its own
+        self._gaps[node.name] = Gap(last, frozenset(passed - own), marks)
+
+    def interrupt(self, node: Node) -> None:
+        """Note that a crash, or a failed file operation, awaits the node."""
+        if node.name in self._gaps:
+            self._gaps[node.name] = replace(self._gaps[node.name], is_interrupted=True)
 
     def _mark_entries(self, leader: Node, node: Node) -> LogMarks | None:
         """Append entries that `node` misses, and learn their bytes from two nodes that do not."""
@@ -121,7 +130,8 @@ class Lagging:
             raise UsageError(f"received_snapshot: call leave_behind for {node.name} first")
         gap, base = self._gaps[node.name], self._session.status(node).base_index
         appended = None if gap.marks is None else gap.marks.were_appended(written_by(node, gap.marks.by_kind))
-        if appended or (base is not None and gap.last_index is not None and base <= gap.last_index):
+        has_old_base = base is not None and gap.last_index is not None and base <= gap.last_index
+        if appended or (has_old_base and not gap.is_interrupted):
             self._try_harder(node)
         if appended is None:  # in many systems, a node's own snapshot raises base_index just as well
             is_received = base in gap.snapshot_indexes

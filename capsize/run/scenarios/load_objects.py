@@ -86,10 +86,12 @@ class LoadObjects(Objects):
         return []
 
     def submit(self, via: Via = None) -> list[Future[Answer]]:
+        succeeded = self._counter(via, only_commands=True)
+
         def send() -> Answer:
             with self._load():
                 self._session.sleep(SUBMIT_S)
-            return Answer("info")
+            return Answer("ok" if self._client_node(via) and succeeded() else "info")
 
         return [self._session.beside(send)]
 
@@ -99,16 +101,20 @@ class LoadObjects(Objects):
     def send_repeatable(self, via: Via = None) -> Callable[[Via], int]:
         raise Refused(f"the workload {self._session.run.config.workload} has no objects whose commands can be kept")
 
+    def _client_node(self, via: Via) -> str | None:
+        node = None if via is None else self._session.node(via)
+        return node.name if node is not None and node in self._session.run.cluster.client_nodes else None
+
+    def _counter(self, via: Via, *, only_commands: bool) -> Callable[[], int]:
+        """Return a function that tells how many requests have succeeded through `via` from now on."""
+        name = self._client_node(via)
+        before = self._tally.count(name, only_commands=only_commands)
+        return lambda: self._tally.count(name, only_commands=only_commands) - before
+
     def _run(self, via: Via, wanted: int, *, only_commands: bool) -> int:
         """Return how many requests succeeded. The first one may take as long as a request may."""
-        session = self._session
-        node = None if via is None else session.node(via)
-        name = node.name if node is not None and node in session.run.cluster.client_nodes else None
-        before = self._tally.count(name, only_commands=only_commands)
-
-        def succeeded() -> int:
-            return self._tally.count(name, only_commands=only_commands) - before
-
+        session, name = self._session, self._client_node(via)
+        succeeded = self._counter(via, only_commands=only_commands)
         with self._load():
             if session.until(succeeded, session.run.plan.scenario_timeout_s if name else None, "the load"):
                 session.until(lambda: succeeded() >= wanted, BURST_S, "the load")

@@ -205,6 +205,8 @@ class Session(ClusterControl):
         operations: list[str] = []
         if not verify:
             self.compaction.request(self.nodes_of(node))
+        elif not self.nodes_of(node):
+            raise UsageError("snapshot got no node")
         for each in self.nodes_of(node) if verify else ():
             operations = self.compaction.snapshot(each)
         return operations
@@ -276,7 +278,8 @@ class Session(ClusterControl):
     def arm(self, node: Nodes, point: str, *, fail: bool = False) -> Generator[ArmedFault, None, None]:
         """Kill a node at a crash point, such as "after rename *.tmp"; with `fail`, let that operation fail instead.
 
-        The block begins at once. At its end the node is restarted, if the point has come.
+        The block begins at once. At its end the node is restarted, if the point has come. If it has not, and the block
+        has not asked for that with `wait`, raises NotLanded.
         """
         __tracebackhide__ = True
         target = self.node(node)
@@ -288,12 +291,14 @@ class Session(ClusterControl):
             injected = self.nemesis.begin("kill", on=target, at=(RecordedPoint if is_exact else Failpoint)(place=point))
             self.sleep(ARMING_S)
         armed = ArmedFault(self.nemesis, self.waiter, injected, point, self._hit_points)
+        self._lagging.interrupt(target)
         try:
             yield armed
         finally:
-            has_landed = armed.wait(0.0)
+            was_awaited, has_landed = armed.was_awaited, armed.wait(0.0)
             if has_landed:
                 self.nemesis.heal(injected)
+        self.require(has_landed or was_awaited, f"{target.name} did not come {point}")
 
     def each_point(self, operations: Sequence[str], *, before: bool = False) -> Iterator[str]:
         """Yield the best crash points among these file operations; with `before`, the point before each of them.

@@ -114,6 +114,9 @@ def test_an_adapter_keeps_its_own_faults_after_the_scenarios() -> None:
         ("--skip-faults partition", "forwarding-follower", "--skip-faults names partition"),
         ("--skip-faults snapshot", "installed-snapshot", "--skip-faults names snapshot"),
         ("--skip-faults power-loss", "restart:power", "--skip-faults names power-loss"),
+        ("--skip-faults power-loss:all", "restart:power", "--skip-faults names power-loss:all"),
+        ("--skip-faults one-way", "old-leader:deaf", "--skip-faults names one-way"),
+        ("--skip-faults kill-all", "restart:slow-disk", "--skip-faults names kill-all"),
         ("--quorum keep", "failing-disk", "it takes the quorum"),
         ("--workload bank", "resent-commands", "needs objects"),
     ],
@@ -174,7 +177,7 @@ def test_a_plain_list_of_default_faults_allows_only_the_scenarios_that_rest_on_t
     monkeypatch.setattr(load("raft"), "default_faults", [("partition:long",), ("kill-leader",)])
     plan = planned()
     assert {fault for name in played(plan) for fault in SCENARIOS[name].faults} == {
-        "kill", "crash-point", "partition", "lose-replies",
+        "kill", "crash-point", "partition", "one-way", "lose-replies",
     }  # fmt: skip
     assert plan.unplayable["restart:power"] == "default_faults has no fault like power-loss"
     assert played(planned("--faults restart:power")) == ["restart:power"]

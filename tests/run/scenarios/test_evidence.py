@@ -106,3 +106,25 @@ def test_a_leader_that_has_sent_a_snapshot_gets_no_advice_to_keep_fewer_entries(
     for _ in range(3):
         with pytest.raises(WantsSnapshots, match=r"caught up from the log$"):
             returned(appended=True)
+
+
+def test_an_old_base_index_says_nothing_about_a_node_whose_catching_up_was_interrupted(monkeypatch):
+    monkeypatch.setattr(lagging, "written_by", lambda node, kinds: {})
+    judge, watch = Lagging(MagicMock(has_hidden_snapshots=False), MagicMock(), MagicMock()), watched({"create a": 1})
+    judge._gaps["n2"] = Gap(10, frozenset({60}), MagicMock(**{"were_appended.return_value": False}))
+    judge._session.status.return_value = NodeStatus("n2", base_index=10)
+    judge.interrupt(watch.node)
+    assert judge.has_received(watch)
+
+
+@pytest.mark.parametrize(
+    ("has_hook", "other_base", "expected"), [(False, 60, set()), (False, 58, {60}), (True, 60, {60})]
+)
+def test_an_index_that_each_node_chooses_on_its_own_shows_no_received_snapshot(has_hook, other_base, expected):
+    leader, other, node = MagicMock(), MagicMock(), MagicMock()
+    session = MagicMock(has_disk=False, **{"leader.return_value": leader, "others.return_value": [other]})
+    of_leader = [NodeStatus("n1", applied_index=at, base_index=base) for at, base in ((10, 0), (60, 60), (64, 60))]
+    session.status = lambda asked: of_leader.pop(0) if asked is leader else NodeStatus("n3", base_index=other_base)
+    judge = Lagging(session, MagicMock(has_hook=has_hook), MagicMock())
+    judge.leave_behind(node)
+    assert judge._gaps[node.name].snapshot_indexes == expected

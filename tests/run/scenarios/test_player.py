@@ -232,6 +232,8 @@ def test_a_missed_scenario_looks_for_a_bypass_of_the_proxy(tmp_path, monkeypatch
         ("session.restart(3)", "3 is not a node"),
         ('session.nemesis.strike("kill", colour=1)', "unknown field of the fault kill 'colour'"),
         ('session.expect(lambda: False, "never")', "expect got a function"),
+        ('session.require(lambda: False, "never")', "require got a function"),
+        ("session.snapshot([])", "snapshot got no node (mine.py:2)"),
         ('import pytest\npytest.fail("no")', "raised Failed: no (mine.py:3)"),
     ],
 )

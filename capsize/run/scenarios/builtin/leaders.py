@@ -112,7 +112,7 @@ def forwarding_follower(session: Session) -> None:
     objects, election_s = session.objects().fill(), session.election_s()
     node, leader = session.follower(), session.leader()
     outcomes = {answer.result().outcome for answer in objects[:4].submit(node)}
-    if outcomes == {"fail"}:
+    if outcomes == {"fail"} or ("ok" not in outcomes and not objects[:4].change(node)):
         raise Refused("followers do not forward commands, so there is nothing to lose")
     with session.nemesis.healing(session.nemesis.begin("lose-replies", on=node, times=1)) as lost:
         objects[:6].submit(node)

@@ -62,6 +62,13 @@ def _note_of(parts: Combination) -> str:
 
 
 def _play_round(session: Session, parts: Combination, point: str | None) -> None:
+    with contextlib.ExitStack() as unfinished:
+        _play_parts(session, parts, point, unfinished)
+        unfinished.pop_all()
+
+
+def _play_parts(session: Session, parts: Combination, point: str | None, unfinished: contextlib.ExitStack) -> None:
+    """`unfinished` takes what is to be done if the round ends before its objects are read."""
     if parts.away in ("late", "slow-sync", "stuck-disk"):
         session.election_s()  # this may need an election, which must not come later
     objects = session.objects(large=parts.size == "large").fill()
@@ -76,6 +83,7 @@ def _play_round(session: Session, parts: Combination, point: str | None) -> None
             armed = point and returning.enter_context(session.arm(node, point, fail=parts.back != "crash"))
         session.reached(node, _absence(stage))
         if armed:
+            unfinished.callback(armed.discard)
             session.require(armed.wait(POINT_S), f"{node.name} did not come {point}")
             _record_fault(stage, before_return, str(point))
     session.caught_up(node)
