@@ -24,6 +24,7 @@ from capsize.class_loader import file_of, relocate, same_class
 from capsize.cluster.loading.find import load, make
 from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between
 from capsize.credentials import is_stored_as
+from capsize.history.cluster.fault_table import fault_facts
 from capsize.history.versions import FIRST, check_version
 from capsize.nemesis.schedule import DAY_S, Schedule, parse
 from capsize.run.plan.planner import plan_run
@@ -67,10 +68,19 @@ class RealReproducer:
         events: Sequence[Event] = ()
         if isinstance(workload, SpecWorkload):
             events = list(Event)
-        elif type(workload) is Registers and self.schedule.steps:
+        elif type(workload) is Registers:
             events = STALE
-        aim = ",".join(event for event in events if event.is_possible(config.nodes, upgrades=bool(config.then)))
+        aim = ",".join(filter(self._may_have_met, events))
         return (NO_AIM, aim) if aim else (NO_AIM,)
+
+    def _may_have_met(self, event: Event) -> bool:
+        """Return whether its own faults can bring an event about. A replay must not add faults of another kind."""
+        if not event.is_possible(self.config.nodes, upgrades=bool(self.config.then)):
+            return False
+        faults = [fault_facts(step.fault.word) for step in self.schedule.steps]
+        if event in (Event.DEPOSED_LEADER, Event.LOST_ANSWER) and self.config.nodes > 1:
+            return any(fault.state != "down" for fault in faults)  # their scenarios replace a leader that lives on
+        return bool(faults) or event in (Event.COLLISION, Event.DEADLINE)
 
     def with_aim(self, aim: str) -> RealReproducer:
         """Return the reproducer with this value of --aim."""

@@ -16,12 +16,14 @@ from capsize.campaign.finding.replay_memory import ReplayMemory
 from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.finding.sources import config_of, read_finding
 from capsize.campaign.trial import Trial, TrialResult
+from capsize.checker.cases.script import Event
 from capsize.config import RunConfig
 from capsize.history import store
 from capsize.history.cluster.schedule_steps import scheduled_faults
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis, Verdict
 from capsize.history.verdict import Finding as OnAxis
+from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.schedule import Schedule, Step
@@ -58,7 +60,7 @@ ON_ONE_NODE = "restart,snapshot-restart,collision,deadline,lost-answer"
     ("stated", "aims"),
     [
         ({"version": 5, "script": "deposed-leader"}, ("deposed-leader",)),
-        ({"version": 5, "operations": []}, ("none", "deposed-leader,lagging-follower")),
+        ({"version": 5, "operations": []}, ("none", "lagging-follower")),
         ({"version": 5, "operations": ["read"]}, ("",)),
         ({"version": 6, "operations": []}, ("",)),
     ],
@@ -84,7 +86,7 @@ def test_scripts_have_met_their_event_only_if_its_scenario_was_played_to_its_end
     ("config", "aims"),
     [
         ({"system": "etcd", "workload": "etcd-expiry", "nodes": 1}, ("none", ON_ONE_NODE)),
-        ({}, ("none", "deposed-leader,lagging-follower")),
+        ({}, ("none", "lagging-follower")),
         ({"nodes": 1}, ("none",)),
         ({"workload": "kv"}, ("none",)),
     ],
@@ -94,6 +96,22 @@ def test_a_file_without_aim_may_mean_either_load_if_the_workload_has_scripts(tmp
     old = stored(tmp_path, finding, without=["aim"])
     assert old.reproducer.possible_aims() == aims
     assert "aim" not in old.to_json(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("steps", "aim"),
+    [
+        ((), "collision,deadline"),
+        ((KILL,), "leader-change,restart,snapshot-restart,installed-snapshot,lagging-follower,collision,deadline"),
+        (
+            (replace(KILL, kind="partition", fault=FAULTS["partition"]("leader")),),
+            ",".join(Event).replace("upgrade,", ""),
+        ),
+    ],
+)
+def test_a_file_without_aim_gets_no_faults_of_another_kind_than_its_own(steps, aim):
+    config = RunConfig(seed=1, system="etcd", workload="etcd-expiry", faults=())
+    assert RealReproducer(config, Schedule(steps, 1), states_aim=False).possible_aims() == ("none", aim)
 
 
 def test_a_run_from_before_scripts_is_repeated_without_them():
