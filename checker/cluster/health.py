@@ -76,7 +76,7 @@ class Health:
             Axis.COVERAGE: self._coverage(history, timeline, by_kind, final),
             Axis.HARNESS: harness,
         }
-        figures = {
+        figures: dict[str, Any] = {
             "operations": len(history),
             "keys": len(history.split()),
             "outcomes": outcomes(history),

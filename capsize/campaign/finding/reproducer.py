@@ -70,7 +70,7 @@ class RealReproducer:
             events = list(Event)
         elif type(workload) is Registers:
             events = STALE
-        aim = ",".join(filter(self._may_have_met, events))
+        aim = ",".join(event for event in events if self._may_have_met(event))
         return (NO_AIM, aim) if aim else (NO_AIM,)
 
     def _may_have_met(self, event: Event) -> bool:

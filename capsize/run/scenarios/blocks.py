@@ -10,7 +10,7 @@ from collections.abc import Callable, Generator
 from contextlib import AbstractContextManager, ContextDecorator
 from pathlib import Path
 from types import TracebackType
-from typing import Concatenate, Generic, ParamSpec, Protocol, TypeVar
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar
 
 from capsize.errors import UsageError
 
@@ -22,7 +22,7 @@ class Blocks:
     """The context managers that were made, and not entered yet."""
 
     def __init__(self) -> None:
-        self.waiting: dict[weakref.ref[object], str] = {}
+        self.waiting: dict[weakref.ref[Any], str] = {}
         """Each with the message that reports it."""
 
     def check(self, *, is_over: bool) -> None:
