@@ -146,5 +146,5 @@ def explain_unlisted(name: str, system: System) -> str:
 
 def _harm_of(name: str) -> tuple[object, ...]:
     facts = fault_facts(name)
-    is_request = facts.layer == "request"
-    return facts.layer, facts.state == "paused", facts.fails_writes, is_request and facts.transfers
+    transfers, wipes = facts.layer == "request" and facts.transfers, facts.fewer_members and facts.kills
+    return facts.layer, facts.state == "paused", facts.fails_writes, transfers, wipes

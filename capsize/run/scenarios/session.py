@@ -287,6 +287,8 @@ class Session(ClusterControl):
             operation = point.removeprefix("before ")
             injected = self.nemesis.begin(FailOperation((target.name,), operation, FAILS_WITHIN_S))
         else:
+            if self._kind is not None and (reason := self._why_forbidden("crash-point")):
+                raise Refused(reason)
             is_exact = crash_points.is_recorded_name(point, self.seen_operations)
             injected = self.nemesis.begin("kill", on=target, at=(RecordedPoint if is_exact else Failpoint)(place=point))
             self.sleep(ARMING_S)

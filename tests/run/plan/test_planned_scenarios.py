@@ -180,6 +180,8 @@ def test_a_plain_list_of_default_faults_allows_only_the_scenarios_that_rest_on_t
         "kill", "crash-point", "partition", "one-way", "lose-replies",
     }  # fmt: skip
     assert plan.unplayable["restart:power"] == "default_faults has no fault like power-loss"
+    monkeypatch.setattr(load("raft"), "default_faults", [("partition",), ("kill",), ("remove-member",)])
+    assert planned().unplayable["join"] == "default_faults has no fault like wipe-rejoin"
     assert played(planned("--faults restart:power")) == ["restart:power"]
 
 

@@ -288,6 +288,12 @@ def test_a_skipped_fault_is_injected_by_no_scenario(tmp_path):
     assert (finished.verdict.valid, scenario.skipped) == ("unknown", "--skip-faults names kill")
 
 
+def test_no_scenario_arms_a_crash_point_if_that_is_skipped(tmp_path):
+    body = 'with session.arm("n2", "after rename *"): pass'
+    _, (scenario,) = play(tmp_path, World(3), body, skip_faults="crash-point")
+    assert scenario.skipped == "--skip-faults names crash-point"
+
+
 def test_a_built_in_scenario_may_inject_only_what_its_row_declares_or_the_adapter_allows(tmp_path, monkeypatch):
     def second_term(session):
         session.nemesis.heal(session.nemesis.strike("pause-process", on="n3"))

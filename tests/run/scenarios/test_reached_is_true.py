@@ -106,3 +106,11 @@ def test_a_nodes_own_snapshot_is_no_received_one(tmp_path, server, options):
     evidence, (scenario,) = play(tmp_path, server, ("installed-snapshot",), **options)
     has_installed = any(LOGGED[server]["installed"] in logged(evidence, node, scenario) for node in evidence.nodes)
     assert is_reached(scenario) == has_installed
+
+
+@pytest.mark.fuse
+def test_a_crash_point_that_never_comes_is_missed_even_if_the_scenario_does_not_ask(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("typo.py").write_text('def play(session):\n    with session.arm("n1", "after rename *.tpm"):\n        pass\n')
+    _, (scenario,) = play(tmp_path / "store", "raft", ("typo:play",))
+    assert scenario.skipped == "n1 did not come after rename *.tpm"
