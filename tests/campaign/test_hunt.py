@@ -372,7 +372,7 @@ def test_what_a_busy_machine_can_cause_counts_only_if_it_comes_back(tmp_path: Pa
     made = hunt(tmp_path / "hunt", testbed)
     made.run(Limits(3600, runs=40))
     assert [finding.name for finding in made.findings] == ["did-not-recover"]
-    assert (made.exit_code, len(made.confirmed)) == ((1, 1) if comes_back else (0, 0))
+    assert (made.exit_code, len(made.confirmed)) == ((1, 1) if comes_back else (2, 0))
     assert f"{len(made.confirmed)} finding" in made.status()
 
 

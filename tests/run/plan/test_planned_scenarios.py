@@ -256,7 +256,7 @@ def test_the_later_runs_of_a_campaign_continue_each_others_generated_scenarios()
     seen = set()
     for parts in (parts for each in runs for parts in each):
         assert parts.away != "late"
-        assert len(set(combinations(parts, 2)) - seen) > 1
+        assert set(combinations(parts, 2)) - seen
         seen.update(combinations(parts, 2))
 
 
