@@ -128,7 +128,7 @@ class Combination(NamedTuple):
         return max(value.nodes for value in self.values)
 
     def suits(self, nodes: int) -> bool:
-        """Return whether it can be reached with so many voters. Two majorities of an even number share two nodes."""
+        """Return whether it can be reached with this many voters. Two majorities of an even number share two nodes."""
         return nodes >= self.nodes and (self.then != "votes" or nodes % 2 == 1)
 
     @property

@@ -23,7 +23,7 @@ from capsize.run.plan.settings import vary_snapshots
 from capsize.text.formatting import count
 
 MAX_ALIKE = 3
-"""A server that fails in the same way on so many clusters, before any fault, would fail on many more."""
+"""A server that fails in the same way on this many clusters, before any fault, would fail on many more."""
 MAX_NAMED = 4
 
 

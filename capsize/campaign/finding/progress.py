@@ -32,7 +32,7 @@ class UnreachedPlay(NamedTuple):
     """Those of `begun` that are faults, and no steps."""
 
     def went_past(self, steps: Collection[str]) -> bool:
-        """Return whether it carried out these faults and steps, and then began a new step, or was given up at a fault.
+        """Return whether it completed these faults and steps, and then began a new step, or was given up at a fault.
 
         Only that shows that it has left the part in which the failures came. A scenario that ends there, repeats a
         fault or adds one may still be trying to reach the state that the bug needs. Without evidence, nothing shows

@@ -30,7 +30,7 @@ from capsize.text.formatting import count
 MIN_CHANCE = 1 / 3
 """A missed scenario is not repeated if one of its values or pairs is played to its end less often than this."""
 MAX_FUTILE_PLAYS = 20
-"""If none of so many plays came to its end, generated scenarios do not work with the system."""
+"""If this number of plays all ended early, generated scenarios do not work with the system."""
 
 
 class Ending(StrEnum):

@@ -90,7 +90,7 @@ class ClusterControl:
         self.unrelated_operations: set[str] = set()
         """The file operations of the start and the first election, as far as no snapshot has shown them, too."""
         self.seen_operations: set[str] = set()
-        """The file operations that a scenario has been told of."""
+        """The file operations that the session has returned to a scenario."""
         self.has_hidden_snapshots = False
         """Whether the server is known to take snapshots that neither its status nor the names of its files show."""
         self.left_behind: list[Node] = []

@@ -45,7 +45,7 @@ class ArmedFault:
         return True
 
     def discard(self) -> None:
-        """Do not count the point, because nobody has looked at what the fault has done."""
+        """Do not count the point, because the objects were not read after the fault."""
         if self._point in self._hit:
             self._hit.remove(self._point)
 

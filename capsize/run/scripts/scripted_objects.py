@@ -24,7 +24,7 @@ from capsize.workloads.framework.spec_objects import ServerObject
 PER_OBJECT = 4
 """How many scripts each object of the scenario brings along."""
 WITH_FILLING = 2
-"""So many of them are set up while the object is filled. Each change sets up one more: a snapshot may come between."""
+"""This many are set up while the object is filled. Each change sets up one more: a snapshot may come between."""
 
 
 @dataclass(eq=False)
