@@ -76,11 +76,11 @@ def test_a_leader_that_dies_after_appending_before_any_follower_responds_loses_n
 
 
 def test_its_client_was_not_told_that_it_was_done(crashed: Finished) -> None:
-    """Raft paper §8: the outcome is unknown, neither ok nor fail; so the checker may place it or leave it out."""
+    """Raft paper §8: the outcome is unknown, unless the command was sent again with its request id, and succeeded."""
     history = load_history(crashed.folder / "history.jsonl")
-    unknown = [operation for operation in history if operation.outcome == "info"]
+    unanswered = [each for each in history if each.outcome == "info" or (each.meta or {}).get("sent_again")]
     deaths = deaths_of_leaders(traced(crashed.folder))
-    assert len(unknown) >= len(deaths), "every leader that died held a write that somebody waited for"
+    assert len(unanswered) >= len(deaths), "every leader that died held a write that a client waited for"
 
 
 def last_append(events: list[TraceEvent]) -> Entry:
