@@ -1,9 +1,9 @@
-"""Measure the CPU time that capsize needs for an operation of a default run, beside another release.
+"""Measure the CPU time that capsize needs for a whole default run, beside another release.
 
     python bench/run_cost.py OTHER/bin/python --figures FILE
 
-Both releases make the default run of a planted server without its bugs. They do so at the same time, so that other work
-on the machine hits both alike. capsize's share is that of all its Python processes.
+Both releases make the default run of a planted server without its bugs, one after the other. capsize's share is that of
+all its Python processes.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ import subprocess
 import sys
 import tempfile
 import time
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -78,7 +77,6 @@ def measure(argv: list[str]) -> dict[str, Any]:
         "operations": operations,
         "cpu_s": round(cpu_s, 1),
         "parts_s": {part: round(seconds, 1) for part, seconds in parts_s.items()},
-        "ms_per_operation": round(1000 * cpu_s / operations, 2),
     }
 
 
@@ -88,17 +86,19 @@ def main() -> int:
     parser.add_argument("python", help="the Python that has the other release")
     parser.add_argument("--server", choices=WITH_CLASS, default="brook")
     parser.add_argument("--figures", type=Path, required=True, metavar="FILE")
+    parser.add_argument("--store", type=Path, help="keep the runs in this folder")
     asked = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="capsize-cost-") as folder:
         os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
         os.environ.setdefault("PYTHONPYCACHEPREFIX", f"{folder}/bytecode")
         pythons = {"other": asked.python, "this": sys.executable}
-        commands = [command_of(python, asked.server, Path(folder, name)) for name, python in pythons.items()]
+        store = asked.store or Path(folder)
+        commands = [command_of(python, asked.server, store / name) for name, python in pythons.items()]
         for argv in commands:  # a first run also builds the server, and compiles capsize
             subprocess.run([*argv, "--faults=none", "--time-limit=1"], capture_output=True, check=False)
-        with OtherLoad() as load, ThreadPoolExecutor() as threads:
-            other, this = threads.map(measure, commands)
-            ratio = round(this["ms_per_operation"] / other["ms_per_operation"], 2)
+        with OtherLoad() as load:
+            other, this = map(measure, commands)
+            ratio = round(this["cpu_s"] / other["cpu_s"], 2)
             row = load.stamp({"server": asked.server, "other": other, "this": this, "ratio": ratio, "commit": commit()})
     add_row(asked.figures, row)
     print(json.dumps(row))
