@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import os
 import subprocess
 import sys
@@ -41,6 +42,8 @@ class Helper:
         self.process = subprocess.Popen(
             argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/", pass_fds=pass_fds
         )
+        assert isinstance(self.process.stdout, io.RawIOBase)
+        self._answers = io.BufferedReader(self.process.stdout)  # a raw pipe's readline reads byte by byte
         self.remote: Any = Remote(self._request)
         self.may_end = False
         self._lock = threading.Lock()
@@ -53,12 +56,11 @@ class Helper:
 
     def _request(self, do: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Callable[[], Any]:
         assert self.process.stdin is not None
-        assert self.process.stdout is not None
         request = to_line({"id": 0, "do": do, "args": args, "kwargs": kwargs})
         with self._lock:
             with contextlib.suppress(OSError, ValueError):  # it has exited, or another thread has closed its stdin
                 self.process.stdin.write(request)
-            line = self.process.stdout.readline()
+            line = self._answers.readline()
         if not line:
             raise RequestError(f"{self.name} has ended")
         answer = from_line(line)
