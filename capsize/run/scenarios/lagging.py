@@ -15,7 +15,8 @@ from capsize.run.scenarios.log_marks import LogMarks, written_by
 from capsize.run.scenarios.node_watch import NodeWatch, log_kinds
 from capsize.run.scenarios.recording import NoSnapshot, WantsSnapshots, WorthAnotherTry
 
-EARLIER_ENTRIES, MARKED_ENTRIES = 16, 8
+EARLIER_ENTRIES, MARKED_ENTRIES = 40, 8
+"""What the earlier entries have in common with the marked ones is no mark. The more they are, the less comes again."""
 LATER_ENTRIES = 4
 """These follow the leader's snapshot. So a snapshot that the node takes after it has caught up has another index."""
 ADVICE = "let the leader keep fewer entries behind a snapshot"

@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import logging
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from capsize.cluster.node import Node
@@ -17,13 +17,15 @@ from capsize.cluster.node import Node
 log = logging.getLogger(__name__)
 
 MARK_BYTES = 12
-MIN_MARKS, MAX_MARKS = 24, 400
+MIN_MARKS = 24
 """With fewer marks, the nodes' files have too little in common: they may be encrypted."""
-APPENDED_FROM = 0.15
+APPENDED_FROM = 0.2
 """The share of the marks that a node has written if it has appended the entries.
 
 It is usually over 0.7, but batches change some bytes. Without the entries it is below 0.1: later ones repeat a few.
 """
+MIN_WINDOW_BYTES, WINDOW_BYTES_PER_MARK = 8192, 4
+"""Only marks that are close together count. Hundreds of later entries would repeat too many, but far apart."""
 PADDING = re.compile(rb"\0{16,}")
 
 
@@ -31,24 +33,24 @@ PADDING = re.compile(rb"\0{16,}")
 class LogMarks:
     """For each kind of file, pieces of bytes that only some entries have."""
 
-    by_kind: Mapping[str, Sequence[bytes]]
+    by_kind: Mapping[str, Set[bytes]]
 
     @classmethod
     def of(cls, earlier: Sequence[Mapping[str, bytes]], later: Sequence[Mapping[str, bytes]]) -> LogMarks | None:
         """Return the marks of the entries between two looks at the same nodes; None if they have left too few."""
-        by_kind: dict[str, list[bytes]] = {}
+        by_kind: dict[str, Set[bytes]] = {}
         for kind in set(later[0]).intersection(*earlier, *later):
             new = [_pieces(after[kind][len(before[kind]) :]) for before, after in zip(earlier, later, strict=True)]
-            marks = sorted(new[0].intersection(*new[1:]).difference(*(_pieces(before[kind]) for before in earlier)))
+            marks = new[0].intersection(*new[1:]).difference(*(_pieces(before[kind]) for before in earlier))
             if len(marks) >= MIN_MARKS:
-                by_kind[kind] = marks[:: len(marks) // MAX_MARKS + 1]
+                by_kind[kind] = marks
         return cls(by_kind) if by_kind else None
 
     def share_in(self, written: Mapping[str, bytes]) -> float | None:
         """Return the largest share of the marks that one kind of file has; None if its bytes are not known."""
         if not written.keys() >= self.by_kind.keys():
             return None
-        return max(sum(mark in written[kind] for mark in marks) / len(marks) for kind, marks in self.by_kind.items())
+        return max(_most_together(marks, written[kind]) / len(marks) for kind, marks in self.by_kind.items())
 
     def were_appended(self, written: Mapping[str, bytes]) -> bool | None:
         """Return whether these bytes have the marked entries; None if they are not all known."""
@@ -60,6 +62,13 @@ class LogMarks:
 def written_by(node: Node, kinds: Iterable[str]) -> dict[str, bytes]:
     """Return what a node has written since `record_writes`, without the kinds of files that got too much to keep."""
     return {kind: base64.b64decode(data) for kind, data in node.disk.written(list(kinds)).items() if data is not None}
+
+
+def _most_together(marks: Set[bytes], data: bytes) -> int:
+    """Return the largest number of marks in one window of the data."""
+    width, data = max(MIN_WINDOW_BYTES, WINDOW_BYTES_PER_MARK * len(marks)), PADDING.sub(b"\0", data)
+    windows = (data[start : start + width] for start in range(0, len(data) + 1, width // 2))
+    return max(len(marks & _pieces(window)) for window in windows)
 
 
 def _pieces(data: bytes) -> set[bytes]:

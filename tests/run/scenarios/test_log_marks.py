@@ -68,4 +68,16 @@ def test_a_log_that_was_too_long_to_record_shows_nothing():
 
 
 def test_some_of_the_entries_rule_a_snapshot_out():
-    assert marks_of(lines).were_appended({"log": lines(3, MARKED[:2])}) is True
+    assert marks_of(lines).were_appended({"log": lines(3, MARKED[:3])}) is True
+
+
+def test_many_later_entries_that_repeat_parts_of_the_missed_ones_are_not_those():
+    marks = marks_of(lines)
+    repeats = b"".join(mark + os.urandom(500) for mark in marks.by_kind["log"])
+    assert marks.were_appended({"log": repeats}) is False
+    assert marks.were_appended({"log": lines(3, MARKED) + repeats}) is True
+
+
+def test_padding_between_the_entries_does_not_hide_them():
+    padded = b"".join(lines(3, [index]).ljust(65536, b"\0") for index in MARKED)
+    assert marks_of(lines).share_in({"log": padded}) > 0.7
