@@ -20,7 +20,7 @@ LAST_START_S = 3.0
 """In the last seconds of the load, queues start no optional fault: the final reads would wait for its recovery."""
 ENDING_S = 3.0
 """After an early stop, the final reads get this time beyond an election: they tell lost writes from stale reads."""
-OPEN_ENDED_SCENARIOS_S = 120.0
+OPEN_ENDED_SCENARIOS_S = 150.0
 """Without --time-limit, no scenario of a default run begins after this time.
 
 If the system's elections are slow, some scenarios are left for the next run.

@@ -15,7 +15,8 @@ WRITES_S = 0.3
 """How long clients write before the power fails, or while writes fail."""
 SLOW_SYNC_ELECTIONS = 0.15
 """The delay of each fsync after a restart. The second try halves it, because votes need fsyncs, too."""
-RETRY_S = 0.02
+SLOW_START_ELECTIONS = 8
+"""A cluster that needs longer after its restart loses its elections to the slow disks."""
 SNAPSHOT_BEGINS = ("before create **", "before truncate **")
 """Patterns for the first file operation of a snapshot.
 
@@ -95,11 +96,11 @@ def restart_on_slow_disks(session: Session) -> None:
             while not answered and not has_ended:
                 if objects[-2:].query(node):
                     answered.append(node)
-                session.sleep(RETRY_S)
+                session.sleep(stall_ms / 2000)  # the first commit takes at least one stall
 
         for node in session.serving_nodes:
             session.beside(partial(ask, node))
-        session.until(lambda: answered)
+        session.until(lambda: answered, max(2.0, SLOW_START_ELECTIONS * election_s) if session.tries == 1 else None)
         has_ended = True
     session.require(answered, "no query was answered while the disks were slow")
     session.examine(session.leader(), objects)

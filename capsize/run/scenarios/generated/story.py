@@ -21,6 +21,7 @@ from capsize.run.scenarios.node_watch import NodeWatch
 from capsize.run.scenarios.objects import Objects
 from capsize.run.scenarios.session import Session
 
+OBJECTS, OBJECTS_PER_POINT = 12, 6
 ASKED, ASK_S = 6, 0.15
 """How many objects the node is asked about while it is away, and how long capsize waits before it lets it return."""
 NEW_OBJECTS, NEW_OBJECT_S = 32, 0.03
@@ -71,7 +72,7 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
     """`unfinished` takes what is to be done if the round ends before its objects are read."""
     if parts.away in ("late", "slow-sync", "stuck-disk"):
         session.election_s()  # this may need an election, which must not come later
-    objects = session.objects(large=parts.size == "large").fill()
+    objects = session.objects(OBJECTS if point is None else OBJECTS_PER_POINT, large=parts.size == "large").fill()
     node = WHO[parts.who](session)
     stage = Stage(session, parts, node, objects, was_leader=session.leader() is node)
     voters, watch = session.voters(), session.watch(node)
