@@ -66,8 +66,9 @@ def _failures(verdict: Verdict, timeline: Timeline, last: str | None) -> dict[st
     faults_ns = [each.start_ns for each in timeline.faults.values() if each.step is None and "intend" in each.last]
     root_cause, answering = find_root_cause(verdict), AnsweringNodes(timeline)
     failures: dict[str | None, ScenarioResult] = {}
+    played = {each.name for each in begun_scenarios(timeline)}
     for anomaly in _original(root_cause.order[:MAX_ANOMALIES], timeline, has_ended_early=last is not None):
-        name, at_ns = _scenario_of(anomaly, timeline, answering, last), shown_ns(anomaly)
+        (name, is_in_doubt), at_ns = _scenario_of(anomaly, timeline, answering, last), shown_ns(anomaly)
         failure = ScenarioResult(
             name,
             Outcome.FAILED,
@@ -75,6 +76,7 @@ def _failures(verdict: Verdict, timeline: Timeline, last: str | None) -> dict[st
             anomaly=finding_name(anomaly),
             known_bug=None if anomaly.known_bug is None else anomaly.known_bug.name,
             is_before_faults=all(at_ns is not None and at_ns < fault_ns for fault_ns in faults_ns),
+            is_in_doubt=is_in_doubt and name is not None and len(played) > 1,
         )
         failures.setdefault(name, failure)
     if not failures:
@@ -85,17 +87,22 @@ def _failures(verdict: Verdict, timeline: Timeline, last: str | None) -> dict[st
     return failures
 
 
-def _scenario_of(anomaly: Anomaly, timeline: Timeline, answering: AnsweringNodes, last: str | None) -> str | None:
-    """Return the scenario that an anomaly belongs to. `last` is the one after which the cluster ended, if it did."""
+def _scenario_of(
+    anomaly: Anomaly, timeline: Timeline, answering: AnsweringNodes, last: str | None
+) -> tuple[str | None, bool]:
+    """Return the scenario that an anomaly belongs to, and whether that is in doubt.
+
+    `last` is the one after which the cluster ended, if it did.
+    """
     at_ns = shown_ns(anomaly)
     is_before = at_ns is not None and all(at_ns < each.start_ns for each in begun_scenarios(timeline))
     if is_before or anomaly.name.startswith(f"{library_verdict.FOLDER}-"):
-        return None
+        return None, False
     suspects = suspect_scenarios(timeline, anomaly, answering.of_anomaly(anomaly))
     # All voters had caught up before the last scenario began, so no earlier one has left a node behind.
     if last is not None and not anomaly.operations and all(each.was_over for each in suspects):
-        return last
-    return suspects[0].scenario.name if suspects else last
+        return last, False
+    return (suspects[0].scenario.name, suspects[0].was_over or suspects[0].is_idle) if suspects else (last, True)
 
 
 def _original(anomalies: Sequence[Anomaly], timeline: Timeline, *, has_ended_early: bool) -> list[Anomaly]:

@@ -121,7 +121,12 @@ def with_other_clusters(verdict: Verdict, run: Mapping[str, Any]) -> Verdict:
     results: list[ScenarioResult] = []
     for cluster in clusters:
         is_this = cluster.whole("number") == number
-        results += results_of(verdict) if is_this else map(ScenarioResult.from_json, cluster.children("results"))
+        own = results_of(verdict) if is_this else list(map(ScenarioResult.from_json, cluster.children("results")))
+        if any(each.name == cluster.text("alone") and each.outcome == Outcome.PASSED for each in own):
+            results = [
+                replace(each, passes_alone=True) if each.name == cluster.text("alone") else each for each in results
+            ]
+        results += own
     figures = figure_of(combine(results))
     figures[CLUSTERS] = [{key: value for key, value in cluster.items() if key != "results"} for cluster in clusters]
     if facts.text(UNFINISHED):

@@ -57,6 +57,10 @@ class ScenarioResult:
     known_bug: str | None = None
     is_before_faults: bool = False
     """Whether its failure came before the cluster's first fault."""
+    is_in_doubt: bool = False
+    """Whether its failure showed only when it was over, on a cluster that has also played other scenarios."""
+    passes_alone: bool = False
+    """Whether it has then passed on a cluster of its own."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the fields that differ from their defaults."""
@@ -83,6 +87,8 @@ class ScenarioResult:
             stored.text("anomaly") or None,
             stored.text("known_bug") or None,
             stored.get("is_before_faults") is True,
+            stored.get("is_in_doubt") is True,
+            stored.get("passes_alone") is True,
         )
 
 

@@ -39,6 +39,7 @@ WORDS = {
     Outcome.MISSED: "missed",
 }
 IGNORED = "ignored"
+PASSES_ALONE = "it passed alone, so the failure may need another scenario of its cluster"
 NO_CONFIRMATION = "a pass of the next command is one sample, and not yet a confirmed fix"
 
 
@@ -95,7 +96,7 @@ def checklist(verdicts: Sequence[Verdict], *, is_ignored: bool = False) -> list[
 def _remark(result: ScenarioResult) -> str:
     parts = [describe_lack(result.lacks)] if result.outcome == Outcome.WITHOUT_EVIDENCE else []
     if result.outcome == Outcome.FAILED:
-        parts.append(_failure_name(result))
+        parts += [_failure_name(result), *([PASSES_ALONE] if result.passes_alone else [])]
     elif result.reason is not None:
         parts.append(result.reason)
     if result.crash_points:

@@ -1,6 +1,7 @@
-"""Decides what a run plays on further clusters: what a failure has left, and what needs other options.
+"""Decides what a run plays on further clusters.
 
-Each cluster is a run of its own in the store. One of them gives the verdict, and its run.json lists them all.
+They play what a failure has left, what needs other options, and each scenario whose failure is in doubt. Each cluster
+is a run of its own in the store. One of them gives the verdict, and its run.json lists them all.
 """
 
 from __future__ import annotations
@@ -25,6 +26,8 @@ from capsize.text.formatting import count
 MAX_ALIKE = 3
 """A server that fails in the same way on this many clusters, before any fault, would fail on many more."""
 MAX_NAMED = 4
+MAX_ALONE = 3
+"""How many scenarios a run plays alone. `shrink` can do that for the others."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +40,7 @@ class NextCluster:
     purpose: str | None = None
     """What a further cluster is for, in words."""
     is_again: bool = False
-    """Whether it only plays scenarios again, with other options."""
+    """Whether it only plays scenarios again: alone, or with other options."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +87,8 @@ class FurtherClusters:
         """Why no further cluster played what was left."""
         self._varied: set[bool] = set()
         """The values of `more` with which the snapshots have been varied."""
+        self._alone: dict[int, str] = {}
+        """The scenarios that were played alone, by the number of their cluster."""
         self._passes_failures = False
         """Whether an ignored bug shows on every cluster, so that the next one must go on in spite of it."""
 
@@ -104,7 +109,7 @@ class FurtherClusters:
         if not self.may_take_several or (not self.goes_on and (has_left or cluster.verdict.valid is False)):
             return None
         if not signal:
-            return self._continuation(cluster) if has_left else self._repetition()
+            return self._continuation(cluster) if has_left else self._repetition() or self._trial_alone()
         if has_left or self._repetition() is not None:
             self.give_up(f"the run was interrupted ({signal})")
         return None
@@ -172,6 +177,21 @@ class FurtherClusters:
                 return NextCluster(config, assignment, len(self.ended) + 1, purpose, is_again=True)
         return None
 
+    def _trial_alone(self) -> NextCluster | None:
+        """Return a cluster for one scenario whose failure may be due to another one."""
+        if is_given(self._given, "time_limit_s") or len(self._alone) >= MAX_ALONE:
+            return None
+        for cluster in (each for each in self.ended if self._exit_code(each) == 1):
+            for result in results_of(cluster.verdict):
+                if result.is_in_doubt and result.name is not None and result.name not in self._alone.values():
+                    number, config = len(self.ended) + 1, cluster.planned.config
+                    self._alone[number] = result.name
+                    config = config if config.has_default_faults else replace(config, faults=(result.name,))
+                    assignment = Assignment(frozenset([result.name]), False, self._ends_at_failure(has_faults=False))
+                    purpose = f"{result.name} alone, to see whether it causes {result.anomaly}"
+                    return NextCluster(config, assignment, number, purpose, is_again=True)
+        return None
+
     def _is_ignored(self, cluster: EndedCluster) -> bool:
         ignored = Ignored.of(cluster.verdict, self._ignore)
         return bool(ignored.names) and not ignored.left
@@ -198,6 +218,7 @@ class FurtherClusters:
                 "folder": cluster.folder.name,
                 "verdict": validity_name(cluster.verdict.valid),
                 "is_ignored": self._is_ignored(cluster),
+                "alone": self._alone.get(cluster.planned.number),
                 "options": dict(cluster.config.options),
                 "reason": _first_doubt(cluster.verdict),
                 "results": [result.to_json() for result in results_of(cluster.verdict)],

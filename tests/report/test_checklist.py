@@ -176,3 +176,9 @@ def test_failures_of_all_clusters_are_grouped_and_played_again_with_their_own_op
         RunConfig(seed=1, faults=("restart", "a")).command(),
         RunConfig(seed=1, faults=("b",), options={"x": "1"}).command(),
     ]
+
+
+@pytest.mark.parametrize(("at_s", "is_in_doubt"), [(1.5, False), (11, True)])
+def test_a_failure_is_in_doubt_if_it_shows_after_its_scenario(at_s, is_in_doubt):
+    restart, _ = results_of(failing((at_s, 1)))
+    assert (restart.anomaly, restart.is_in_doubt) == ("stale-read", is_in_doubt)

@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 from fake_cluster import FakeBackend, FakeSystem, World
 
-from capsize.analysis.scenario_checklist import NONE_REACHED
+from capsize.analysis.scenario_checklist import NONE_REACHED, with_other_clusters
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, figure_of
 from capsize.config import RunConfig
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.scenario import Scenario
+from capsize.report.checklist import checklist
 from capsize.run.further_clusters import EndedCluster, FurtherClusters
 from capsize.run.plan.assignment import Assignment
 from capsize.run.plan.planner import plan_for_backend, plan_run
@@ -210,3 +211,37 @@ def test_the_schedule_of_a_further_cluster_has_only_its_assignment(scenarios, ha
     steps = plan_for_backend(plan, FakeBackend(World())).schedule.steps
     assert {step.kind for step in steps if isinstance(step.fault, Scenario)} == scenarios
     assert any(not isinstance(step.fault, Scenario) for step in steps) == has_faults
+
+
+def in_doubt(name):
+    return replace(failed(name), is_in_doubt=True)
+
+
+@pytest.mark.parametrize(("alone", "passes"), [(passed, True), (failed, False), (missed, False)])
+def test_a_scenario_whose_failure_is_in_doubt_is_played_alone_at_the_end(alone, passes):
+    run = Run()
+    assert run.end(in_doubt("restart"), passed("new-leader"), *left("join")).assignment.scenarios == {"join"}
+    trial = run.end(passed("join"))
+    assert (trial.assignment.scenarios, trial.assignment.has_faults, trial.is_again) == ({"restart"}, False, True)
+    assert run.end(alone("restart")) is None
+    whole = with_other_clusters(
+        run.clusters.ended[0].verdict, {"cluster": {"number": 1}, "clusters": run.clusters.to_json()}
+    )
+    row = checklist([whole])[0]
+    assert (row.word, "passed alone" in row.remark) == ("failed", passes)
+    assert run.clusters.deciding == 0
+
+
+def test_a_named_scenario_is_played_alone_by_its_name():
+    assert Run(faults=("restart", "join")).end(in_doubt("restart"), passed("join")).config.faults == ("restart",)
+
+
+@pytest.mark.parametrize("settings", [{"ignore": ["stale-read"]}, {"stop_at_anomaly": True}, {"time_limit_s": 300}])
+def test_no_scenario_is_played_alone_if_the_user_wants_no_more(settings):
+    assert Run(**settings).end(in_doubt("restart"), passed("join")) is None
+
+
+def test_only_a_few_scenarios_are_played_alone():
+    run = Run()
+    run.end(*map(in_doubt, NAMES))
+    assert [run.end(passed(name)) is None for name in NAMES[:3]] == [False, False, True]
