@@ -203,7 +203,7 @@ class FaultProfile(tuple[tuple[str, ...], ...]):
     """
 
     pattern: SchedulePattern | None
-    """None: each of `DEFAULT_RUNS` uses its own pattern, and adds its further faults."""
+    """None: each of `DEFAULT_RUNS` uses its own pattern, and adds its own faults."""
     without: tuple[str, ...]
     """Faults that no default run injects."""
     every_s: Mapping[str, float]
@@ -263,21 +263,15 @@ class DefaultRun:
     """What capsize chooses for a run whose faults the user did not name."""
 
     faults: Sequence[tuple[str, ...]]
-    """From each group the first that is possible."""
+    """From each group the first that is possible. They follow the run's scenarios."""
     pattern: SchedulePattern = SchedulePattern(mix="turns", fault_interval=3.5)
     """One fault at a time: the cluster then serves in most of the time, and more writes meet each change."""
     load: Mapping[str, Any] = field(default_factory=dict[str, Any])
     """Only in campaigns: the fields of the config that differ. Of several workloads, the first possible one."""
     brisk: SchedulePattern | None = None
     """Replaces `pattern` if elections are quick, and the run is long enough to give each fault the time it needs."""
-    brisk_faults: Sequence[tuple[str, ...]] = ()
-    """Further groups for the mix `brisk`, which has time for more."""
-    after_scenarios: Sequence[tuple[str, ...]] = ()
-    """The faults that no scenario covers. With the mix `brisk`, they replace both lists after the scenarios."""
-    covered_by: Mapping[str, frozenset[str]] = field(default_factory=dict[str, frozenset[str]])
-    """A fault of `after_scenarios` is left out if all these scenarios can be played: they need capsize's own disk."""
-    outages: Sequence[tuple[str, ...]] = (OUTAGES,)
-    """A run uses the first of these groups. Without scenarios it uses all of them, if it has the time."""
+    outage: tuple[str, ...] = OUTAGES
+    """The group of its long outage."""
     usual_sizes: bool = False
     """Whether the options that force rare states keep their defaults, because they hide the usual states: with a
     snapshot every 20 entries, no follower ever repairs its log."""
@@ -285,34 +279,18 @@ class DefaultRun:
 
 DEFAULT_RUNS: Mapping[str, DefaultRun] = {
     DEFAULT: DefaultRun(
-        DEFAULT_FAULTS,
-        brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
-        brisk_faults=(
-            ("pause-process:isolated", "pause-process"),
-            ("lose-replies",),
-            ("transfer-leader:late",),
-            ("slow-disk:followers",),
-            ("lead-after-restart",),
-            ("transfer-leader",),
-            ("power-loss:renames", "power-loss:all", "kill-leader"),
-            ("wipe-rejoin", "kill-leader"),
-            ("transfer-leader:failing",),
-            ("power-loss:all",),
-        ),
-        after_scenarios=(
+        (
             ("partition",),
             ("kill-leader", "kill-all"),
             ("pause-disk",),
-            ("slow-disk:followers",),
+            ("slow-disk:followers", "kill-again", "kill-all"),
             ("transfer-leader:failing",),
-            ("transfer-leader:late",),
-            ("kill-again", "kill-all"),
+            ("transfer-leader:late", "pause-process"),
             ("snapshot",),
             ("transfer-leader",),
             ("crash-point",),
         ),
-        covered_by={"kill-again": frozenset({"restart:power", "snapshot-crash"})},
-        outages=(OUTAGES, OUTAGES[::-1]),
+        brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
     ),
     "default-2": DefaultRun(
         (
@@ -324,14 +302,7 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         ),
         load={"concurrency": 2},
         brisk=SchedulePattern(mix="brisk", quiet_start=0.5),
-        brisk_faults=(
-            ("kill",),
-            ("power-loss:renames", "power-loss:all"),
-            ("lead-after-restart",),
-            ("transfer-leader:late",),
-            ("transfer-leader",),
-        ),
-        outages=(OUTAGES[::-1],),
+        outage=OUTAGES[::-1],
     ),
     "default-3": DefaultRun(
         (("pause-disk", "pause-process"), ("partition",), ("kill-leader", "kill")),
@@ -340,22 +311,25 @@ DEFAULT_RUNS: Mapping[str, DefaultRun] = {
         usual_sizes=True,
     ),
     "default-4": DefaultRun(
-        (("remove-member", "lead-after-restart", "pause-process"), ("kill-leader", "kill"), ("snapshot",)),
+        (
+            ("remove-member", "lead-after-restart", "pause-process"),
+            ("kill-leader", "kill"),
+            ("snapshot",),
+            ("wipe-rejoin",),
+        ),
         load={"workload": ("append", "kv"), "rate": 500.0},
         brisk=SchedulePattern(mix="brisk", fault_duration="1-2.5"),
-        brisk_faults=(("wipe-rejoin",),),
     ),
     "default-5": DefaultRun(
         (("kill-catching-up", "kill"), ("clock-jump", "loss"), ("partition",), ("skip-time",)),
         SchedulePattern(),
         {"workload": ("watch", "large"), "concurrency": 2},
-        outages=(OUTAGES[::-1],),
+        outage=OUTAGES[::-1],
     ),
     "default-6": DefaultRun(
         (("kill",), ("partition",), ("pause-process",), ("pause-disk",), ("one-way",)),
         load={"workload": ("kv",)},
         brisk=SchedulePattern(mix="brisk", fault_duration="3.5-4.5"),
-        brisk_faults=(("transfer-leader:failing",),),
         usual_sizes=True,
     ),
     "default-7": DefaultRun(

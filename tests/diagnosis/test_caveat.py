@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from capsize.cluster.backends.local import LocalBackend
-from capsize.config import DEFAULT, DEFAULT_RUNS, INFREQUENT_FAULTS, SLOW_FAULTS, RunConfig
+from capsize.config import DEFAULT, DEFAULT_FAULTS, DEFAULT_RUNS, INFREQUENT_FAULTS, SLOW_FAULTS, RunConfig
 from capsize.diagnosis.caveat import describe_caveat
 from capsize.history.cluster.fault_table import fault_facts, faults_where
 from capsize.history.columns import History
@@ -35,9 +35,9 @@ def test_capsize_chooses_no_marked_fault():
     assert faults_where(lambda facts: facts.caveat is not None) == MARKED
     hunted, _ = list_default_faults(plan_run(RunConfig(seed=1, faults=(DEFAULT,))), LocalBackend("t", disk="fuse"))
     assert {"power-loss:all", "full-disk"} <= set(hunted)
-    groups = [hunted, *INFREQUENT_FAULTS, *SLOW_FAULTS]
+    groups = [hunted, *DEFAULT_FAULTS, *INFREQUENT_FAULTS, *SLOW_FAULTS]
     for run in DEFAULT_RUNS.values():
-        groups += [*run.faults, *run.brisk_faults, *run.after_scenarios, *run.outages]
+        groups += [*run.faults, run.outage]
     assert set(MARKED).isdisjoint(name for group in groups for name in group)
 
 

@@ -16,7 +16,7 @@ import pytest
 from retry import expect_exit
 
 from capsize.cluster.backends.run_manifest import run_manifests
-from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES
+from capsize.config import DEFAULT, DEFAULT_RUNS
 from capsize.nemesis.scenario import SCENARIOS
 
 pytestmark = pytest.mark.realtime
@@ -50,8 +50,7 @@ def test_the_clean_raft_is_valid_and_every_default_fault_lands_in_its_turn(backe
     faults, default = result["figures"]["health"]["faults"], DEFAULT_RUNS[DEFAULT]
     steps = json.loads((folder / "schedule.json").read_text())["steps"]
     required = {step["kind"] for step in steps if not step.get("optional")}
-    planned = {usual[0] for usual in (*default.after_scenarios, OUTAGES)}
-    planned -= {fault for fault, scenarios in default.covered_by.items() if scenarios.isdisjoint(record["unplayable"])}
+    planned = {usual[0] for usual in (*default.faults, default.outage)}
     assert {step["kind"] for step in steps} == planned | (SCENARIOS.keys() - record["unplayable"].keys())
     assert required == planned - {"crash-point"} <= set(faults)
     faults = {kind: count for kind, count in faults.items() if kind in planned}

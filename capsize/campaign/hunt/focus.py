@@ -20,7 +20,7 @@ from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.trial import Trial
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.loading.find import make
-from capsize.config import DEFAULT, DEFAULT_RUNS, OUTAGES, RunConfig
+from capsize.config import DEFAULT, DEFAULT_FAULTS, DEFAULT_RUNS, OUTAGES, RunConfig
 from capsize.history.cluster import rollbacks
 from capsize.nemesis.crash_points.steps import chooses_point
 from capsize.nemesis.families import TYPICAL_FAULTS, family_of
@@ -65,12 +65,7 @@ SWARM_EVERY = 4
 """After the first generation, every n-th run has many kinds of faults, once or twice each."""
 RETRY_EVERY = 4
 """Every n-th generation also tries what was left out, because that may have failed by bad luck."""
-PROVEN = frozenset(
-    group[0]
-    for run in DEFAULT_RUNS.values()
-    for groups in (run.faults, run.brisk_faults, run.outages)
-    for group in groups
-)
+PROVEN = frozenset(group[0] for run in DEFAULT_RUNS.values() for group in (*run.faults, run.outage, *DEFAULT_FAULTS))
 """The faults of default runs. They come twice as often as their variants."""
 
 

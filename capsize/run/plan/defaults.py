@@ -5,7 +5,7 @@ The tables are `DEFAULT_RUNS` and the adapter's `default_faults`. They only fill
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, fields, replace
 
 from capsize.cluster.loading.find import load, make
@@ -39,17 +39,8 @@ class DefaultFaults:
     """The faults that capsize chooses from. Of each group, a run gets the first one that its backend can inject."""
 
     groups: Sequence[tuple[str, ...]]
-    after_scenarios: Sequence[tuple[str, ...]]
-    """Replaces `groups` in a run that plays most scenarios."""
     fallback: Sequence[tuple[str, ...]]
     """The system's own groups, if nothing of `groups` but a long outage is possible."""
-    covered_by: Mapping[str, frozenset[str]]
-    """See `DefaultRun`; without the faults that the adapter names itself."""
-
-    def after(self, scenarios: Collection[str]) -> list[tuple[str, ...]]:
-        """Return the groups that follow these scenarios."""
-        covered = {name for name, needed in self.covered_by.items() if needed.issubset(scenarios)}
-        return [group for group in self.after_scenarios if covered.isdisjoint(group)]
 
 
 def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, DefaultFaults | None]:
@@ -70,19 +61,16 @@ def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, 
     pattern = _fill_in(config.pattern, _usual_pattern(run, system, available_s))
     config = replace(config, pattern=pattern)
     own = tuple(profile or DEFAULT_FAULTS)
-    groups = after_scenarios = own if name == DEFAULT else tuple(run.faults)
-    is_complete = bool(profile) and profile.pattern is not None  # the adapter names all faults of its first run
-    covered_by: Mapping[str, frozenset[str]] = {}
-    if pattern.mix == "brisk" and not is_complete:
-        declared = () if own == DEFAULT_FAULTS else own
-        after_scenarios = (*declared, *run.after_scenarios)
-        covered_by = {fault: by for fault, by in run.covered_by.items() if not any(fault in each for each in declared)}
-        groups = (*groups, *run.brisk_faults)
+    groups = tuple(run.faults)
+    is_complete = name == DEFAULT and bool(profile) and profile.pattern is not None  # the adapter names all faults
+    if name == DEFAULT and (is_complete or pattern.mix != "brisk"):  # other mixes have time for only a few
+        groups = own
+    elif name == DEFAULT and own != DEFAULT_FAULTS:
+        groups = (*own, *groups)
     has_outage = any(FAULTS[each].is_outage for group in groups for each in group if each in FAULTS)
-    if not has_outage and not (is_complete and name == DEFAULT):
-        after_scenarios = (*after_scenarios, run.outages[0])
-        groups = (*groups, *(run.outages if _has_time_for_two_outages(config, profile) else run.outages[:1]))
-    return config, DefaultFaults(groups, after_scenarios, own, covered_by)
+    if not has_outage and not is_complete:
+        groups = (*groups, run.outage)
+    return config, DefaultFaults(groups, own)
 
 
 def scenarios_of(config: RunConfig) -> list[str]:
@@ -99,12 +87,6 @@ def scenarios_of(config: RunConfig) -> list[str]:
     alike = [each for each, run in DEFAULT_RUNS.items() if each != DEFAULT and run.usual_sizes == usual_sizes]
     fitting = [each for each, kind in SCENARIOS.items() if kind.snapshots is not usual_sizes]
     return fitting[alike.index(name) :: len(alike)]
-
-
-def _has_time_for_two_outages(config: RunConfig, profile: FaultProfile) -> bool:
-    if config.is_open_ended:
-        return config.pattern.mix == "brisk"
-    return profile.outage_s is None and OUTAGE_SHARE * config.time_limit_s >= 2 * MIN_OUTAGE_S
 
 
 def profile_of(system: System) -> FaultProfile:

@@ -194,16 +194,16 @@ def check_backend(plan: RunPlan, backend: Backend) -> None:
     if plan.default_faults is None:
         requirements.check_backend(plan.config, plan.system, plan.schedule, backend)
     else:
-        names, _ = _choose_default_faults(plan, backend, _list_unplayable(plan, backend))
+        names, _ = _choose_default_faults(plan, backend)
         requirements.check_pattern(plan.config, choose(names))
 
 
 def _plan_defaults(plan: RunPlan, backend: Backend) -> RunPlan:
     """Return the plan with the scenarios and the faults of its default run."""
     unplayable = _list_unplayable(plan, backend)
-    names, left_out = _choose_default_faults(plan, backend, unplayable)
+    names, left_out = _choose_default_faults(plan, backend)
     playable = _playable(plan, unplayable)
-    is_covered = _scenarios_replace_faults(plan, playable)
+    is_covered = 2 * len(playable) >= len(SCENARIOS) and not plan.has_groups and has_objects(plan.workload)
     explain = partial(explain_unplayable, plan=plan, backend=backend)
     generated = generated_for_campaign(plan.config, plan.system, explain)
     playable = [*generated[:1], *playable, *generated[1:]]
@@ -212,15 +212,6 @@ def _plan_defaults(plan: RunPlan, backend: Backend) -> RunPlan:
         names = ()
     plan = replace(plan, fault_names=names, left_out=left_out, unplayable=unplayable)
     return _build(plan, plan.assignment.narrow(recipe))
-
-
-def _scenarios_replace_faults(plan: RunPlan, playable: Sequence[type[Scenario]]) -> bool:
-    """Return whether a default run needs only a few random faults after its scenarios.
-
-    It needs all if most scenarios are impossible, as without `status`; if they test only one of several Raft groups;
-    or if the workload has no objects, so that they cannot ask about what they have done.
-    """
-    return 2 * len(playable) >= len(SCENARIOS) and not plan.has_groups and has_objects(plan.workload)
 
 
 def _list_unplayable(plan: RunPlan, backend: Backend) -> dict[str, str]:
@@ -250,17 +241,11 @@ def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
     )
 
 
-def _choose_default_faults(
-    plan: RunPlan, backend: Backend, unplayable: Mapping[str, str]
-) -> tuple[tuple[str, ...], dict[str, str]]:
+def _choose_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...], dict[str, str]]:
     """Return the default faults for this backend, and why others are left out. Raises Refused if there is none."""
     faults = plan.default_faults
     assert faults is not None
-    playable = _playable(plan, unplayable)
-    groups = (
-        faults.after([kind.word for kind in playable]) if _scenarios_replace_faults(plan, playable) else faults.groups
-    )
-    chosen, left_out = _choose_possible(groups, plan, backend)
+    chosen, left_out = _choose_possible(faults.groups, plan, backend)
     if all(find(name).is_outage or issubclass(find(name), AtCrashPoint) for name in chosen):
         outages = [(name,) for name in chosen]
         chosen, left_out = _choose_possible([*faults.fallback, *outages], plan, backend)

@@ -52,7 +52,8 @@ def default_recipe(
 ) -> Recipe:
     """Return the recipe of a default run: the scenarios as far as time allows, and then the faults.
 
-    `is_covered` says that the scenarios stand in for most faults.
+    Unless `is_covered`, the faults get more time. That is so if most scenarios are impossible, as without `status`; if
+    they test only one of several Raft groups; or if the workload has no objects that they could ask about.
     """
     span_s = random_share_s(config, bool(playable))
     quiet_s, max_required = quiet_start_s(config) if playable else 0.0, None

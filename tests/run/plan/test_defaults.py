@@ -80,9 +80,7 @@ def test_given_times_that_equal_the_defaults_are_not_shortened_in_a_short_run() 
 
 def test_default_faults_that_take_the_quorum_are_skipped_if_it_shall_stay() -> None:
     assert "kill-all" in planned("--faults default-2").fault_names
-    plan = planned("--faults default-2 --quorum keep")
-    assert "kill-all" not in plan.fault_names
-    assert "--quorum" in plan.left_out["power-loss:renames"]
+    assert "kill-all" not in planned("--faults default-2 --quorum keep").fault_names
 
 
 def test_the_runs_of_a_default_campaign_differ_in_workload_and_load() -> None:
@@ -111,15 +109,9 @@ def test_default_faults_bring_their_own_pattern() -> None:
 def test_every_default_run_has_one_node_away_for_a_third_of_it(name: str) -> None:
     schedule = planned(f"--faults {name} --seed 2").schedule
     outages = [step for step in schedule.steps if step.fault.is_outage]
-    assert len(outages) == (2 if name == DEFAULT else 1)
+    assert len(outages) == 1
     assert {(outage.duration_s, outage.until, outage.optional) for outage in outages} == {(10, None, False)}
     assert parse_schedule(schedule.to_text(), where="schedule.json") == schedule
-
-
-@pytest.mark.parametrize(("limit_s", "outages"), [(30, [10]), (36, [6, 6])])
-def test_a_time_limit_has_room_for_the_second_outage_only_if_both_are_long(limit_s: int, outages: list[int]) -> None:
-    steps = planned(f"--time-limit {limit_s} --aim none").schedule.steps
-    assert [step.duration_s for step in steps if step.fault.is_outage] == outages
 
 
 @pytest.mark.parametrize("words", ["--time-limit 10", "--nodes 2", "--quiet-period 5", "--quorum lose"])
@@ -129,14 +121,14 @@ def test_a_run_without_a_long_outage_names_the_option_that_prevents_it(words: st
     assert words.split()[0] in plan.left_out["partition:long"]
 
 
-def test_the_founder_returns_empty_while_nodes_take_snapshots_and_the_leader_restarts() -> None:
-    steps = planned("--seed 2").schedule.steps
+def test_the_founder_returns_empty_while_nodes_take_snapshots_and_another_restarts() -> None:
+    steps = planned("--seed 2 --faults default-4").schedule.steps
     wipe = next(step for step in steps if step.kind == "wipe-rejoin")
     assert wipe.fault.target == "first"
     beside = [step for step in steps if isinstance(step.when, After) and step.when.step == wipe.name]
     assert {(step.kind, step.fault.target, step.when.word) for step in beside} == {
         ("snapshot", "all", "injected"),
-        ("kill", "leader", "healing"),
+        ("kill", "follower", "healing"),
     }
     named = planned("--faults wipe-rejoin,snapshot,kill --mix brisk").schedule.steps
     assert not any(isinstance(step.when, After) for step in named)
@@ -150,7 +142,7 @@ def test_a_slow_cluster_still_gets_the_kill_of_its_leader_and_a_partition(seed: 
     assert sorted(step.kind for step in required) == sorted(set(plan.fault_names))
     first_round = [step for step in plan.schedule.steps if step.queue == "faults" and step.nth == 0]
     queue = [step.kind for step in first_round if not step.fault.is_outage]
-    assert {"hand-over", "partition"} <= set(queue[: (len(queue) + 1) // 2])
+    assert {"kill-leader", "partition"} <= set(queue[: (len(queue) + 1) // 2])
 
 
 @pytest.mark.slow
@@ -159,9 +151,8 @@ def test_no_seed_decides_which_faults_a_default_run_has(name: str) -> None:
     assert len({planned(f"--faults {name} --seed {seed}").fault_names for seed in range(3)}) == 1
 
 
-def test_a_run_without_scenarios_has_the_faults_that_they_would_cover() -> None:
-    covered = {"hand-over", "lead-after-restart", "wipe-rejoin", "kill-catching-up", "lose-replies", "kill:long"}
-    assert covered <= set(planned("").fault_names)
+def test_a_run_has_the_same_faults_without_its_scenarios() -> None:
+    assert planned("--aim none").fault_names == planned("").fault_names
 
 
 def declare(monkeypatch: pytest.MonkeyPatch, toml: str) -> None:
@@ -173,16 +164,16 @@ def test_a_description_changes_single_defaults_and_keeps_the_rest(monkeypatch: p
     usual = planned("").fault_names
     declare(
         monkeypatch,
-        """without = ["lose-replies"]
+        """without = ["partition"]
         every_s = {snapshot = 10}
         outage_s = 14
         pattern = {mix = "brisk", fault_interval = 2, quiet_start = 1}""",
     )
     plan = planned("")
     steps = plan.schedule.steps
-    assert set(usual) ^ set(plan.fault_names) == {"lose-replies"}
+    assert set(usual) ^ set(plan.fault_names) == {"partition"}
     assert [step.at_s for step in steps if step.queue == "snapshot"] == [1, 11, 21]
-    assert [step.duration_s for step in steps if step.fault.is_outage] == [14, 14]
+    assert [step.duration_s for step in steps if step.fault.is_outage] == [14]
     assert sorted({step.at_s for step in steps if step.queue == "faults"})[:3] == [1, 3, 5]
 
 

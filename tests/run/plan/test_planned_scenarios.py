@@ -49,7 +49,7 @@ def faults(plan: RunPlan) -> set[str]:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_default_run_plays_every_scenario_and_then_the_faults_that_they_do_not_cover(seed: int) -> None:
+def test_a_default_run_plays_every_scenario_and_then_its_faults(seed: int) -> None:
     plan = planned(f"--seed {seed}")
     first = plan.schedule.steps[: len(SCENARIOS)]
     assert [step.kind for step in first] == played(plan) == list(SCENARIOS)
@@ -216,11 +216,11 @@ def test_a_workload_without_objects_gets_the_scenarios_and_keeps_all_its_faults(
     assert (plan.fault_names, plan.random_share_s) == (planned("--aim none").fault_names, 30)
 
 
-def test_a_system_without_status_keeps_all_its_faults(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_system_without_status_gets_more_time_for_its_faults(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(load("raft"), "capabilities", lambda self: frozenset())
     plan = planned()
     assert played(plan) == ["no-fault", "restart:power"]
-    assert {"kill-all", "kill-catching-up", "pause-process", "kill:long"} <= faults(plan)
+    assert {"kill-all", "partition", "pause-process", "partition:long"} <= faults(plan)
     assert plan.random_share_s > 20
 
 
