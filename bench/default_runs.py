@@ -33,6 +33,12 @@ def campaign_of(base: RunConfig) -> list[RunConfig]:
 
 def make_run(config: RunConfig, name: str, store: Path, python: str = sys.executable) -> dict[str, Any]:
     """Make a run with the capsize that `python` has installed, and return what a benchmark records of it."""
+    answer = run_command(config, name, store, python)
+    return record_of(config, answer["valid"], {anomaly["name"] for anomaly in answer["anomalies"]})
+
+
+def run_command(config: RunConfig, name: str, store: Path, python: str = sys.executable) -> dict[str, Any]:
+    """Return the answer of `capsize run --json`. Raises NoVerdict."""
     flags = {
         "system": config.system,
         "backend": config.backend,
@@ -48,11 +54,12 @@ def make_run(config: RunConfig, name: str, store: Path, python: str = sys.execut
     argv = [python, "-P", "-m", "capsize", "run", "--json", "--quiet"]
     argv += [f"--{flag}={value}" for flag, value in flags.items()]
     argv += [f"--opt={key}={value}" for key, value in config.options.items()]
+    argv += ["--stop-at-anomaly"] if config.stop_at_anomaly else []
     done = subprocess.run(argv, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False)
-    answer = json.loads(done.stdout or "{}")
+    answer: dict[str, Any] = json.loads(done.stdout or "{}")
     if "valid" not in answer:
         raise NoVerdict(argv, done)
-    return record_of(config, answer["valid"], {anomaly["name"] for anomaly in answer["anomalies"]})
+    return answer
 
 
 def record_of(config: RunConfig, valid: bool | str | None, anomalies: Iterable[str] = ()) -> dict[str, Any]:

@@ -95,7 +95,7 @@ class Figures:
         with OtherLoad() as others:
             began = time.monotonic()
             try:
-                result = make_run(config, bug, self.store, self.python)
+                result = make_run(replace(config, stop_at_anomaly=True), bug, self.store, self.python)
             except NoVerdict:
                 result = {"faults": config.faults[0], "seed": config.seed, "valid": "no verdict"}
             run = others.stamp({"bug": bug, **result, "seconds": round(time.monotonic() - began, 1)})

@@ -4,9 +4,9 @@
     python bench/repair_loop.py brook --figures FILE --bug NAME       # only this one; repeatable
     python bench/repair_loop.py hashikv --figures FILE --table        # only print what FILE holds
 
-For each bug: one default run, five minutes of `capsize shrink`, and `capsize replay` of the finding with the bug and
-without it. All run one cluster at a time. Each bug adds a line to FILE, so the same command continues after an
-interruption. `--runs` takes the failed run from the store of `own_server.py`, if that has one.
+For each bug: one default run, five minutes of `capsize shrink`, and three of `capsize replay`, with the bug and without
+it. All run one cluster at a time. Each bug adds a line to FILE, so the same command continues after an interruption.
+`--runs` takes the failed run from the store of `own_server.py` or `first_failures.py`, if that has one.
 """
 
 from __future__ import annotations
@@ -27,9 +27,8 @@ from own_server import NO_BUG, SERVERS, WITH_CLASS, default_runs, planted_bugs
 
 from capsize.run.origin.provenance import commit
 
-LIMITS = "--for", "5m", "--workers", "1"
-MIN_FAILURES = 4
-"""A finding with fewer needs more clean runs than fit into the limit, so it is not replayed."""
+SHRINK_LIMITS = "--for", "5m", "--workers", "1"
+REPLAY_LIMITS = "--for", "3m", "--workers", "1"
 
 
 def capsize(store: Path, *arguments: str) -> dict[str, Any]:
@@ -54,16 +53,17 @@ def measure(server: str, bug: str, backend: str, store: Path, runs: Path | None)
     figures: dict[str, Any] = {"server": server, "bug": bug, "backend": backend, "commit": commit(), "seed": 1}
     (config,) = default_runs(server, bug, [1])
     tested = "--system", config.system, "--nodes", str(config.nodes), "--opt", f"bug={bug}", "--backend", backend
-    run = (runs and stored_run(runs, server, bug, store)) or capsize(store, "run", *tested, "--seed", "1", "--quiet")
+    tested += "--seed", "1", "--stop-at-anomaly", "--quiet"
+    run = (runs and stored_run(runs, server, bug, store)) or capsize(store, "run", *tested)
     if run["valid"] is not False:
         return figures | {"valid": run["valid"], "load": round(os.getloadavg()[1], 1)}
-    shrunk = capsize(store, "shrink", run["folder"], "--system", config.system, *LIMITS)
+    shrunk = capsize(store, "shrink", run["folder"], "--system", config.system, *SHRINK_LIMITS)
     figures |= {key: shrunk[key] for key in ("anomaly", "came_back", "tries", "took_s")}
     figures |= {"kinds": sorted({step["kind"] for step in shrunk["steps"]}), "load": round(os.getloadavg()[1], 1)}
-    if shrunk["came_back"] < MIN_FAILURES:
+    if not shrunk["came_back"]:
         return figures
-    (replayed,) = capsize(store, "replay", shrunk["finding"], *LIMITS)["findings"]
-    (repaired,) = capsize(store, "replay", shrunk["finding"], "--opt", f"bug={NO_BUG}", *LIMITS)["findings"]
+    (replayed,) = capsize(store, "replay", shrunk["finding"], *REPLAY_LIMITS)["findings"]
+    (repaired,) = capsize(store, "replay", shrunk["finding"], "--opt", f"bug={NO_BUG}", *REPLAY_LIMITS)["findings"]
     return figures | {"replayed": replayed["valid"], "repaired": repaired["valid"], "repaired_s": repaired["seconds"]}
 
 
