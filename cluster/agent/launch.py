@@ -42,8 +42,8 @@ class Helper:
         self.process = subprocess.Popen(
             argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/", pass_fds=pass_fds
         )
-        assert isinstance(self.process.stdout, io.RawIOBase)
-        self._answers = io.BufferedReader(self.process.stdout)  # a raw pipe's readline reads byte by byte
+        pipe: Any = self.process.stdout
+        self._answers = io.BufferedReader(pipe)  # a raw pipe's readline reads byte by byte
         self.remote: Any = Remote(self._request)
         self.may_end = False
         self._lock = threading.Lock()

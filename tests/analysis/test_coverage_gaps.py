@@ -105,7 +105,8 @@ def test_the_runs_of_a_campaign_take_turns_with_the_default_faults() -> None:
 
     everything = ("processes", "network", "disks", "power", "clock", "shape")
     chosen = [struck(config, *everything) for config in configs]
-    assert chosen[0] == chosen[7] == ("partition", "kill-leader", "pause-disk", "kill-again", "partition:long")
+    first = ("partition", "kill-leader", "pause-disk", "kill-again", "pause-process", "partition:long")
+    assert chosen[0] == chosen[7] == first
     assert "power-loss" in chosen[1]
     assert len(set(chosen[:7])) == 7
     assert struck(configs[1], "processes")[0] == "kill-all", "the next one of a group if the first is impossible"

@@ -407,10 +407,8 @@ def test_the_default_faults_are_those_the_system_can_be_hit_by(monkeypatch: pyte
     monkeypatch.setattr(FakeSystem, "capabilities", lambda self: frozenset())
     for seed in range(5):
         made = plan_for_backend(plan_run(RunConfig(seed=seed, system=ADAPTER)), backend)
-        assert made.fault_names == (
-            "kill-all", "partition", "pause-disk", "kill-again", "kill-catching-up", "pause-process", "partition:long",
-            "kill:long",
-        )  # fmt: skip
+        faults = "partition", "kill-all", "pause-disk", "kill-again", "pause-process", "partition:long"
+        assert made.fault_names == faults
         assert {step.fault.target for step in made.schedule.steps} <= {"all", "one", "minority"}
     with pytest.raises(Refused, match=r"no default fault is possible: .*hand-over"):
         plan_for_backend(plan_run(one), cluster_of(World(), FakeSystem(), able=()).backend)

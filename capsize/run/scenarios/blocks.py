@@ -16,6 +16,8 @@ from capsize.errors import UsageError
 
 P = ParamSpec("P")
 T = TypeVar("T")
+IN_SESSION = {"__call__": "nemesis", "healing": "nemesis.healing"}
+"""How a user reaches the methods of the nemesis."""
 
 
 class Blocks:
@@ -64,7 +66,7 @@ def block(
 ) -> Callable[Concatenate[Owner, P], AbstractContextManager[T]]:
     """Like `contextlib.contextmanager`, for a method whose object has `blocks`."""
     make = contextlib.contextmanager(method)
-    name = method.__name__.replace("__call__", "nemesis")
+    name = IN_SESSION.get(method.__name__, method.__name__)
 
     @functools.wraps(method)
     def call(owner: Owner, /, *arguments: P.args, **keywords: P.kwargs) -> AbstractContextManager[T]:

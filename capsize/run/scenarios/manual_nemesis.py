@@ -130,7 +130,7 @@ class ManualNemesis:
         with self.healing(self.strike(fault, on, at=at, **fields)) as injected:
             yield injected
 
-    @contextlib.contextmanager
+    @block
     def healing(self, injected: InjectedFault) -> Generator[InjectedFault, None, None]:
         """Heal a fault at the end of the block."""
         __tracebackhide__ = True

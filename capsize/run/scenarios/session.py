@@ -138,6 +138,10 @@ class Session(ClusterControl):
         """The nodes that take clients."""
         return list(self.run.cluster.client_nodes)
 
+    def others(self, *nodes: Nodes) -> list[Node]:
+        """Return all voters except `nodes`. Those that did not stand for an election come last."""
+        return sorted(super().others(*nodes), key=lambda node: node in self.leadership.never_stand)
+
     def follower(self) -> Node:
         """Return a follower that votes and has caught up; this is the step's target, if it has one.
 

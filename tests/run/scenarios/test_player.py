@@ -226,6 +226,7 @@ def test_a_missed_scenario_looks_for_a_bypass_of_the_proxy(tmp_path, monkeypatch
     ("body", "message"),
     [
         ('session.cut("n1")\nsession.sleep(0)', "mine.py:2: session.cut(…) does nothing without `with`"),
+        ('session.nemesis.healing(session.nemesis.strike("kill"))', "mine.py:2: session.nemesis.healing(…) does"),
         ('kept = session.nemesis("kill")', "mine.py:2: session.nemesis(…) does nothing without `with`"),
         ('session.load()\nsession.require(False, "no load")', "mine.py:2: session.load(…)"),
         ('session.lead(["n1", "n2"])', "expected one node, but got n1 and n2 (mine.py:2)"),

@@ -67,6 +67,7 @@ def test_a_stall_that_is_arranged_for_a_voter_that_never_stands_is_no_bug(tmp_pa
         with contextlib.suppress(NotLanded):
             session.lead("n3", election=True)
         assert [session.follower().name for _ in range(8)].count("n3") == 0
+        assert session.others("n1")[-1].name == "n3"
     """
     verdict, faults = play(tmp_path, body, quirk="elections.never_stands")
     expect_verdict(verdict.valid, True, verdict.axes)
