@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 from fake_cluster import FakeSystem, World, cluster_of
+from variants import long_except
 
 from capsize.campaign.family_table import count_families
 from capsize.campaign.matrix import CampaignFile, RunOutcome, matrix
@@ -26,7 +27,7 @@ def test_every_fault_has_a_family_and_typical_faults_belong_to_theirs() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("system", ["raft", "etcd", "nats", "zookeeper"])
+@pytest.mark.parametrize("system", long_except(["raft", "etcd", "nats", "zookeeper"], ("raft", "nats")))
 def test_a_default_campaign_schedules_every_supported_family_but_damaged_files(system: str) -> None:
     runs = len(DEFAULT_RUNS)
     configs = matrix(RunConfig(seed=1), systems=[system], workloads=["register"], faults=[(DEFAULT,)], runs=runs)

@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from variants import long_except
 
 from capsize.campaign.hunt.focus import RETRY_EVERY, Focus, list_outages
 from capsize.campaign.hunt.scenario_runs import ScenarioRuns
@@ -111,7 +112,7 @@ def test_what_does_not_work_is_left_out_and_tried_again_much_later() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("system", sorted(installed_systems()))
+@pytest.mark.parametrize("system", long_except(sorted(installed_systems()), ("raft", "nats")))
 def test_a_run_refuses_none_of_these_trials(system: str, tmp_path: Path) -> None:
     focus, backend, path = focus_of(system), LocalBackend("test-focus"), tmp_path / "schedule.json"
     for trial in (*trials(focus, 3), *trials(replace(focus, scenarios=None), 9)):

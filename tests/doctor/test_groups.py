@@ -16,8 +16,8 @@ SHARDS = str(Path(__file__).parents[1] / "fakes" / "shards" / "shards.toml")
 @pytest.mark.parametrize(
     ("bug", "nodes", "code", "message"),
     [
-        ("none", 5, 0, "a quorum alone takes the writes"),
-        ("wrong-group", 5, 1, "correct group_of"),
+        pytest.param("none", 5, 0, "a quorum alone takes the writes", marks=pytest.mark.long),
+        pytest.param("wrong-group", 5, 1, "correct group_of", marks=pytest.mark.long),
         ("wrong-group", 3, 1, "its writes went into the log of"),
         ("none", 3, 0, "writes go into the logs that group_of names"),
     ],

@@ -6,13 +6,14 @@ import contextlib
 import os
 import threading
 import time
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
 import pytest
 from retry import Inconclusive
+from variants import long_except
 
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.docker import DockerBackend
@@ -49,11 +50,6 @@ ON_CONTAINERS = [
 ]
 FIRST_OF_FAMILY = {FAULTS[name].__module__: name for name in reversed(ON_CONTAINERS)}
 IN_A_ROW = {"rolling-restart": 6.0, "crash-loop": 1.0, "shrink": 1.0}
-
-
-def long_except(names: Iterable[str], short: Collection[str]) -> list[Any]:
-    """Return the names as parameters; all but `short` are marked long."""
-    return [name if name in short else pytest.param(name, marks=pytest.mark.long) for name in names]
 
 
 class Bench:
@@ -191,7 +187,7 @@ def left_on(node: Node, *, timers: bool) -> list[str]:
 
 @pytest.mark.slow
 @pytest.mark.docker
-@pytest.mark.parametrize("name", long_except(ON_CONTAINERS, FIRST_OF_FAMILY.values()))
+@pytest.mark.parametrize("name", long_except(ON_CONTAINERS, {*FIRST_OF_FAMILY.values()} - {"late-return"}))
 def test_every_fault_lands_on_containers_and_heals_completely(docker: Bench, name: str) -> None:
     lands_and_heals(docker, name)
 

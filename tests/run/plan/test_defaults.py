@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 from fake_cluster import World, cluster_of
+from variants import long_except
 
 from capsize.api.run_config import run_config
 from capsize.campaign.matrix import matrix
@@ -146,7 +147,7 @@ def test_a_slow_cluster_still_gets_the_kill_of_its_leader_and_a_partition(seed: 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", DEFAULT_RUNS)
+@pytest.mark.parametrize("name", long_except(DEFAULT_RUNS, (DEFAULT, "default-2")))
 def test_no_seed_decides_which_faults_a_default_run_has(name: str) -> None:
     assert len({planned(f"--faults {name} --seed {seed}").fault_names for seed in range(3)}) == 1
 
