@@ -70,7 +70,7 @@ def scenario_table(run: StoredRun, faults: Sequence[FaultRow]) -> ScenarioTable 
     has_ended = any(row.result.unplayed == Unplayed.ENDED for row in rows)
     if "cluster" in run.facts and not has_clusters and (number > 1 or has_ended):
         notes.append(f"This page has only cluster {number} of its run; the page of the first failure lists all")
-    failures = {kind: [row.name for row in failed] for kind, failed in failure_groups(rows).items()}
+    failures = {kind: [*dict.fromkeys(row.name for row in failed)] for kind, failed in failure_groups(rows).items()}
     return ScenarioTable(totals(rows), shown, failures, notes, has_clusters)
 
 
