@@ -58,7 +58,7 @@ class ScenarioResult:
     is_before_faults: bool = False
     """Whether its failure came before the cluster's first fault."""
     is_in_doubt: bool = False
-    """Whether its failure showed only when it was over, on a cluster that has also played other scenarios."""
+    """Whether its failure showed before it had done anything, or when it was over, and its cluster played others."""
     passes_alone: bool = False
     """Whether it has then passed on a cluster of its own."""
 
