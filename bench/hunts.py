@@ -2,6 +2,7 @@
 
     python bench/hunts.py planted --figures FILE                    ten minutes for each bug that default runs missed
     python bench/hunts.py planted --figures FILE --command COMMAND  the same with another capsize; use another FILE
+    python bench/hunts.py planted --figures FILE --set second       ten minutes for each held-out bug
     python bench/hunts.py sound --figures FILE                      ten minutes and two seeds for each sound server
     python bench/hunts.py shipped --figures FILE                    published bugs of state machines; needs micromamba
 
@@ -27,9 +28,12 @@ from typing import Any
 from other_load import OtherLoad, add_row
 from own_server import NO_BUG, NOT_FOUND, PLANTED, SERVERS, Figures, default_runs, planted_bugs
 
+from capsize.run.origin.provenance import commit
+
 END_S = 900.0
 """How long a hunt may take beyond its time limit."""
 SOUND = {
+    "reference": (),
     **{server: (f"--system={PLANTED / server / 'system.toml'}", f"--opt=bug={NO_BUG}") for server in SERVERS},
     "etcd": ("--system=etcd",),
     "etcd-expiry": ("--system=etcd", "--workload=etcd-expiry"),
@@ -89,15 +93,19 @@ def end_hunt(hunt: subprocess.Popen[bytes]) -> dict[str, Any]:
 
 
 # -- planted bugs --------------------------------------------------------------------------------------------------
-def chosen_bugs(only: str | None) -> Iterator[tuple[str, str]]:
-    """Yield servers and bugs: the named ones, or those that three default runs missed when they were first measured."""
+def chosen_bugs(bug_set: str, only: str | None) -> Iterator[tuple[str, str]]:
+    """Yield servers and the named bugs.
+
+    Without names, these are all held-out bugs, or those of the first set that three default runs missed at first.
+    """
     for server in SERVERS:
-        first = Figures(PLANTED / "figures" / f"{server}-first.jsonl", Path())
-        names = [bug["name"] for bug in planted_bugs(server)]
-        if only is None:
-            yield from ((server, name) for name in names if first.cell(default_runs(server, name)) == NOT_FOUND)
-        else:
-            yield from ((server, name) for name in (*names, NO_BUG) if only == "all" or name in only.split(","))
+        names = [bug["name"] for bug in planted_bugs(server, bug_set)]
+        if only is not None:
+            names = [name for name in (*names, NO_BUG) if only == "all" or name in only.split(",")]
+        elif bug_set == "first":
+            first = Figures(PLANTED / "figures" / f"{server}-first.jsonl", Path())
+            names = [name for name in names if first.cell(default_runs(server, name)) == NOT_FOUND]
+        yield from ((server, name) for name in names)
 
 
 def record_hunt(asked: argparse.Namespace, store: Path, row: dict[str, Any], *options: str) -> None:
@@ -115,13 +123,14 @@ def record_hunt(asked: argparse.Namespace, store: Path, row: dict[str, Any], *op
         answer = end_hunt(hunt)
         figures = {"runs": answer["runs"], "seconds": answer["seconds"]}
         figures["unknown"] = read_state(folder)["verdicts"].get("unknown", 0)
+        figures["commit"] = commit()
         figures["findings"] = [finding["name"] for finding in answer["findings"]]
         add_row(asked.figures, load.stamp(row | figures))
 
 
 def planted(asked: argparse.Namespace, store: Path) -> int:
     """Make the missing hunts for planted bugs, and print all."""
-    for server, bug in chosen_bugs(asked.only):
+    for server, bug in chosen_bugs(asked.set, asked.only):
         options = f"--system={PLANTED / server / 'system.toml'}", f"--opt=bug={bug}"
         record_hunt(asked, store, {"server": server, "bug": bug, "seed": asked.seed}, *options)
     return print_hunts(read_rows(asked.figures))
@@ -196,6 +205,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seeds", type=int, default=2, help="sound: how many hunts for each server")
     parser.add_argument("--backend")
+    parser.add_argument("--set", choices=("first", "second"), default="first", help="planted: which set of bugs")
     parser.add_argument("--only", metavar="NAMES", help="with commas; planted: bugs, `none` or `all`; sound: servers")
     asked = parser.parse_args()
     return parts[asked.part](asked, asked.store.absolute())
