@@ -50,11 +50,14 @@ def _with_mark(result: ScenarioResult, mark: ScenarioResult) -> ScenarioResult:
 
 def _last_before_early_end(results: Sequence[ScenarioResult], timeline: Timeline, cluster: JsonObject) -> str | None:
     """Return the last scenario that began, if the cluster then ended early, or if it had nothing else to play."""
-    begun, faults = begun_scenarios(timeline), timeline.faults.values()
-    has_random_faults = any(each.step is None and each.within is None and "intend" in each.last for each in faults)
+    begun = begun_scenarios(timeline)
     is_alone = len(begun) == 1 and (not cluster or cluster.get("is_again") is True)
     is_last = is_alone or _is_early(results, cluster)
-    return begun[-1].name if begun and is_last and not has_random_faults else None
+    return begun[-1].name if begun and is_last and not _has_random_faults(timeline) else None
+
+
+def _has_random_faults(timeline: Timeline) -> bool:
+    return any(each.step is None and each.within is None and "intend" in each.last for each in timeline.faults.values())
 
 
 def _is_early(results: Sequence[ScenarioResult], cluster: JsonObject) -> bool:
@@ -66,7 +69,7 @@ def _failures(verdict: Verdict, timeline: Timeline, last: str | None) -> dict[st
     faults_ns = [each.start_ns for each in timeline.faults.values() if each.step is None and "intend" in each.last]
     root_cause, answering = find_root_cause(verdict), AnsweringNodes(timeline)
     failures: dict[str | None, ScenarioResult] = {}
-    played = {each.name for each in begun_scenarios(timeline)}
+    has_other_causes = len({each.name for each in begun_scenarios(timeline)}) > 1 or _has_random_faults(timeline)
     for anomaly in _original(root_cause.order[:MAX_ANOMALIES], timeline, has_ended_early=last is not None):
         (name, is_in_doubt), at_ns = _scenario_of(anomaly, timeline, answering, last), shown_ns(anomaly)
         failure = ScenarioResult(
@@ -76,7 +79,7 @@ def _failures(verdict: Verdict, timeline: Timeline, last: str | None) -> dict[st
             anomaly=finding_name(anomaly),
             known_bug=None if anomaly.known_bug is None else anomaly.known_bug.name,
             is_before_faults=all(at_ns is not None and at_ns < fault_ns for fault_ns in faults_ns),
-            is_in_doubt=is_in_doubt and name is not None and len(played) > 1,
+            is_in_doubt=is_in_doubt and name is not None and has_other_causes,
         )
         failures.setdefault(name, failure)
     if not failures:

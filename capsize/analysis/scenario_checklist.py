@@ -20,7 +20,7 @@ from capsize.analysis.scenario_results import (
 from capsize.history.cluster.scenarios import EVERY_NODE, LACKS, is_reached
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
-from capsize.history.verdict import Axis, Finding, Verdict, most_severe
+from capsize.history.verdict import Axis, Finding, Verdict, most_severe, validity_name
 
 CLUSTER = "cluster"
 """In run.json, if the run may take several clusters: the `number` of this one, and its `scenarios`.
@@ -122,10 +122,10 @@ def with_other_clusters(verdict: Verdict, run: Mapping[str, Any]) -> Verdict:
     for cluster in clusters:
         is_this = cluster.whole("number") == number
         own = results_of(verdict) if is_this else list(map(ScenarioResult.from_json, cluster.children("results")))
-        if any(each.name == cluster.text("alone") and each.outcome == Outcome.PASSED for each in own):
-            results = [
-                replace(each, passes_alone=True) if each.name == cluster.text("alone") else each for each in results
-            ]
+        alone = cluster.text("alone")
+        has_passed = any(each.name == alone and each.outcome == Outcome.PASSED for each in own)
+        if has_passed and cluster.text("verdict") == validity_name(True):  # the last checks may have been cut short
+            results = [replace(each, passes_alone=True) if each.name == alone else each for each in results]
         results += own
     figures = figure_of(combine(results))
     figures[CLUSTERS] = [{key: value for key, value in cluster.items() if key != "results"} for cluster in clusters]

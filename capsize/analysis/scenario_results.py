@@ -58,7 +58,7 @@ class ScenarioResult:
     is_before_faults: bool = False
     """Whether its failure came before the cluster's first fault."""
     is_in_doubt: bool = False
-    """Whether its failure showed before it had done anything, or when it was over, and its cluster played others."""
+    """Whether its failure showed before it had done anything, or when it was over, and its cluster did more."""
     passes_alone: bool = False
     """Whether it has then passed on a cluster of its own."""
 
@@ -93,18 +93,23 @@ class ScenarioResult:
 
 
 def combine(results: Iterable[ScenarioResult]) -> list[ScenarioResult]:
-    """Return one result for each scenario, in the order of their first results, and then the failures without one.
+    """Return one result for each scenario, in the order of their first results, and then the further failures.
 
-    Of equal outcomes the later one counts, unless the scenario was not played that time.
+    Of equal outcomes the later one counts, unless the scenario was not played that time. But no failure is replaced.
+    The further ones are those without a scenario, and those of a scenario that has first failed in another way.
     """
     best: dict[str, ScenarioResult] = {}
-    nameless: list[ScenarioResult] = []
+    further: list[ScenarioResult] = []
     for result in results:
         if result.name is None:
-            nameless.append(result)
-        elif result.name not in best or _rank(result) <= _rank(best[result.name]):
+            further.append(result)
+        elif (first := best.get(result.name)) is not None and first.outcome == Outcome.FAILED:
+            known = {each.anomaly for each in (first, *further) if each.name == result.name}
+            if result.outcome == Outcome.FAILED and result.anomaly not in known:
+                further.append(result)
+        elif first is None or _rank(result) <= _rank(first):
             best[result.name] = result
-    return [*best.values(), *nameless]
+    return [*best.values(), *further]
 
 
 def _rank(result: ScenarioResult) -> tuple[int, bool]:
@@ -113,10 +118,11 @@ def _rank(result: ScenarioResult) -> tuple[int, bool]:
 
 def figure_of(results: Sequence[ScenarioResult]) -> dict[str, Any]:
     """Return the keys of the figure that list scenarios."""
-    unreached = [each for each in results if each.name is not None and not each.is_reached]
+    reached = list(dict.fromkeys(each.name for each in results if each.is_reached))
+    unreached = [each for each in results if each.name is not None and each.name not in reached]
     tried = [each for each in unreached if each.unplayed in (None, Unplayed.ENDED)]
     return {
-        "reached": [each.name for each in results if each.is_reached],
+        "reached": reached,
         "not_reached": {each.name: each.reason or describe_lack(each.lacks) for each in tried},
         "left": [each.name for each in unreached if each.unplayed == Unplayed.NO_TIME],
         "impossible": {each.name: each.reason for each in unreached if each.unplayed == Unplayed.IMPOSSIBLE},

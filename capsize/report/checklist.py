@@ -39,7 +39,7 @@ WORDS = {
     Outcome.MISSED: "missed",
 }
 IGNORED = "ignored"
-PASSES_ALONE = "it passed alone, so the failure may need another scenario of its cluster"
+PASSES_ALONE = "it passed alone, so the failure may need another scenario or fault of its cluster"
 NO_CONFIRMATION = "a pass of the next command is one sample, and not yet a confirmed fix"
 
 
@@ -110,7 +110,8 @@ def _failure_name(result: ScenarioResult) -> str:
 
 def totals(rows: Sequence[Row]) -> str:
     """Return how many scenarios have each result: "18 scenarios: 2 failed, 15 passed, 1 missed"."""
-    counts = Counter(row.word for row in rows if row.result.name is not None)
+    first_words = {row.result.name: row.word for row in reversed(rows) if row.result.name is not None}
+    counts = Counter(first_words.values())
     words = {"failed": "", IGNORED: "", "unknown": "", "passed": "", "played": " without evidence", "missed": ""}
     parts = [f"{counts[word]} {word}{more}" for word, more in words.items() if counts[word]]
     outside = len({row.remark for row in rows if row.result.name is None})
@@ -202,7 +203,7 @@ def retest_commands(verdict: Verdict, run: Mapping[str, Any]) -> list[str]:
 
 def only_scenarios(config: RunConfig, names: Sequence[str]) -> RunConfig:
     """Return the config that plays each of these scenarios once, and nothing else."""
-    only = replace(config, faults=tuple(names), schedule="", then={}, pattern=SchedulePattern())
+    only = replace(config, faults=tuple(dict.fromkeys(names)), schedule="", then={}, pattern=SchedulePattern())
     return without_time_limit(only)
 
 

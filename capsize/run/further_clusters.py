@@ -15,7 +15,7 @@ from capsize.analysis.ignoring import Ignored
 from capsize.analysis.scenario_checklist import NONE_REACHED
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, combine, results_of
 from capsize.config import DEFAULT, RunConfig, is_given
-from capsize.history.verdict import Verdict, validity_name
+from capsize.history.verdict import Axis, Verdict, validity_name
 from capsize.nemesis.faults import find
 from capsize.nemesis.scenario import Scenario
 from capsize.run.plan.assignment import Assignment
@@ -55,7 +55,7 @@ class EndedCluster:
     has_faults_left: bool
     """Whether it ended before its random faults began."""
     is_continued: bool = False
-    """Whether the next cluster has played what this one left."""
+    """Whether its coverage does not count: the next cluster has played what it left, or it only missed again."""
 
     @property
     def left(self) -> list[str]:
@@ -104,7 +104,8 @@ class FurtherClusters:
 
     def after(self, cluster: EndedCluster, *, signal: str = "") -> NextCluster | None:
         """Return the next cluster; None if the run is over. `signal` is the one that has interrupted the run."""
-        self.ended.append(cluster)
+        has_missed_again = [reason for reason, _ in cluster.verdict.reasons(Axis.COVERAGE)] == [NONE_REACHED]
+        self.ended.append(replace(cluster, is_continued=True) if has_missed_again else cluster)
         has_left = bool(cluster.left) or cluster.has_faults_left
         if not self.may_take_several or (not self.goes_on and (has_left or cluster.verdict.valid is False)):
             return None
@@ -178,8 +179,11 @@ class FurtherClusters:
         return None
 
     def _trial_alone(self) -> NextCluster | None:
-        """Return a cluster for one scenario whose failure may be due to another one."""
-        if is_given(self._given, "time_limit_s") or len(self._alone) >= MAX_ALONE:
+        """Return a cluster for one scenario whose failure may be due to another one, or to a random fault.
+
+        With --aim there is none: only the first cluster sends the requests that it asks for.
+        """
+        if self._given.aim or is_given(self._given, "time_limit_s") or len(self._alone) >= MAX_ALONE:
             return None
         for cluster in (each for each in self.ended if self._exit_code(each) == 1):
             for result in results_of(cluster.verdict):

@@ -64,7 +64,7 @@ class Finished:
     clusters: tuple[Finished, ...] = ()
     """All clusters of the run in their order, including this one; empty if there was only one."""
     is_continued: bool = False
-    """Whether it ended early, and a further cluster has played the rest."""
+    """Whether its coverage does not count, as when it ended early and a further cluster has played the rest."""
 
     def ignored(self, ignore: Sequence[str]) -> Ignored:
         """Return what `--ignore` makes of the verdict, with the names that any cluster showed."""
@@ -249,9 +249,8 @@ class _Runner:
         if len(finished) > 1 or clusters.unfinished is not None:
             update = session.record.update if deciding.folder == session.record.folder else None
             verdict = add_clusters(deciding.folder, deciding.verdict, clusters.to_json(), clusters.unfinished, update)
-            deciding = replace(
-                deciding, verdict=verdict, is_continued=deciding.is_continued and not clusters.unfinished
-            )
+            is_continued = clusters.ended[index].is_continued and not clusters.unfinished
+            deciding = replace(deciding, verdict=verdict, is_continued=is_continued)
             self._link_latest()
         deciding = finished[index] = self._with_report(deciding)
         every = tuple(finished) if len(finished) > 1 else ()

@@ -13,7 +13,7 @@ from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed,
 from capsize.config import RunConfig
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
 from capsize.nemesis.scenario import Scenario
-from capsize.report.checklist import checklist
+from capsize.report.checklist import checklist, totals
 from capsize.run.further_clusters import EndedCluster, FurtherClusters
 from capsize.run.plan.assignment import Assignment
 from capsize.run.plan.planner import plan_for_backend, plan_run
@@ -56,7 +56,8 @@ class Run:
             Axis.SAFETY: Finding(not anomalies, rest=safety),
             Axis.COVERAGE: Finding("unknown", (doubt,)) if doubt else Finding(True),
         }
-        verdict = Verdict("run", axes, anomalies, {"scenarios": figure_of(results)})
+        numbered = [replace(each, cluster=self.next.number) for each in results]
+        verdict = Verdict("run", axes, anomalies, {"scenarios": figure_of(numbered)})
         config = plan_run(self.next.config).config
         has_faults_left = is_early and config.has_default_faults and self.next.assignment.has_faults
         cluster = EndedCluster(self.next, config, Path(str(self.next.number)), verdict, load_s, has_faults_left)
@@ -224,10 +225,7 @@ def test_a_scenario_whose_failure_is_in_doubt_is_played_alone_at_the_end(alone, 
     trial = run.end(passed("join"))
     assert (trial.assignment.scenarios, trial.assignment.has_faults, trial.is_again) == ({"restart"}, False, True)
     assert run.end(alone("restart")) is None
-    whole = with_other_clusters(
-        run.clusters.ended[0].verdict, {"cluster": {"number": 1}, "clusters": run.clusters.to_json()}
-    )
-    row = checklist([whole])[0]
+    row = whole_checklist(run)[0]
     assert (row.word, "passed alone" in row.remark) == ("failed", passes)
     assert run.clusters.deciding == 0
 
@@ -236,7 +234,39 @@ def test_a_named_scenario_is_played_alone_by_its_name():
     assert Run(faults=("restart", "join")).end(in_doubt("restart"), passed("join")).config.faults == ("restart",)
 
 
-@pytest.mark.parametrize("settings", [{"ignore": ["stale-read"]}, {"stop_at_anomaly": True}, {"time_limit_s": 300}])
+def whole_checklist(run):
+    stored = {"cluster": {"number": 1}, "clusters": run.clusters.to_json()}
+    return checklist([with_other_clusters(run.clusters.ended[0].verdict, stored)])
+
+
+def test_a_trial_whose_cluster_is_unknown_is_no_pass():
+    run = Run()
+    run.end(in_doubt("restart"), passed("join"))
+    run.end(passed("restart"), doubt="no final reads")
+    assert not whole_checklist(run)[0].result.passes_alone
+
+
+@pytest.mark.parametrize(("anomaly", "further"), [("stale-read", []), ("crashed", [("ignored", "crashed", 2)])])
+def test_a_trial_does_not_replace_the_first_failure(anomaly, further):
+    run = Run(ignore=["crashed"])
+    run.end(in_doubt("restart"), passed("join"))
+    run.end(failed("restart", anomaly))
+    rows = whole_checklist(run)
+    shown = [(row.word, row.result.anomaly, row.result.cluster) for row in rows if row.name == "restart"]
+    assert shown == [("failed", "stale-read", 1), *further]
+    assert totals(rows) == "2 scenarios: 1 failed, 1 passed"
+
+
+def test_a_scenario_that_is_missed_again_does_not_spoil_a_run_that_passes_by_ignore():
+    run, known = Run(ignore=["crashed"]), failed(None, "crashed")
+    assert run.end(missed("restart", is_hidden=True), known).is_again
+    run.end(missed("restart"), known, doubt=NONE_REACHED)
+    assert run.clusters.deciding == 0
+
+
+@pytest.mark.parametrize(
+    "settings", [{"ignore": ["stale-read"]}, {"stop_at_anomaly": True}, {"time_limit_s": 300}, {"aim": "restart"}]
+)
 def test_no_scenario_is_played_alone_if_the_user_wants_no_more(settings):
     assert Run(**settings).end(in_doubt("restart"), passed("join")) is None
 
