@@ -34,23 +34,30 @@ class LogMarks:
     """For each kind of file, pieces of bytes that only some entries have."""
 
     by_kind: Mapping[str, Set[bytes]]
+    lengths: Mapping[str, int]
+    """For each kind, the most bytes that a node has written for these entries, without padding."""
 
     @classmethod
     def of(cls, earlier: Sequence[Mapping[str, bytes]], later: Sequence[Mapping[str, bytes]]) -> LogMarks | None:
         """Return the marks of the entries between two looks at the same nodes; None if they have left too few."""
         by_kind: dict[str, Set[bytes]] = {}
+        lengths: dict[str, int] = {}
         for kind in set(later[0]).intersection(*earlier, *later):
-            new = [_pieces(after[kind][len(before[kind]) :]) for before, after in zip(earlier, later, strict=True)]
-            marks = new[0].intersection(*new[1:]).difference(*(_pieces(before[kind]) for before in earlier))
+            new = [after[kind][len(before[kind]) :] for before, after in zip(earlier, later, strict=True)]
+            common = _pieces(new[0]).intersection(*map(_pieces, new[1:]))
+            marks = common.difference(*(_pieces(before[kind]) for before in earlier))
             if len(marks) >= MIN_MARKS:
-                by_kind[kind] = marks
-        return cls(by_kind) if by_kind else None
+                by_kind[kind], lengths[kind] = marks, max(len(_without_padding(data)) for data in new)
+        return cls(by_kind, lengths) if by_kind else None
 
     def share_in(self, written: Mapping[str, bytes]) -> float | None:
         """Return the largest share of the marks that one kind of file has; None if its bytes are not known."""
         if not written.keys() >= self.by_kind.keys():
             return None
-        return max(_most_together(marks, written[kind]) / len(marks) for kind, marks in self.by_kind.items())
+        return max(
+            _most_together(marks, self.lengths[kind], written[kind]) / len(marks)
+            for kind, marks in self.by_kind.items()
+        )
 
     def were_appended(self, written: Mapping[str, bytes]) -> bool | None:
         """Return whether these bytes have the marked entries; None if they are not all known."""
@@ -64,9 +71,13 @@ def written_by(node: Node, kinds: Iterable[str]) -> dict[str, bytes]:
     return {kind: base64.b64decode(data) for kind, data in node.disk.written(list(kinds)).items() if data is not None}
 
 
-def _most_together(marks: Set[bytes], data: bytes) -> int:
-    """Return the largest number of marks in one window of the data."""
-    width, data = max(MIN_WINDOW_BYTES, WINDOW_BYTES_PER_MARK * len(marks)), PADDING.sub(b"\0", data)
+def _without_padding(data: bytes) -> bytes:
+    return PADDING.sub(b"\0", data)
+
+
+def _most_together(marks: Set[bytes], length: int, data: bytes) -> int:
+    """Return the largest number of marks in one window of the data. On other nodes, they lie within `length` bytes."""
+    width, data = max(MIN_WINDOW_BYTES, WINDOW_BYTES_PER_MARK * len(marks), length), _without_padding(data)
     windows = (data[start : start + width] for start in range(0, len(data) + 1, width // 2))
     return max(len(marks & _pieces(window)) for window in windows)
 

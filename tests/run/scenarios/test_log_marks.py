@@ -81,3 +81,12 @@ def test_many_later_entries_that_repeat_parts_of_the_missed_ones_are_not_those()
 def test_padding_between_the_entries_does_not_hide_them():
     padded = b"".join(lines(3, [index]).ljust(65536, b"\0") for index in MARKED)
     assert marks_of(lines).share_in({"log": padded}) > 0.7
+
+
+def test_a_nodes_own_bytes_between_the_entries_do_not_hide_them():
+    def with_own_pages(node, indexes):
+        return b"".join(lines(node, [index]) + os.urandom(16384) for index in indexes)
+
+    marks = marks_of(with_own_pages)
+    assert marks.were_appended({"log": with_own_pages(3, range(110, 130))}) is True
+    assert marks.were_appended({"log": with_own_pages(3, LATER)}) is False
