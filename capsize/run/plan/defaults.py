@@ -32,6 +32,8 @@ BRISK_ELECTIONS = 6
 """A default run uses the mix `brisk` if it has time for this many of the system's longest elections."""
 MIN_OUTAGE_S = 6.0
 """A shorter outage reaches nothing that the other faults do not."""
+POWER_LOSSES = (("power-loss:renames",), ("power-loss:all",))
+"""The first default run leaves these to its scenarios, if it has any."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +43,8 @@ class DefaultFaults:
     groups: Sequence[tuple[str, ...]]
     fallback: Sequence[tuple[str, ...]]
     """The system's own groups, if nothing of `groups` but a long outage is possible."""
+    without_scenarios: Sequence[tuple[str, ...]] = ()
+    """Further groups for a run that can play no scenario at all."""
 
 
 def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, DefaultFaults | None]:
@@ -70,7 +74,8 @@ def resolve_defaults(config: RunConfig, possible: Possible) -> tuple[RunConfig, 
     has_outage = any(FAULTS[each].is_outage for group in groups for each in group if each in FAULTS)
     if not has_outage and not is_complete:
         groups = (*groups, run.outage)
-    return config, DefaultFaults(groups, own)
+    has_time = name == DEFAULT and not is_complete and pattern.mix == "brisk"
+    return config, DefaultFaults(groups, own, POWER_LOSSES if has_time else ())
 
 
 def scenarios_of(config: RunConfig) -> list[str]:

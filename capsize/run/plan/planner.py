@@ -230,22 +230,28 @@ def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
     """Return why capsize does not choose one of its scenarios here; "" if it may."""
     kind, config = built_in_scenario(name), plan.config
     assert kind is not None, name
-    if config.aim == NO_AIM:
-        return "--aim none asks for random requests only"
-    if plan.has_groups and not (has_objects(plan.workload) and "group_of" in plan.system.capabilities()):
-        return "with several Raft groups, it needs a workload with objects, and the hook group_of"
     return (
-        scenarios.explain_wrong_workload(kind, config, plan.workload)
+        _explain_no_scenarios(plan)
+        or scenarios.explain_wrong_workload(kind, config, plan.workload)
         or scenarios.explain_impossible_scenario(kind, config, plan.system, backend)
         or scenarios.explain_unwanted_scenario(kind, config, plan.system)
     )
+
+
+def _explain_no_scenarios(plan: RunPlan) -> str:
+    if plan.config.aim == NO_AIM:
+        return "--aim none asks for random requests only"
+    if plan.has_groups and not (has_objects(plan.workload) and "group_of" in plan.system.capabilities()):
+        return "with several Raft groups, it needs a workload with objects, and the hook group_of"
+    return ""
 
 
 def _choose_default_faults(plan: RunPlan, backend: Backend) -> tuple[tuple[str, ...], dict[str, str]]:
     """Return the default faults for this backend, and why others are left out. Raises Refused if there is none."""
     faults = plan.default_faults
     assert faults is not None
-    chosen, left_out = _choose_possible(faults.groups, plan, backend)
+    further = faults.without_scenarios if _explain_no_scenarios(plan) else ()
+    chosen, left_out = _choose_possible([*faults.groups, *further], plan, backend)
     if all(find(name).is_outage or issubclass(find(name), AtCrashPoint) for name in chosen):
         outages = [(name,) for name in chosen]
         chosen, left_out = _choose_possible([*faults.fallback, *outages], plan, backend)
