@@ -13,8 +13,11 @@ from capsize.run.scenarios.session import Session
 
 WRITES_S = 0.3
 """How long clients write before the power fails, or while writes fail."""
-SLOW_SYNC_ELECTIONS = 0.15
-"""The delay of each fsync after a restart. The second try halves it, because votes need fsyncs, too."""
+SLOW_SYNC_ELECTIONS = 0.04
+"""The delay of each fsync after a restart. The second try halves it.
+
+An election must fit into its timeout, and can need a dozen fsyncs: some stores sync twice for each field of a vote.
+"""
 SLOW_START_ELECTIONS = 8
 """A cluster that needs longer after its restart loses its elections to the slow disks."""
 SNAPSHOT_BEGINS = ("before create **", "before truncate **")
