@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
+from typing import Any
 
 from capsize.analysis.evidence import Evidence
 from capsize.analysis.raft_eras import TraceOfEra, logs_of_eras, of_all_eras, shows_eras
@@ -17,8 +18,8 @@ from capsize.history.cluster.clock_changes import skips_in, without_skips
 from capsize.history.cluster.rollbacks import is_recovering, rollbacks_of
 from capsize.history.cluster.roster import Roster
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
-from capsize.trace.election_log import RULES, election_traces, read_log
-from capsize.trace.events import TraceEvent
+from capsize.trace.election_log import RULES, Line, election_traces, read_log
+from capsize.trace.events import LOGGED_NS, TraceEvent
 
 RAFT = "raft-invariants"
 ELECTIONS = "Raft's rules for elections"
@@ -94,7 +95,7 @@ def _check_elections(evidence: Evidence) -> list[Verdict]:
     if offset_ns is None or origin_ns is None:
         return [_remove_times(verdict)]
     if not all(event.get("mono") for anomaly in verdict.anomalies for event in anomaly.events):
-        verdict = _remove_times(verdict)  # a line of the proof has no readable timestamp
+        verdict = _with_logged_times(_remove_times(verdict), logs, evidence)  # a line of the proof has no time zone
     if evidence.disks and evidence.run.get("durable") is True:
         return [verdict, check_votes(traces, evidence.disks, origin_ns)]
     return [verdict]
@@ -129,3 +130,16 @@ def _remove_times(verdict: Verdict) -> Verdict:
             for anomaly in verdict.anomalies
         ),
     )
+
+
+def _with_logged_times(verdict: Verdict, logs: Sequence[Sequence[Line]], evidence: Evidence) -> Verdict:
+    """Return `verdict` with the times that its events' lines seem to have. That is a guess, so it is only shown."""
+    lines = {(line.node, *event): line for log in logs for line in log for event in line.events}
+
+    def with_time(event: Mapping[str, Any]) -> Mapping[str, Any]:
+        line = lines.get((event["node"], event["inc"], event["lc"]))
+        time_ns = None if line is None else evidence.logged_at_ns(line.text)
+        return event if time_ns is None else {**event, LOGGED_NS: time_ns}
+
+    anomalies = (replace(anomaly, events=tuple(map(with_time, anomaly.events))) for anomaly in verdict.anomalies)
+    return replace(verdict, anomalies=tuple(anomalies))

@@ -17,6 +17,7 @@ from capsize.analysis.scenario_results import (
     results_of,
     results_of_lists,
 )
+from capsize.diagnosis.suspect_scenarios import with_time
 from capsize.history.cluster.scenarios import EVERY_NODE, LACKS, is_reached
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
@@ -107,7 +108,8 @@ def with_failures(verdict: Verdict, timeline: Timeline, run: Mapping[str, Any]) 
     if FIGURE not in verdict.figures:
         return verdict
     cluster = JsonObject.of(run).child(CLUSTER)
-    marked = mark_failures(results_of(verdict), verdict, timeline, cluster)
+    timed = tuple(with_time(anomaly, JsonObject.of(run).whole("origin_ns")) for anomaly in verdict.anomalies)
+    marked = mark_failures(results_of(verdict), replace(verdict, anomalies=timed), timeline, cluster)
     results = [replace(result, cluster=cluster.whole("number") or 1) for result in marked]
     return with_other_clusters(_with_figures(verdict, figure_of(results)), run)
 

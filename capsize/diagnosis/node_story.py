@@ -52,6 +52,8 @@ def describe_story(timeline: Timeline, anomaly: Anomaly, answering: AnsweringNod
     events = sorted(_events(timeline), key=lambda event: event.time_ns)
     scenario = None if suspect is None else suspect.scenario.lines[0].fault_id
     own = _last_events([each for each in events if each.node == node and each.time_ns in exposure.own], scenario)
+    if anomaly.events and wrong is None:  # a violation has its own events, so earlier scenarios explain nothing
+        events = [each for each in events if each.scenario == scenario]
     others = _of_other_nodes(events, own, node, exposure, scenario)
 
     clauses = [_clause(event) for event in own]

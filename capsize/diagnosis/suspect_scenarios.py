@@ -13,6 +13,7 @@ from capsize.history.cluster.timeline import RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.operation import Value
 from capsize.history.verdict import Anomaly, facts_of
+from capsize.trace.events import LOGGED_NS
 
 
 class SuspectScenario(NamedTuple):
@@ -35,10 +36,12 @@ def shown_ns(anomaly: Anomaly) -> int | None:
 def with_time(anomaly: Anomaly, origin_ns: int | None) -> Anomaly:
     """Return a violation with the node and time of its last event. `origin_ns` is the run's start on their clock."""
     last = JsonObject.of(anomaly.events[-1] if anomaly.events else None)
-    if shown_ns(anomaly) is not None or origin_ns is None or (mono_ns := last.whole("mono")) is None:
+    mono_ns = last.whole("mono")
+    time_ns = last.whole(LOGGED_NS) if mono_ns is None or origin_ns is None else mono_ns - origin_ns
+    if shown_ns(anomaly) is not None or time_ns is None:
         return anomaly
     nodes = facts_of(anomaly).nodes or tuple(filter(None, [last.text("node")]))
-    return replace(anomaly, facts=replace(facts_of(anomaly), nodes=nodes, time_ns=mono_ns - origin_ns))
+    return replace(anomaly, facts=replace(facts_of(anomaly), nodes=nodes, time_ns=time_ns))
 
 
 def suspect_scenarios(

@@ -322,6 +322,8 @@ def _with_crash(summary: Summary, since_ns: int = 0) -> Summary:
     if not nodes and summary.example is not None:
         nodes = {*facts_of(summary.example).nodes, *(node for row in proof for node in row.nodes)}
     until_ns = max((row.time_ns for row in proof), default=summary.history.last_ns)
+    if summary.example is not None and any(event.get("ev") == "recover" for event in summary.example.events[1:]):
+        since_ns = max(since_ns, min((row.time_ns for row in proof), default=0))  # the proof has the guilty restart
     right_ns = None if summary.example is None else last_right_ns(summary.example.operations)
     crash = describe_crash(Timeline.of(summary.history), nodes or summary.nodes, until_ns, right_ns, since_ns=since_ns)
     return replace(summary, crash=crash)

@@ -51,12 +51,15 @@ class Line:
     shown: Mapping[str, str]
     """The groups of `LINE` that matched."""
     term: int
+    text: str = ""
     vote: Line | None = None
     """Of a receipt: the voter's line, if its log shows it."""
     received: bool = False
     """Of a vote: whether its candidate logged the receipt."""
     asks: list[Line] = field(default_factory=list["Line"])
     """Of a new candidate: the votes that it got."""
+    events: list[tuple[int, int]] = field(default_factory=list[tuple[int, int]])
+    """The `inc` and `lc` of the events that were made of it."""
 
     @property
     def id(self) -> str:
@@ -71,7 +74,7 @@ def read_log(node: str, lines: Iterable[str]) -> list[Line]:
         if match is not None:
             shown = {name: value for name, value in match.groupdict().items() if value is not None}
             term = int(shown.get("term") or shown.get("on_disk") or 0)
-            found.append(Line(node, number, _wall(text), shown, term))
+            found.append(Line(node, number, _wall(text), shown, term, text))
     return found
 
 
@@ -225,6 +228,7 @@ class _Writer:
 
     def _add(self, line: Line, ev: str, msg: Mapping[str, Any] = NOTHING, x: Mapping[str, Any] = NOTHING) -> None:
         self.number += 1
+        line.events.append((self.boot, self.number))
         mono = line.wall - self.offset_ns if line.wall and self.offset_ns is not None else 0
         self.events.append(
             TraceEvent(self.node, self.boot, self.number, ev, self.state, msg, (), None, x, mono, line.wall)

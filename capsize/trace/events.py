@@ -26,6 +26,8 @@ STARTS = ("recover", "boot")
 NOTHING: Mapping[str, Any] = {}
 OWN_CLOCK = "clock_ahead_ns"
 """The key in `x` for how far a drifting clock was ahead of `mono`, if that is the simulator's time."""
+LOGGED_NS = "logged_ns"
+"""In an anomaly's event without `mono`: the time of the run that its line of a log seems to have."""
 COMMON = frozenset({"v", "node", "inc", "lc", "mono", "wall", "evs"})
 """The fields that all events of a line share."""
 

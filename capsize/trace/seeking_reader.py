@@ -14,7 +14,7 @@ from capsize.history.columns import History
 from capsize.history.json_object import JsonObject
 from capsize.text.formatting import visible
 from capsize.trace.clocks.origin import one_clock, recorded_origin_ns
-from capsize.trace.events import TraceEvent
+from capsize.trace.events import LOGGED_NS, TraceEvent
 from capsize.trace.outages import Outage, natural, outages_of
 from capsize.trace.reader import MAX_LINES, events_between, host_shifts, message_event, origin_ns, trace_files
 from capsize.trace.single_event import read_event
@@ -46,6 +46,8 @@ class Traces:
 
     def time_ns(self, event: Mapping[str, Any]) -> int | None:
         """Return the time in the run of an event as its node recorded it; None if that is unknown."""
+        if (logged_ns := JsonObject(event).whole(LOGGED_NS)) is not None:
+            return logged_ns
         mono, shift = JsonObject(event).whole("mono"), self.shifts.get(str(event.get("node"))) if self.shifts else 0
         if mono == 0 and self.origin and not self.files:  # from a line of an election log that has no exact time
             return None

@@ -12,6 +12,7 @@ from nemesis_lines import skip
 
 from capsize.analysis.evidence import Evidence
 from capsize.analysis.raft_checks import check_invariants
+from capsize.diagnosis.suspect_scenarios import shown_ns, with_time
 from capsize.history.verdict import Facts, Verdict
 
 HEADER = {"capsize": "history", "version": 1}
@@ -67,6 +68,19 @@ def test_a_log_without_timestamps_gives_its_anomaly_no_time(tmp_path, monkeypatc
     (tmp_path / "nodes/n2/node.log").write_text("".join(f"INFO: {text}\n" for _, text in LOGS["n2"]))
     (anomaly,) = check_invariants(Evidence(tmp_path, RUN))[0].anomalies
     assert "at_s" not in anomaly.details
+
+
+def test_timestamps_without_a_zone_date_an_anomaly_only_for_display(tmp_path, monkeypatch):
+    start = "newRaft a2 [peers: [], term: 0, commit: 0, applied: 0, lastindex: 0, lastterm: 0]"
+    monkeypatch.setitem(LOGS, "n2", ((6, start), *LOGS["n2"], (90, start)))
+    judged(tmp_path)
+    lines = (f"2026/01/02 02:00:00.{ms:03} INFO: {text}\n" for ms, text in LOGS["n2"])
+    (tmp_path / "nodes/n2/node.log").write_text("".join(lines))
+    done = {"time_ns": 200 * MS, "process": "nemesis", "type": "info", "f": "phase", "value": {"phase": "done"}}
+    (tmp_path / "history.jsonl").write_text(f"{json.dumps(HEADER)}\n{json.dumps(done)}\n")
+    (anomaly,) = check_invariants(Evidence(tmp_path, RUN))[0].anomalies
+    assert shown_ns(with_time(anomaly, RUN["origin_ns"])) == 85 * MS
+    assert not any("mono" in event for event in anomaly.events)
 
 
 def test_logs_that_show_no_election_say_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

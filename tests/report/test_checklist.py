@@ -182,3 +182,11 @@ def test_failures_of_all_clusters_are_grouped_and_played_again_with_their_own_op
 def test_a_failure_is_in_doubt_if_it_shows_after_its_scenario(at_s, is_in_doubt):
     restart, _ = results_of(failing((at_s, 1)))
     assert (restart.anomaly, restart.is_in_doubt) == ("stale-read", is_in_doubt)
+
+
+def test_a_violation_belongs_to_the_scenario_of_its_last_event():
+    timeline = Timeline.of(history_of(scenario(1, "restart", 1, 2, key=1), scenario(2, "join", 3, 4, key=2)))
+    violation = Anomaly("voted-twice", ("why",), events=({"node": "n1", "mono": 101_500_000_000},))
+    wrong = Verdict("raft-invariants", {Axis.SAFETY: Finding(False, ("why",))}, (violation,))
+    verdict = with_failures(merge("run", [wrong, *list_scenarios(timeline, {})]), timeline, {"origin_ns": 10**11})
+    assert words(verdict) == {"restart": "failed", "join": "passed"}
