@@ -41,6 +41,8 @@ from capsize.text.progress_lines import warning
 from capsize.workloads.framework.spec_workload import SpecWorkload
 
 COMMIT_S = 1.0
+CRASHED_REPLICAS_S = 0.5
+"""How long the replicas are compared if an anomaly has ended the load and a node is down: they can never all agree."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,7 +224,10 @@ class Ending:
             self._last.ask_for_reads()
 
     def _compare_replicas(self) -> None:
-        compare_replicas(self._cluster, self._recorder, waiter=self._waiter, recovery_s=self._catch_up_s)
+        if self._was_stopped and self._last.dead():
+            compare_replicas(self._cluster, self._recorder, waiter=self._waiter, within_s=CRASHED_REPLICAS_S)
+        else:
+            compare_replicas(self._cluster, self._recorder, waiter=self._waiter, recovery_s=self._catch_up_s)
 
     def _compare_members(self) -> None:
         if self._serves:  # without a leader, no node can learn of a change
