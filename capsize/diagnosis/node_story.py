@@ -10,6 +10,7 @@ from capsize.diagnosis.exposure import Exposure
 from capsize.diagnosis.stall_states import last_progress
 from capsize.diagnosis.suspect_scenarios import SuspectScenario, shown_ns, suspect_scenarios
 from capsize.history.cluster.last_restarts import last_restarts
+from capsize.history.cluster.scenarios import BEGAN_NS
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
@@ -52,14 +53,15 @@ def describe_story(timeline: Timeline, anomaly: Anomaly, answering: AnsweringNod
     events = sorted(_events(timeline), key=lambda event: event.time_ns)
     scenario = None if suspect is None else suspect.scenario.lines[0].fault_id
     own = _last_events([each for each in events if each.node == node and each.time_ns in exposure.own], scenario)
-    if anomaly.events and wrong is None:  # a violation has its own events, so earlier scenarios explain nothing
+    if wrong is None and not progress:  # without a key, nothing ties an earlier scenario's other node to it
         events = [each for each in events if each.scenario == scenario]
     others = _of_other_nodes(events, own, node, exposure, scenario)
 
     clauses = [_clause(event) for event in own]
     clauses += [f"has been at index {each.position} since {seconds(each.time_ns)}" for each in progress]
     led_ns = None if node is None or at_ns is None else answering.leads_since_ns(node, at_ns)
-    if led_ns is not None and led_ns >= exposure.made_ns:
+    restarts_ns = [each.time_ns for each in own if not each.is_state]  # no leadership outlasts one
+    if led_ns is not None and led_ns >= max([exposure.made_ns, *restarts_ns]):
         clauses.append(f"has led since {seconds(led_ns)}")
     parts = [f"{node} {', '.join(clauses[:-1])}{', and ' if clauses[:-1] else ''}{clauses[-1]}"] if clauses else []
     if parts and wrong is not None and wrong.node not in (None, node):
@@ -127,7 +129,8 @@ def _events(timeline: Timeline) -> Iterator[NodeEvent]:
             for line in fault.lines:
                 reached = JsonObject.of(line.detail)
                 if line.value["phase"] == "inject" and reached.text("node") and reached.text("event"):
-                    yield NodeEvent(line.time_ns, reached.text("node"), reached.text("event"), id, is_state=True)
+                    time_ns = reached.whole(BEGAN_NS) or line.time_ns
+                    yield NodeEvent(time_ns, reached.text("node"), reached.text("event"), id, is_state=True)
         elif fault.landed:
             for node in fault.targets:
                 if text := _effect(fault, node):

@@ -206,14 +206,15 @@ def _steps(anomaly: Anomaly, traces: Traces) -> Iterator[FailureStep]:
         shown = events if anomaly.name == "violation" else events[-MAX_EVENTS:]  # a core chose each of its own
         yield from violation_steps(anomaly, shown, Trail(traces))
     elif polled := [event for event in anomaly.events if JsonObject(event).number("at_s") is not None]:
-        is_crash = anomaly.name == "crashed"
+        is_crash, wrong_ns = anomaly.name == "crashed", facts_of(anomaly).time_ns
+        wrong = next((event for event in polled if round(event["at_s"] * 1e9) == wrong_ns), polled[-1])
         for event in polled[:1] if is_crash else polled[-MAX_EVENTS:]:  # later crashes only repeat
             step = step_of(read_event(event, round(event["at_s"] * 1e9)), "proof")
             state = ", ".join(
                 f"{name} {value}" for name, value in JsonObject(event).child("st").items() if name != "role"
             )
             text = f"reports {state}" if state else step.text
-            yield replace(step, text=text, kind="violation" if is_crash or event is polled[-1] else "proof")
+            yield replace(step, text=text, kind="violation" if is_crash or event is wrong else "proof")
     elif anomaly.name == "crashed":
         yield from crash_steps(anomaly, Trail(traces))
 

@@ -47,6 +47,8 @@ class Hint:
     doubt: str | None = None
     is_note: bool = False
     """Whether a sound server might give these answers, too. They then leave the verdict as it is."""
+    first_wrong: int = 1
+    """The place of the first wrong answer. Earlier ones are what it contradicts, and later ones confirm it."""
 
 
 class Era:

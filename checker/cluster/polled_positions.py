@@ -84,7 +84,9 @@ class Positions:
                     f"It was still below at {seconds(last.time_ns)}, although there was no fault, and the other nodes "
                     "went on.",
                 )
-                yield Hint("applied-below-snapshot", first.node, because, (first, last), is_note=last is first)
+                yield Hint(
+                    "applied-below-snapshot", first.node, because, (first, last), is_note=last is first, first_wrong=0
+                )
             if below and _index(below[0], "applied") < _index(below[-1], "applied") < _index(below[0], "base"):
                 yield from self._applies_below_snapshot(below[0], below[-1])
 
@@ -109,7 +111,7 @@ class Positions:
                 f"{first.node} went on applying entries below its snapshot at {_index(first, 'base'):,}, from "
                 f"{seconds(first.time_ns)} to {seconds(last.time_ns)}.",
             )
-            yield Hint("applied-below-snapshot", first.node, because, (first, last), is_note=True)
+            yield Hint("applied-below-snapshot", first.node, because, (first, last), is_note=True, first_wrong=0)
 
     # -- behind the commit index -------------------------------------------------------------------------------------
     def _stall(self, answers: Sequence[Status]) -> Hint | None:
@@ -206,7 +208,7 @@ def _stall_hint(first: Status, last: Status, *, is_note: bool) -> Hint:
         f"{seconds(last.time_ns)}, behind its {name} ({max(_index(last, 'commit'), _index(last, 'base')):,}).",
         "Other nodes had applied more, and no fault held its process or its disk.",
     )
-    return Hint("apply-stalled", last.node, because, (first, last), is_note=is_note)
+    return Hint("apply-stalled", last.node, because, (first, last), is_note=is_note, first_wrong=0)
 
 
 def _apart(earlier: Status, later: Status, least_ns: int) -> bool:

@@ -30,7 +30,7 @@ from capsize.history.cluster.node_status import Status
 from capsize.history.cluster.rollbacks import is_recovering, rollbacks_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
-from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.history.verdict import Anomaly, Axis, Facts, Finding, Verdict
 from capsize.text.formatting import seconds
 
 NAME = "polled-state"
@@ -102,7 +102,9 @@ def _describe(hint: Hint, timeline: Timeline) -> Anomaly:
     because = hint.because
     if faults:
         because += (f"The last faults in between: {'; '.join(faults)}.",)
-    return Anomaly(hint.name, because, events=tuple(map(_event, hint.answers)))
+    wrong = hint.answers[hint.first_wrong]
+    facts = Facts(nodes=(wrong.node,), time_ns=wrong.time_ns)
+    return Anomaly(hint.name, because, events=tuple(map(_event, hint.answers)), facts=facts)
 
 
 def _reported_by_adapter(status: Status) -> Anomaly:

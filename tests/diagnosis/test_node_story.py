@@ -41,6 +41,26 @@ def test_the_screen_names_the_scenario_and_the_event():
     assert expected in failure_lines(summary_of(INSTALLED), "", [])
 
 
+def test_a_state_whose_evidence_came_after_the_wrong_answer_is_named_with_its_beginning():
+    lines = scenario(1, "installed-snapshot", 8, 24, "n2", "installed a snapshot", key=7)
+    assert "installed a snapshot" not in summary_of(lines).story.sentence
+    lines[2]["value"]["detail"]["began_ns"] = 14 * S
+    assert "n2 installed a snapshot at 14.000 s" in summary_of(lines).story.sentence
+
+
+@pytest.mark.parametrize("is_same", [True, False])
+def test_a_crash_names_another_node_only_within_its_own_scenario(is_same):
+    other = scenario(1, "lost-tail", 8, 12 if is_same else 10, "n3", "lost its tail")
+    history = history_of(LEADERS, other, [] if is_same else scenario(2, "restart", 10.5, 12, "n2", "restarted"))
+    crashed = Anomaly("crashed", ("n2 ended.",), details={"node": "n2", "at_s": 11.5})
+    summary = summarize(StoredRun.with_verdict(Verdict("run", {Axis.SAFETY: Finding(False)}, (crashed,))), history)
+    assert ("n3 lost its tail" in summary.story.sentence) == is_same
+
+
+def test_a_leadership_from_before_the_last_restart_is_not_named():
+    assert summary_of(numbered("kill", "n2", 14, 14.5)).story.sentence == "n2 restarted at 14.000 s"
+
+
 def test_a_scenario_is_named_before_it_has_reached_its_state():
     assert summary_of(scenario(1, "restart", 8, 16, key=7, reached=False)).story.sentence == (
         f"restart ({SCENARIOS['restart'].says().lower()}): n2 {LED}"

@@ -362,6 +362,14 @@ def test_what_confirms_or_excuses_a_forgotten_term(after, valid):
     assert judged(*leads("n1", 5), *after).valid == valid
 
 
+def test_a_forgotten_term_has_the_node_and_the_time_of_its_first_wrong_answer():
+    verdict = judged(*leads("n1", 5), *twice("n1", "follower", 2), *leads("n1", 3))
+    (anomaly,) = (each for each in verdict.anomalies if each.name == "term-forgotten")
+    _, first, last = (round(event["at_s"] * 1e9) for event in anomaly.events)
+    assert (anomaly.facts.nodes, anomaly.facts.time_ns) == (("n1",), first)
+    assert first < last
+
+
 def test_a_leader_of_long_ago_does_not_confirm_a_lower_term():
     assert judged(*leads("n2", 2), *RESTARTED_LEADER, *twice("n1", "follower", 2)).valid == "unknown"
     assert "loading" in judged(*leads("n1", 5), ZERO).axes[Axis.SAFETY].because[0]
