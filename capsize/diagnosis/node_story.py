@@ -10,7 +10,6 @@ from capsize.diagnosis.exposure import Exposure
 from capsize.diagnosis.stall_states import last_progress
 from capsize.diagnosis.suspect_scenarios import SuspectScenario, shown_ns, suspect_scenarios
 from capsize.history.cluster.last_restarts import last_restarts
-from capsize.history.cluster.scenarios import BEGAN_NS
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly
@@ -126,11 +125,7 @@ def _of_other_nodes(
 def _events(timeline: Timeline) -> Iterator[NodeEvent]:
     for id, fault in timeline.faults.items():
         if fault.step == SCENARIO:
-            for line in fault.lines:
-                reached = JsonObject.of(line.detail)
-                if line.value["phase"] == "inject" and reached.text("node") and reached.text("event"):
-                    time_ns = reached.whole(BEGAN_NS) or line.time_ns
-                    yield NodeEvent(time_ns, reached.text("node"), reached.text("event"), id, is_state=True)
+            yield from _states(id, fault)
         elif fault.landed:
             for node in fault.targets:
                 if text := _effect(fault, node):
@@ -138,6 +133,17 @@ def _events(timeline: Timeline) -> Iterator[NodeEvent]:
     for time_ns, nodes in last_restarts(timeline):
         for node in nodes:
             yield NodeEvent(time_ns, node, "restarted")
+
+
+def _states(id: str, scenario: RecordedFault) -> Iterator[NodeEvent]:
+    """Yield what a scenario has reached. A state whose evidence came late has the time of the one before it."""
+    time_ns: int | None = None
+    for line in scenario.lines:
+        reached = JsonObject.of(line.detail)
+        if line.value["phase"] == "inject" and reached.text("node") and reached.text("event"):
+            if time_ns is None or reached.get("is_late") is not True:
+                time_ns = line.time_ns
+            yield NodeEvent(time_ns, reached.text("node"), reached.text("event"), id, is_state=True)
 
 
 def _effect(fault: RecordedFault, node: str) -> str | None:

@@ -42,9 +42,11 @@ def test_the_screen_names_the_scenario_and_the_event():
 
 
 def test_a_state_whose_evidence_came_after_the_wrong_answer_is_named_with_its_beginning():
-    lines = scenario(1, "installed-snapshot", 8, 24, "n2", "installed a snapshot", key=7)
-    assert "installed a snapshot" not in summary_of(lines).story.sentence
-    lines[2]["value"]["detail"]["began_ns"] = 14 * S
+    lines = scenario(1, "installed-snapshot", 8, 20, "n2", "came back", key=7)
+    detail = {"node": "n2", "event": "installed a snapshot"}
+    lines.append({**lines[2], "time_ns": 16 * S, "value": {**lines[2]["value"], "detail": detail}})
+    assert "n2 came back at 14.000 s" in summary_of(lines).story.sentence
+    detail["is_late"] = True
     assert "n2 installed a snapshot at 14.000 s" in summary_of(lines).story.sentence
 
 

@@ -8,8 +8,6 @@ EVERY_NODE = "every-node"
 """The name under which the history has the last act of a default run."""
 AIMED_AT = "aimed_at"
 """In the lines of a scenario that is no step of the schedule: the events of --aim that it was played for."""
-BEGAN_NS = "began_ns"
-"""In the detail of a state whose evidence came later: when it began. A wrong answer may come in between."""
 LACKS = "lacks"
 """In the detail of a scenario's probe line: the fields of `status` that would have shown its state, or "disk"."""
 

@@ -152,15 +152,6 @@ def test_no_seed_decides_which_faults_a_default_run_has(name: str) -> None:
     assert len({planned(f"--faults {name} --seed {seed}").fault_names for seed in range(3)}) == 1
 
 
-def test_a_run_without_scenarios_gets_their_power_losses_as_random_faults() -> None:
-    def faults(words: str) -> set[str]:
-        plan = plan_run(parse(f"--system etcd --seed 1 {words}"))
-        able = ("processes", "network", "disks", "power", "fuse")
-        return set(plan_for_backend(plan, cluster_of(World(), plan.system, able).backend).fault_names)
-
-    assert faults("--aim none") ^ faults("") == {"power-loss:renames", "power-loss:all"}
-
-
 def declare(monkeypatch: pytest.MonkeyPatch, toml: str) -> None:
     profile = convert(tomllib.loads(toml), ATTRIBUTES["default_faults"], "default_faults")
     monkeypatch.setattr(load("etcd"), "default_faults", profile)

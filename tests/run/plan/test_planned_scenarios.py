@@ -31,6 +31,7 @@ from capsize.run.plan.planner import (
     plan_run,
 )
 
+POWER_LOSSES = ("power-loss:renames", "power-loss:all")
 EVERYTHING = tuple(CAPABILITIES)
 
 
@@ -138,7 +139,7 @@ def test_commands_are_sent_again_only_to_a_server_that_recognises_ids(monkeypatc
 def test_aim_none_leaves_the_scenarios_out_of_a_default_run() -> None:
     plan = planned("--aim none")
     assert not played(plan)
-    assert plan.fault_names == planned("--workload bank").fault_names
+    assert set(plan.fault_names) == {*planned("--workload bank").fault_names, *POWER_LOSSES}
     assert played(planned("--aim none --faults restart")) == ["restart"]
 
 
@@ -213,7 +214,7 @@ def test_a_target_that_describes_the_scenarios_node_is_accepted(tmp_path: Path, 
 def test_a_workload_without_objects_gets_the_scenarios_and_keeps_all_its_faults() -> None:
     plan = planned("--workload bank")
     assert played(plan) == [name for name in SCENARIOS if name != "resent-commands"]
-    assert (plan.fault_names, plan.random_share_s) == (planned("--aim none").fault_names, 30)
+    assert ({*plan.fault_names, *POWER_LOSSES}, plan.random_share_s) == (set(planned("--aim none").fault_names), 30)
 
 
 def test_a_system_without_status_gets_more_time_for_its_faults(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -235,7 +236,7 @@ def test_a_cluster_that_shows_several_groups_keeps_all_its_faults(monkeypatch, h
     plan = plan_for_ready_cluster(plan_for_running_servers(plan, cluster))
     assert played(plan) == (list(SCENARIOS) if has_hook else [])
     assert all("the hook group_of" in reason for reason in plan.unplayable.values())
-    assert plan.fault_names == planned("--workload bank").fault_names
+    assert set(plan.fault_names) == {*planned("--workload bank").fault_names, *(() if has_hook else POWER_LOSSES)}
 
 
 @pytest.mark.slow

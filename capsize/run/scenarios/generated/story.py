@@ -10,7 +10,6 @@ import contextlib
 from functools import partial
 
 from capsize.errors import Refused
-from capsize.history.cluster.scenarios import BEGAN_NS
 from capsize.nemesis.parts import PARTS, Combination
 from capsize.run.scenarios.generated.away import AWAY
 from capsize.run.scenarios.generated.meanwhile import MEANWHILE
@@ -84,7 +83,6 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
             before_return = session.watch(node, status=False)
             armed = point and returning.enter_context(session.arm(node, point, fail=parts.back != "crash"))
         session.reached(node, _absence(stage))
-        returned = {BEGAN_NS: session.run.clock.now_ns()}
         if armed:
             unfinished.callback(armed.discard)
             session.require(armed.wait(POINT_S), f"{node.name} did not come {point}")
@@ -93,7 +91,7 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
     if parts.meanwhile == "snapshot" and point is None:
         is_received = session.received_snapshot(before_return)
         event = "installed a snapshot" if is_received else "caught up after the leader's snapshot"
-        session.reached(node, event, **returned)
+        session.reached(node, event, is_late=True)
     elif parts.meanwhile != "snapshot" and stage.was_leader and parts.away == "cut":
         _require_overwritten(stage, watch)
     if point is None:  # for a snapshot, only those that ordinary commands do not show; it may be inside the log, though
