@@ -6,8 +6,9 @@
     python bench/hunts.py sound --figures FILE                      ten minutes and two seeds for each sound server
     python bench/hunts.py shipped --figures FILE                    published bugs of state machines; needs micromamba
 
-A hunt for a planted bug is ended at its first finding that counts. A release may have further bugs, so read the
-findings of `shipped` before you count them.
+A hunt for a planted bug is ended at its first finding that counts. A release or a Raft library may have further bugs, so
+read the findings before you count them. With `--whole`, a hunt goes on to its time limit. It continues where it was
+ended if you delete its line in FILE, and give the same `--store`.
 """
 
 from __future__ import annotations
@@ -118,7 +119,8 @@ def record_hunt(asked: argparse.Namespace, store: Path, row: dict[str, Any], *op
     with OtherLoad() as load:
         hunt = start_hunt(asked.command, folder, seconds, *options)
         for _ in watch(hunt, seconds, 1.0):
-            if row["bug"] != NO_BUG and re.search(r"\b[1-9]\d* finding", read_state(folder)["status"]):
+            has_finding = re.search(r"\b[1-9]\d* finding", read_state(folder)["status"])
+            if has_finding and row["bug"] != NO_BUG and not asked.whole:
                 break
         answer = end_hunt(hunt)
         figures = {"runs": answer["runs"], "seconds": answer["seconds"]}
@@ -205,6 +207,7 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--seeds", type=int, default=2, help="sound: how many hunts for each server")
     parser.add_argument("--backend")
+    parser.add_argument("--whole", action="store_true", help="do not end a hunt at its first finding")
     parser.add_argument("--set", choices=("first", "second"), default="first", help="planted: which set of bugs")
     parser.add_argument("--only", metavar="NAMES", help="with commas; planted: bugs, `none` or `all`; sound: servers")
     asked = parser.parse_args()
