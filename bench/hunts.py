@@ -6,8 +6,8 @@
     python bench/hunts.py sound --figures FILE                      ten minutes and two seeds for each sound server
     python bench/hunts.py shipped --figures FILE                    published bugs of state machines; needs micromamba
 
-A hunt for a planted bug is ended at its first finding that counts. A release or a Raft library may have further bugs, so
-read the findings before you count them. With `--whole`, a hunt goes on to its time limit. It continues where it was
+A hunt for a planted bug is ended at its first finding that counts. A release or a Raft library may have further bugs,
+so read the findings before you count them. With `--whole`, a hunt goes on to its time limit. It continues where it was
 ended if you delete its line in FILE, and give the same `--store`.
 """
 
