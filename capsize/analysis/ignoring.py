@@ -83,15 +83,15 @@ class Ignored:
         return f"{names}; {rest}: exit code {self.exit_code}"
 
     @classmethod
-    def of(cls, verdict: Verdict, ignore: Sequence[str], *, is_continued: bool = False) -> Ignored:
+    def of(cls, verdict: Verdict, ignore: Sequence[str], *, is_coverage_excused: bool = False) -> Ignored:
         """Return the result for `verdict`. If nothing else is wrong, the other checks decide: valid or unknown.
 
-        `is_continued` says that a further cluster has played what this one left, so its coverage does not count.
+        `is_coverage_excused` leaves out the coverage, as when a further cluster has played what this one left.
         """
         if verdict.valid is not False:
             return cls((), (), verdict.exit_code)
         rest = {axis: Finding(verdict.apart_from_anomalies(axis)) for axis in verdict.axes}
-        if is_continued:
+        if is_coverage_excused:
             rest[Axis.COVERAGE] = Finding(True)
         problems = [(anomaly.name, names_of(anomaly)) for anomaly in verdict.anomalies]
         if Axis.LIVENESS in rest and rest[Axis.LIVENESS].valid is False:

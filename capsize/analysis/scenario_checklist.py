@@ -36,7 +36,8 @@ UNFINISHED = "unfinished"
 SECOND_CLUSTER = "second_cluster"
 """In a run.json of release 0.10: the scenarios that a second cluster `reached`, or its `problem`."""
 ENDED = "the run ended first"
-NONE_REACHED = "this cluster reached none of the scenarios that it played again"
+MISSED_AGAIN = "missed_again"
+"""In the figure: true if the cluster only played scenarios again, and reached none of them."""
 
 
 def list_scenarios(timeline: Timeline, run: Mapping[str, Any]) -> list[Verdict]:
@@ -61,7 +62,8 @@ def list_scenarios(timeline: Timeline, run: Mapping[str, Any]) -> list[Verdict]:
         figures[SECOND_CLUSTER] = dict(second)
     problems = [cluster.text("problem"), facts.text(UNFINISHED), second.text("problem")]
     if cluster.get("is_again") is True and all(result.outcome == Outcome.MISSED for result in results):
-        problems.append(NONE_REACHED)
+        figures[MISSED_AGAIN] = True
+        problems.append("this cluster reached none of the scenarios that it played again")
     because = tuple(filter(None, problems))
     axes = {Axis.COVERAGE: Finding("unknown", because)} if because else {}
     return [Verdict(FIGURE, axes, figures=figures)] if axes or any(figures.values()) else []

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from capsize.analysis.ignoring import Ignored
-from capsize.analysis.scenario_checklist import NONE_REACHED
-from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, combine, results_of
+from capsize.analysis.scenario_checklist import MISSED_AGAIN
+from capsize.analysis.scenario_results import FIGURE, Outcome, ScenarioResult, Unplayed, combine, results_of
 from capsize.config import DEFAULT, RunConfig, is_given
 from capsize.history.verdict import Axis, Verdict, validity_name
 from capsize.nemesis.faults import find
@@ -54,13 +54,19 @@ class EndedCluster:
     load_s: float
     has_faults_left: bool
     """Whether it ended before its random faults began."""
-    is_continued: bool = False
+    is_coverage_excused: bool = False
     """Whether its coverage does not count: the next cluster has played what it left, or it only missed again."""
 
     @property
     def left(self) -> list[str]:
         """The scenarios that it did not play, because it ended first."""
         return [each.name for each in results_of(self.verdict) if each.name and each.unplayed == Unplayed.ENDED]
+
+    @property
+    def has_only_missed_again(self) -> bool:
+        """Whether the one doubt about its coverage is that it reached none of the scenarios that it played again."""
+        has_missed_again = self.verdict.figures.get(FIGURE, {}).get(MISSED_AGAIN) is True
+        return has_missed_again and len(self.verdict.reasons(Axis.COVERAGE)) == 1
 
 
 def _may_take_several(config: RunConfig) -> bool:
@@ -104,8 +110,7 @@ class FurtherClusters:
 
     def after(self, cluster: EndedCluster, *, signal: str = "") -> NextCluster | None:
         """Return the next cluster; None if the run is over. `signal` is the one that has interrupted the run."""
-        has_missed_again = [reason for reason, _ in cluster.verdict.reasons(Axis.COVERAGE)] == [NONE_REACHED]
-        self.ended.append(replace(cluster, is_continued=True) if has_missed_again else cluster)
+        self.ended.append(replace(cluster, is_coverage_excused=cluster.has_only_missed_again))
         has_left = bool(cluster.left) or cluster.has_faults_left
         if not self.may_take_several or (not self.goes_on and (has_left or cluster.verdict.valid is False)):
             return None
@@ -146,7 +151,7 @@ class FurtherClusters:
         if has_failed and is_given(self._given, "time_limit_s") and spent_s >= self._given.time_limit_s:
             self.give_up(f"the time limit of {self._given.time_limit_s:g} s was over")
             return None
-        self.ended[-1] = replace(cluster, is_continued=True)
+        self.ended[-1] = replace(cluster, is_coverage_excused=True)
         config = cluster.planned.config
         if not config.has_default_faults:
             config = replace(config, faults=tuple(left))
@@ -202,10 +207,11 @@ class FurtherClusters:
 
     def _exit_code(self, cluster: EndedCluster) -> int:
         """Return what one cluster means for the run. A default run may miss a scenario, and also miss it again."""
-        doubts = [reason for axis in cluster.verdict.axes for reason, _ in cluster.verdict.reasons(axis)]
-        if doubts == [NONE_REACHED]:
+        verdict = cluster.verdict
+        is_rest_valid = all(finding.valid is True for axis, finding in verdict.axes.items() if axis != Axis.COVERAGE)
+        if cluster.has_only_missed_again and is_rest_valid:
             return 0
-        return Ignored.of(cluster.verdict, self._ignore, is_continued=cluster.is_continued).exit_code
+        return Ignored.of(verdict, self._ignore, is_coverage_excused=cluster.is_coverage_excused).exit_code
 
     @property
     def deciding(self) -> int:

@@ -63,13 +63,13 @@ class Finished:
     """The user's options, without those that were generated for this run."""
     clusters: tuple[Finished, ...] = ()
     """All clusters of the run in their order, including this one; empty if there was only one."""
-    is_continued: bool = False
+    is_coverage_excused: bool = False
     """Whether its coverage does not count, as when it ended early and a further cluster has played the rest."""
 
     def ignored(self, ignore: Sequence[str]) -> Ignored:
         """Return what `--ignore` makes of the verdict, with the names that any cluster showed."""
         names = (name for each in self.clusters or [self] for name in Ignored.of(each.verdict, ignore).names)
-        ignored = Ignored.of(self.verdict, ignore, is_continued=self.is_continued)
+        ignored = Ignored.of(self.verdict, ignore, is_coverage_excused=self.is_coverage_excused)
         return replace(ignored, names=tuple(dict.fromkeys(names)))
 
 
@@ -234,7 +234,7 @@ class _Runner:
     def report_last(self) -> Finished:
         """Write the reports of the latest cluster, and return it."""
         last = self._finished[-1] = replace(
-            self._with_report(self._finished[-1]), is_continued=self._clusters.ended[-1].is_continued
+            self._with_report(self._finished[-1]), is_coverage_excused=self._clusters.ended[-1].is_coverage_excused
         )
         return last
 
@@ -249,8 +249,8 @@ class _Runner:
         if len(finished) > 1 or clusters.unfinished is not None:
             update = session.record.update if deciding.folder == session.record.folder else None
             verdict = add_clusters(deciding.folder, deciding.verdict, clusters.to_json(), clusters.unfinished, update)
-            is_continued = clusters.ended[index].is_continued and not clusters.unfinished
-            deciding = replace(deciding, verdict=verdict, is_continued=is_continued)
+            is_coverage_excused = clusters.ended[index].is_coverage_excused and not clusters.unfinished
+            deciding = replace(deciding, verdict=verdict, is_coverage_excused=is_coverage_excused)
             self._link_latest()
         deciding = finished[index] = self._with_report(deciding)
         every = tuple(finished) if len(finished) > 1 else ()

@@ -104,6 +104,14 @@ def test_what_keeps_a_cluster_from_being_valid(phase, run, valid):
     assert verdict_of(("restart", phase, {}), run=run).valid == valid
 
 
+@pytest.mark.parametrize(
+    ("phase", "is_again", "said"), [("skip", True, True), ("probe", True, None), ("skip", False, None)]
+)
+def test_the_figure_says_whether_a_cluster_has_missed_all_that_it_played_again(phase, is_again, said):
+    verdict = verdict_of(("restart", phase, {}), run={"cluster": {"number": 2, "is_again": is_again}})
+    assert verdict.figures["scenarios"].get("missed_again") is said
+
+
 def test_a_run_that_turns_out_unfinished_gets_the_verdict_of_a_later_check():
     reached = ("restart", "probe", {})
     assert with_doubt(verdict_of(reached), "why").axes == verdict_of(reached, run={"unfinished": "why"}).axes

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from fake_cluster import FakeBackend, FakeSystem, World
 
-from capsize.analysis.scenario_checklist import NONE_REACHED, with_other_clusters
+from capsize.analysis.scenario_checklist import MISSED_AGAIN, with_other_clusters
 from capsize.analysis.scenario_results import Outcome, ScenarioResult, Unplayed, figure_of
 from capsize.config import RunConfig
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
@@ -47,17 +47,17 @@ class Run:
         self.clusters = FurtherClusters(RunConfig(seed=1, ignores_anomalies=bool(ignore), **settings), ignore)
         self.next = self.clusters.first
 
-    def end(self, *results, doubt=None, safety=True, load_s=5.0, signal=""):
+    def end(self, *results, doubt=None, missed_again=False, safety=True, load_s=5.0, signal=""):
         """End the next cluster with these results, and return the one that follows."""
         anomalies = tuple(Anomaly(each.anomaly, ("why",)) for each in results if each.anomaly)
         is_early = any(each.unplayed == Unplayed.ENDED for each in results)
-        doubt = doubt or ("stopped" if is_early else None)
+        doubts = tuple(filter(None, [doubt or (is_early and "stopped"), missed_again and "none reached"]))
         axes = {
             Axis.SAFETY: Finding(not anomalies, rest=safety),
-            Axis.COVERAGE: Finding("unknown", (doubt,)) if doubt else Finding(True),
+            Axis.COVERAGE: Finding("unknown", doubts) if doubts else Finding(True),
         }
         numbered = [replace(each, cluster=self.next.number) for each in results]
-        verdict = Verdict("run", axes, anomalies, {"scenarios": figure_of(numbered)})
+        verdict = Verdict("run", axes, anomalies, {"scenarios": figure_of(numbered) | {MISSED_AGAIN: missed_again}})
         config = plan_run(self.next.config).config
         has_faults_left = is_early and config.has_default_faults and self.next.assignment.has_faults
         cluster = EndedCluster(self.next, config, Path(str(self.next.number)), verdict, load_s, has_faults_left)
@@ -182,9 +182,9 @@ def test_scenarios_are_played_again_with_fewer_snapshots_and_then_with_more_but_
     fewer = run.end(hidden, wanting, missed("join"))
     assert (fewer.assignment.scenarios, fewer.assignment.has_faults) == ({"restart"}, False)
     assert fewer.config.options == {"snapshot_every": "10000", "append_max": "2"}
-    more = run.end(hidden, doubt=NONE_REACHED)
+    more = run.end(hidden, missed_again=True)
     assert (more.assignment.scenarios, more.config.options["snapshot_every"]) == ({"installed-snapshot"}, "10")
-    assert run.end(wanting, doubt=NONE_REACHED) is None
+    assert run.end(wanting, missed_again=True) is None
     assert run.clusters.deciding == 0, "a default run may miss a scenario"
 
 
@@ -257,10 +257,24 @@ def test_a_trial_does_not_replace_the_first_failure(anomaly, further):
     assert totals(rows) == "2 scenarios: 1 failed, 1 passed"
 
 
+def test_missing_a_scenario_again_excuses_no_other_doubt():
+    run = Run()
+    run.end(missed("restart", is_hidden=True))
+    run.end(missed("restart"), missed_again=True, doubt="n2 did not catch up")
+    assert run.clusters.deciding == 1
+
+
+def test_a_failure_decides_the_run_even_on_a_cluster_that_has_missed_its_scenarios_again():
+    run = Run()
+    run.end(missed("restart", is_hidden=True), doubt="a fault did not land")
+    run.end(missed("restart"), failed(None, "crashed"), missed_again=True)
+    assert run.clusters.deciding == 1
+
+
 def test_a_scenario_that_is_missed_again_does_not_spoil_a_run_that_passes_by_ignore():
     run, known = Run(ignore=["crashed"]), failed(None, "crashed")
     assert run.end(missed("restart", is_hidden=True), known).is_again
-    run.end(missed("restart"), known, doubt=NONE_REACHED)
+    run.end(missed("restart"), known, missed_again=True)
     assert run.clusters.deciding == 0
 
 
