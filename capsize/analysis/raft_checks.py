@@ -18,10 +18,13 @@ from capsize.history.cluster.clock_changes import skips_in, without_skips
 from capsize.history.cluster.rollbacks import is_recovering, rollbacks_of
 from capsize.history.cluster.roster import Roster
 from capsize.history.verdict import Anomaly, Axis, Finding, Verdict
+from capsize.trace.clocks.log_time import written_time
 from capsize.trace.election_log import RULES, Line, election_traces, read_log
 from capsize.trace.events import LOGGED_NS, TraceEvent
 
 RAFT = "raft-invariants"
+SHOWN_STEP_NS = 1_000_000
+"""Times are shown in milliseconds."""
 ELECTIONS = "Raft's rules for elections"
 NO_ERAS = "the nodes' records do not show what came before a recovery, and what after it"
 MAX_HELD_BYTES = 32 << 20
@@ -133,13 +136,19 @@ def _remove_times(verdict: Verdict) -> Verdict:
 
 
 def _with_logged_times(verdict: Verdict, logs: Sequence[Sequence[Line]], evidence: Evidence) -> Verdict:
-    """Return `verdict` with the times that its events' lines seem to have. That is a guess, so it is only shown."""
+    """Return `verdict` with the times that its events' lines seem to have. That is a guess, so no check uses it.
+
+    A line in whole seconds gets the end of its second: an event must not seem to come before its cause.
+    """
     lines = {(line.node, *event): line for log in logs for line in log for event in line.events}
 
     def with_time(event: Mapping[str, Any]) -> Mapping[str, Any]:
         line = lines.get((event["node"], event["inc"], event["lc"]))
-        time_ns = None if line is None else evidence.logged_at_ns(line.text)
-        return event if time_ns is None else {**event, LOGGED_NS: time_ns}
+        text = "" if line is None else line.text
+        time_ns, written = evidence.logged_at_ns(text), written_time(text)
+        if time_ns is None or written is None:
+            return event
+        return {**event, LOGGED_NS: time_ns + max(0, written.step_ns - SHOWN_STEP_NS)}
 
     anomalies = (replace(anomaly, events=tuple(map(with_time, anomaly.events))) for anomaly in verdict.anomalies)
     return replace(verdict, anomalies=tuple(anomalies))

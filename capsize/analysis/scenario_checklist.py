@@ -22,6 +22,7 @@ from capsize.history.cluster.scenarios import EVERY_NODE, LACKS, is_reached
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
 from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Axis, Finding, Verdict, most_severe, validity_name
+from capsize.trace.clocks.origin import recorded_origin_ns
 
 CLUSTER = "cluster"
 """In run.json, if the run may take several clusters: the `number` of this one, and its `scenarios`.
@@ -110,7 +111,7 @@ def with_failures(verdict: Verdict, timeline: Timeline, run: Mapping[str, Any]) 
     if FIGURE not in verdict.figures:
         return verdict
     cluster = JsonObject.of(run).child(CLUSTER)
-    timed = tuple(with_time(anomaly, JsonObject.of(run).whole("origin_ns")) for anomaly in verdict.anomalies)
+    timed = tuple(with_time(anomaly, recorded_origin_ns(run)) for anomaly in verdict.anomalies)
     marked = mark_failures(results_of(verdict), replace(verdict, anomalies=timed), timeline, cluster)
     results = [replace(result, cluster=cluster.whole("number") or 1) for result in marked]
     return with_other_clusters(_with_figures(verdict, figure_of(results)), run)

@@ -27,6 +27,8 @@ class NodeEvent(NamedTuple):
     """The id of the scenario that it belongs to."""
     is_state: bool = False
     """Whether it is the state that this scenario has reached, and not one of its faults."""
+    until_ns: int | None = None
+    """If only its evidence has a time: the event came between `time_ns` and this."""
 
 
 class Story(NamedTuple):
@@ -51,7 +53,8 @@ def describe_story(timeline: Timeline, anomaly: Anomaly, answering: AnsweringNod
         return None
     events = sorted(_events(timeline), key=lambda event: event.time_ns)
     scenario = None if suspect is None else suspect.scenario.lines[0].fault_id
-    own = _last_events([each for each in events if each.node == node and each.time_ns in exposure.own], scenario)
+    own = [each for each in events if each.node == node and each.time_ns in exposure.own]
+    own = _last_events(own, scenario, at_ns)
     if wrong is None and not progress:  # without a key, nothing ties an earlier scenario's other node to it
         events = [each for each in events if each.scenario == scenario]
     others = _of_other_nodes(events, own, node, exposure, scenario)
@@ -80,6 +83,8 @@ def describe_story(timeline: Timeline, anomaly: Anomaly, answering: AnsweringNod
 
 
 def _clause(event: NodeEvent) -> str:
+    if event.until_ns is not None:
+        return f"{event.text} between {seconds(event.time_ns)} and {seconds(event.until_ns)}"
     return f"{event.text} at {seconds(event.time_ns)}"
 
 
@@ -96,11 +101,16 @@ def _title(suspect: SuspectScenario, *, has_state: bool) -> str:
     return f"{name} ({description[:1].lower()}{description[1:]})"
 
 
-def _last_events(events: Sequence[NodeEvent], scenario: str | None) -> list[NodeEvent]:
-    """Return the last event of the suspect scenario, and the last of all if that is a later one."""
+def _last_events(events: Sequence[NodeEvent], scenario: str | None, at_ns: int | None) -> list[NodeEvent]:
+    """Return the last event of the suspect scenario, and the last of all if that is a later one.
+
+    If that event may have come after the anomaly, which showed `at_ns`, the one before it is returned, too.
+    """
     own = [event for event in events if scenario is not None and event.scenario == scenario]
-    states = [event for event in own if event.is_state]
-    return list(dict.fromkeys([*(states or own)[-1:], *events[-1:]]))
+    told = [event for event in own if event.is_state] or own
+    until_ns = told[-1].until_ns if told else None
+    may_be_later = until_ns is not None and at_ns is not None and at_ns < until_ns
+    return list(dict.fromkeys([*told[-2 if may_be_later else -1 :], *events[-1:]]))
 
 
 def _of_other_nodes(
@@ -118,7 +128,7 @@ def _of_other_nodes(
         recent = [each for each in others if exposure.made_ns <= each.time_ns < exposure.anywhere.stop]
     if not recent:
         return []
-    best = max(recent, key=lambda each: (each.scenario == scenario is not None, each.is_state, each.time_ns))
+    best = max(reversed(recent), key=lambda each: (each.scenario == scenario is not None, each.is_state, each.time_ns))
     return [each for each in recent if (each.time_ns, each.text) == (best.time_ns, best.text)]
 
 
@@ -136,14 +146,15 @@ def _events(timeline: Timeline) -> Iterator[NodeEvent]:
 
 
 def _states(id: str, scenario: RecordedFault) -> Iterator[NodeEvent]:
-    """Yield what a scenario has reached. A state whose evidence came late has the time of the one before it."""
+    """Yield what a scenario has reached. A state whose evidence came late began no earlier than the one before it."""
     time_ns: int | None = None
     for line in scenario.lines:
         reached = JsonObject.of(line.detail)
         if line.value["phase"] == "inject" and reached.text("node") and reached.text("event"):
+            until_ns: int | None = line.time_ns
             if time_ns is None or reached.get("is_late") is not True:
-                time_ns = line.time_ns
-            yield NodeEvent(time_ns, reached.text("node"), reached.text("event"), id, is_state=True)
+                time_ns, until_ns = line.time_ns, None
+            yield NodeEvent(time_ns, reached.text("node"), reached.text("event"), id, is_state=True, until_ns=until_ns)
 
 
 def _effect(fault: RecordedFault, node: str) -> str | None:

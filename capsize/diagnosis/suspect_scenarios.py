@@ -37,7 +37,7 @@ def with_time(anomaly: Anomaly, origin_ns: int | None) -> Anomaly:
     """Return a violation with the node and time of its last event. `origin_ns` is the run's start on their clock."""
     last = JsonObject.of(anomaly.events[-1] if anomaly.events else None)
     mono_ns = last.whole("mono")
-    time_ns = last.whole(LOGGED_NS) if mono_ns is None or origin_ns is None else mono_ns - origin_ns
+    time_ns = last.whole(LOGGED_NS) if not mono_ns or origin_ns is None else mono_ns - origin_ns
     if shown_ns(anomaly) is not None or time_ns is None:
         return anomaly
     nodes = facts_of(anomaly).nodes or tuple(filter(None, [last.text("node")]))

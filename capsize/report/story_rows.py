@@ -12,13 +12,15 @@ from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
 from capsize.history.verdict import Anomaly
 from capsize.report.rows import Rank, Row, operation_text
+from capsize.text.formatting import seconds
 
 
 def story_rows(story: Story | None) -> Iterator[Row]:
     """Yield the states that scenarios have reached. Faults have rows of their own."""
     for event in () if story is None else story.events:
         if event.is_state:
-            yield Row(event.time_ns, "scenario", event.text, (event.node,), Rank.LOSS_OF_STATE)
+            text = event.text if event.until_ns is None else f"{event.text}, by {seconds(event.until_ns)}"
+            yield Row(event.time_ns, "scenario", text, (event.node,), Rank.LOSS_OF_STATE)
 
 
 def progress_rows(anomaly: Anomaly, history: History) -> Iterator[Row]:

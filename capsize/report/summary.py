@@ -43,6 +43,7 @@ from capsize.report.client_text import early_failure_caveat
 from capsize.report.rows import MAX_OPERATIONS, Rank, Row, is_outage, most_needed, rows_of, wrong_nodes
 from capsize.report.stored_run import FINDING, StoredRun
 from capsize.report.story_rows import progress_rows, repeated_query, story_rows
+from capsize.trace.clocks.origin import recorded_origin_ns
 from capsize.trace.logs.levels import Level
 from capsize.trace.logs.reader import open_logs
 from capsize.trace.seeking_reader import Traces, open_traces
@@ -200,7 +201,7 @@ def _with_node(summary: Summary, run: StoredRun, traces: Traces) -> Summary:
     is_proven = assumption == "old-reads" and len(assumed.array("operations")) >= MIN_OLD_READS
     alone = named if len(named) == 1 and (is_proven or assumption in OF_ONE_NODE) else []
     answering = AnsweringNodes(timeline, traces.nodes if len(traces.nodes) == 1 else alone)
-    timed = with_time(example, run.facts.whole("origin_ns"))
+    timed = with_time(example, recorded_origin_ns(run.facts))
     exposure = exposure_of(summary.history, timed, answering)
     story = describe_story(timeline, timed, answering, exposure)
     summary = replace(summary, story=story)

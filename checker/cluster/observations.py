@@ -18,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from capsize.checker.checker import safety_verdict
-from capsize.history.cluster.node_status import Status
+from capsize.history.cluster.node_status import WAS_POLLED, Status
 from capsize.history.cluster.rollbacks import is_recovering
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -70,7 +70,7 @@ def _build_anomaly(name: str, reason: str, observation: JsonObject, status: Stat
     return Anomaly(
         name,
         (f"{reason} That was seen at {when}.",),
-        events=({"node": status.node, "ev": "was polled", "at_s": status.time_ns / 1e9},),
+        events=({"node": status.node, "ev": WAS_POLLED, "at_s": status.time_ns / 1e9},),
         details={"observation": dict(observation)},
         facts=Facts(nodes=(status.node,), time_ns=status.time_ns, summary=reason),
     )

@@ -26,7 +26,7 @@ from capsize.checker.cluster.polled_hints import Era, Hint
 from capsize.checker.cluster.polled_positions import Positions
 from capsize.history.cluster.active_faults import faults_between
 from capsize.history.cluster.by_group import by_group, in_group
-from capsize.history.cluster.node_status import Status
+from capsize.history.cluster.node_status import WAS_POLLED, Status
 from capsize.history.cluster.rollbacks import is_recovering, rollbacks_of
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.columns import History
@@ -120,7 +120,7 @@ def _event(status: Status) -> Mapping[str, Any]:
     known = {word: value for word, value in state.items() if value is not None}
     return {
         "node": status.node,
-        "ev": "was polled",
+        "ev": WAS_POLLED,
         "at_s": status.time_ns / 1e9,
         "st": known,
     }

@@ -12,6 +12,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass, replace
 from enum import StrEnum
 
+from capsize.history.cluster.node_status import WAS_POLLED
 from capsize.history.cluster.roster import END_NS
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.json_object import JsonObject
@@ -137,7 +138,9 @@ def without_lost_data(verdict: Verdict, timeline: Timeline) -> Verdict:
 
 
 def _proved_at_ns(anomaly: Anomaly) -> int:
-    """Return the time of an anomaly's last evidence; the end of the run if it has none."""
+    """Return the time of an anomaly's last evidence; the end of the run if that is unknown."""
+    if any(event.get("ev") == WAS_POLLED for event in anomaly.events):
+        return END_NS  # it has the time of the first wrong answer, and later ones may have confirmed it
     times = [operation.return_ns or operation.call_ns for operation in anomaly.operations]
     if anomaly.facts is not None and anomaly.facts.time_ns is not None:
         times.append(anomaly.facts.time_ns)

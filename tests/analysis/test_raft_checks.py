@@ -70,16 +70,17 @@ def test_a_log_without_timestamps_gives_its_anomaly_no_time(tmp_path, monkeypatc
     assert "at_s" not in anomaly.details
 
 
-def test_timestamps_without_a_zone_date_an_anomaly_only_for_display(tmp_path, monkeypatch):
+@pytest.mark.parametrize(("stamp", "shown_ms"), [("02:00:00.{:03}", 85), ("02:00:01", 1994)])
+def test_timestamps_without_a_zone_date_an_anomaly_only_for_display(tmp_path, monkeypatch, stamp, shown_ms):
     start = "newRaft a2 [peers: [], term: 0, commit: 0, applied: 0, lastindex: 0, lastterm: 0]"
     monkeypatch.setitem(LOGS, "n2", ((6, start), *LOGS["n2"], (90, start)))
     judged(tmp_path)
-    lines = (f"2026/01/02 02:00:00.{ms:03} INFO: {text}\n" for ms, text in LOGS["n2"])
+    lines = (f"2026/01/02 {stamp.format(ms)} INFO: {text}\n" for ms, text in LOGS["n2"])
     (tmp_path / "nodes/n2/node.log").write_text("".join(lines))
-    done = {"time_ns": 200 * MS, "process": "nemesis", "type": "info", "f": "phase", "value": {"phase": "done"}}
+    done = {"time_ns": 3000 * MS, "process": "nemesis", "type": "info", "f": "phase", "value": {"phase": "done"}}
     (tmp_path / "history.jsonl").write_text(f"{json.dumps(HEADER)}\n{json.dumps(done)}\n")
     (anomaly,) = check_invariants(Evidence(tmp_path, RUN))[0].anomalies
-    assert shown_ns(with_time(anomaly, RUN["origin_ns"])) == 85 * MS
+    assert shown_ns(with_time(anomaly, RUN["origin_ns"])) == shown_ms * MS
     assert not any("mono" in event for event in anomaly.events)
 
 

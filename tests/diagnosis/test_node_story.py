@@ -41,13 +41,19 @@ def test_the_screen_names_the_scenario_and_the_event():
     assert expected in failure_lines(summary_of(INSTALLED), "", [])
 
 
-def test_a_state_whose_evidence_came_after_the_wrong_answer_is_named_with_its_beginning():
-    lines = scenario(1, "installed-snapshot", 8, 20, "n2", "came back", key=7)
-    detail = {"node": "n2", "event": "installed a snapshot"}
-    lines.append({**lines[2], "time_ns": 16 * S, "value": {**lines[2]["value"], "detail": detail}})
-    assert "n2 came back at 14.000 s" in summary_of(lines).story.sentence
-    detail["is_late"] = True
-    assert "n2 installed a snapshot at 14.000 s" in summary_of(lines).story.sentence
+@pytest.mark.parametrize(
+    ("node", "proved_s", "told"),
+    [
+        ("n2", 16, "n2 came back at 14.000 s, installed a snapshot between 14.000 s and 16.000 s, and has led"),
+        ("n2", 14.5, ": n2 installed a snapshot between 14.000 s and 14.500 s, and has led"),
+        ("n3", 14.5, ": n3 installed a snapshot between 14.000 s and 14.500 s; n2 has led"),
+    ],
+)
+def test_a_state_whose_evidence_came_late_is_named_with_the_time_in_which_it_began(node, proved_s, told):
+    lines = scenario(1, "installed-snapshot", 8, 20, node, "came back", key=7)
+    detail = {"node": node, "event": "installed a snapshot", "is_late": True}
+    lines.append({**lines[2], "time_ns": round(proved_s * S), "value": {**lines[2]["value"], "detail": detail}})
+    assert told in summary_of(lines).story.sentence
 
 
 @pytest.mark.parametrize("is_same", [True, False])

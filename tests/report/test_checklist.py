@@ -198,3 +198,13 @@ def test_a_violation_belongs_to_the_scenario_of_its_last_event():
     wrong = Verdict("raft-invariants", {Axis.SAFETY: Finding(False, ("why",))}, (violation,))
     verdict = with_failures(merge("run", [wrong, *list_scenarios(timeline, {})]), timeline, {"origin_ns": 10**11})
     assert words(verdict) == {"restart": "failed", "join": "passed"}
+
+
+@pytest.mark.parametrize(("mono", "backend"), [(5 * 10**9, "ssh"), (0, "local")])
+def test_an_event_that_is_not_on_the_runs_clock_gives_its_violation_no_time(mono, backend):
+    timeline = Timeline.of(history_of(scenario(1, "restart", 1, 2, key=1)))
+    violation = Anomaly("voted-twice", ("why",), events=({"node": "n1", "mono": mono},))
+    wrong = Verdict("raft-invariants", {Axis.SAFETY: Finding(False, ("why",))}, (violation,))
+    run = {"origin_ns": 10**14, "backend": {"name": backend}}
+    verdict = with_failures(merge("run", [wrong, *list_scenarios(timeline, {})]), timeline, run)
+    assert words(verdict) == {"restart": "failed"}

@@ -34,6 +34,7 @@ from capsize.history.json_object import JsonObject
 from capsize.history.verdict import Anomaly, Axis, Verdict, facts_of
 from capsize.report.stored_run import StoredRun
 from capsize.run.origin.fingerprint import is_same_program
+from capsize.trace.clocks.origin import recorded_origin_ns
 
 CHOOSING_A_LEADER = ("lead", "transfer-leader", "partition", "pause-process")
 """The faults and steps that make a node lead. Whether a scenario needs them depends on the present leader."""
@@ -248,7 +249,7 @@ def observe(
             outcome = replace(outcome, doubt=suspicion, is_suspect=True, doubts_only_scenarios=False)
     shown = related_anomalies(anomaly, run.verdict) if related else []
     shown = shown or [each for each in run.verdict.anomalies if anomaly_name(finding_name(each)) in related]
-    seen_ns = _first_seen_ns(shown, run.facts.whole("origin_ns"))
+    seen_ns = _first_seen_ns(shown, recorded_origin_ns(run.facts))
     in_last_look, unasked = _last_look(timeline, seen_ns)
     # Checks after the heal may see damage of any age. But a node that crashes at its restart blames the last faults.
     has_crashed = any(name.startswith("crashed") for name in related[:1])
@@ -257,7 +258,7 @@ def observe(
         seen_ns = None
     if seen_ns is None and related and (stopped_s := run.facts.child("stopped").number("at_s")) is not None:
         seen_ns = round(stopped_s * 1e9)
-    timed = [with_time(each, run.facts.whole("origin_ns")) for each in shown]
+    timed = [with_time(each, recorded_origin_ns(run.facts)) for each in shown]
     scenarios = _suspect_steps(timeline, timed, scheduled) if related else ()
     strikes = [
         _strike(fault, index)
@@ -299,7 +300,7 @@ def observe(
 def _failures_of(guilty: Collection[str], result: TrialResult, folder: Path) -> tuple[str, ...]:
     """Return the names of the run's anomalies whose likeliest cause is one of the `guilty` scenarios."""
     run, timeline = StoredRun.read(folder), read_timeline(folder / store.HISTORY)
-    anomalies = [with_time(each, run.facts.whole("origin_ns")) for each in run.verdict.anomalies]
+    anomalies = [with_time(each, recorded_origin_ns(run.facts)) for each in run.verdict.anomalies]
     scheduled = scheduled_faults(timeline)
 
     def is_guilty(name: str) -> bool:

@@ -10,6 +10,8 @@ LETTERS = {"leader": "L", "follower": "F", "candidate": "C"}
 """A role as nodes report it -> as traces have it."""
 LEARNERS = frozenset({"learner", "nonvoter", "nonvoting", "observer", "listener"})
 """What Raft libraries call a replica without a vote."""
+WAS_POLLED = "was polled"
+"""The `ev` of an anomaly's event that is a node's answer to a poll."""
 
 
 def is_learner(role: object) -> bool:

@@ -42,7 +42,10 @@ from capsize.workloads.framework.spec_workload import SpecWorkload
 
 COMMIT_S = 1.0
 CRASHED_REPLICAS_S = 0.5
-"""How long the replicas are compared if an anomaly has ended the load and a node is down: they can never all agree."""
+"""How long the replicas are compared if an anomaly has ended the load and a node is down: they can never all agree.
+
+With `--ignore` the run may yet pass, so the live replicas get their usual time.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,7 +227,7 @@ class Ending:
             self._last.ask_for_reads()
 
     def _compare_replicas(self) -> None:
-        if self._was_stopped and self._last.dead():
+        if self._was_stopped and self._last.dead() and not self._session.config.ignores_anomalies:
             compare_replicas(self._cluster, self._recorder, waiter=self._waiter, within_s=CRASHED_REPLICAS_S)
         else:
             compare_replicas(self._cluster, self._recorder, waiter=self._waiter, recovery_s=self._catch_up_s)

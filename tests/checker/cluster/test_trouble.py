@@ -120,6 +120,8 @@ def wrong_read(return_s):
 
 EARLY, LATE, TIMELESS = wrong_read(5), wrong_read(25), Anomaly("lost-write", ("lost",))
 EARLY_VOTE = Anomaly("split-brain", ("two leaders",), facts=Facts(time_ns=5 * S))
+POLLS = tuple({"node": "n1", "ev": "was polled", "at_s": at_s} for at_s in (4, 5, 25))
+CONFIRMED_LATE = Anomaly("term-forgotten", ("forgot",), events=POLLS, facts=Facts(time_ns=5 * S))
 
 
 @pytest.mark.parametrize(
@@ -128,6 +130,7 @@ EARLY_VOTE = Anomaly("split-brain", ("two leaders",), facts=Facts(time_ns=5 * S)
         ("service", [LATE, TIMELESS], [LATE, TIMELESS]),
         ("storage", [EARLY, LATE, EARLY_VOTE], [EARLY, EARLY_VOTE]),
         ("storage", [LATE, TIMELESS], []),
+        ("storage", [CONFIRMED_LATE], []),
         ("of a later release", [LATE], []),
     ],
 )

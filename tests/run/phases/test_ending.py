@@ -183,6 +183,18 @@ def test_a_wrong_answer_is_read_again_after_one_more_commit(execute, monkeypatch
     assert any(line["f"] == "write-probe" for line in lines[stopped : first(lines, lambda line: line.get("final"))])
 
 
+@pytest.mark.parametrize("ignores_anomalies", [False, True])
+def test_beside_a_dead_node_replicas_are_compared_briefly_unless_the_run_may_pass(
+    execute, monkeypatch, ignores_anomalies
+):
+    waits = []
+    monkeypatch.setattr("capsize.run.phases.ending.compare_replicas", lambda *_, **given: waits.append(given))
+    monkeypatch.setattr("capsize.run.phases.ending.LastRequests.dead", lambda _: {"n3"})
+    monkeypatch.setattr(JobClient, "_apply", lambda client, op: -1 if op.f == "waiting" else None)
+    execute(f"{__name__}:JobServer", f"{__name__}:Jobs", stop_at_anomaly=True, ignores_anomalies=ignores_anomalies)
+    assert ["recovery_s" in given for given in waits] == [ignores_anomalies]
+
+
 @pytest.mark.parametrize("stalls", [False, True])
 def test_timers_are_awaited_unless_the_last_requests_have_failed(execute, monkeypatch, stalls):
     waits, recoveries = [], []

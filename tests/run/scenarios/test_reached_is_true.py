@@ -89,6 +89,8 @@ def test_the_logs_confirm_each_event(tmp_path, server, scenarios, options):
             for kind in set(kinds) & LOGGED[server].keys():
                 assert LOGGED[server][kind] in logged(evidence, line.detail["node"], scenario), (scenario.name, kind)
                 confirmed.add(kind)
+                if (scenario.name, kind) == ("installed-snapshot", "installed"):
+                    assert line.detail["is_late"], "it is only proved when the node has caught up"
     if not confirmed >= {"installed", "saved", "elected"}:
         raise Inconclusive(f"only {confirmed}: {[each.skipped for each in played]}")
 
