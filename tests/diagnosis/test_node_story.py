@@ -250,3 +250,12 @@ def test_the_timeline_shows_a_scenario_until_the_run_ended_it():
         ("scenario installed-snapshot n2", 16_000_000, False),
         ("scenario restart (cut short)", 20_000_000, False),
     ]
+
+
+@pytest.mark.parametrize(("middle", "is_named"), [("recover", False), ("become_follower", True)])
+def test_a_proof_that_has_its_own_restart_blames_no_earlier_crash(middle, is_named):
+    steps = [(10, "grant_vote", "proof"), (11, middle, "proof"), (12, "grant_vote", "violation")]
+    events = tuple({"node": "n2", "at_s": at_s, "ev": ev, "shown_as": kind} for at_s, ev, kind in steps)
+    verdict = Verdict("run", {Axis.SAFETY: Finding(False)}, (Anomaly("voted-twice", ("why",), events=events),))
+    summary = summarize(StoredRun.with_verdict(verdict), history_of(LEADERS, crash(9, "n2")))
+    assert (summary.crash is not None) == is_named
