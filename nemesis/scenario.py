@@ -140,7 +140,7 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
         _scenario("restart", "Let a node replay its log, and then lead", "kill", nodes=1, snapshots=False),
         _scenario(
             "restart:power",
-            "Cut the power of all nodes during writes, three times",
+            "Cut the power of all nodes during writes, several times",
             "power-loss",
             hooks=(),
             about="all",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import AbstractContextManager
 
@@ -85,7 +85,10 @@ class LoadObjects(Objects):
     def queries(self) -> list[Invocation]:
         return []
 
-    def submit(self, via: Via = None) -> list[Future[Answer]]:
+    def commands(self) -> list[Invocation]:
+        return []
+
+    def submit(self, via: Via = None, commands: Sequence[Invocation] | None = None) -> list[Future[Answer]]:
         succeeded = self._counter(via, only_commands=True)
 
         def send() -> Answer:

@@ -76,6 +76,12 @@ class InjectedFault:
         """Whether its probe confirmed the end of the effect."""
         return self.phases.get("heal-probe", {}).get("landed") is True
 
+    @property
+    def torn(self) -> set[str]:
+        """After a power loss, the names of the nodes on which only a part of some write has survived."""
+        losses = self.phases.get("probe", {}).get("detail", {}).get("lost", {})
+        return {name for name, loss in losses.items() if any(file["torn"] for file in loss["files"].values())}
+
     def has_begun(self) -> bool:
         """Return whether it has its targets. At a crash point, a node has then reached that point."""
         return "intend" in self.phases

@@ -82,10 +82,17 @@ class Objects:
         answered = before + (self.query(via) if self.queries() else drained)
         self._session.require(answered, "no query succeeded afterwards")
 
-    def submit(self, via: Via = None) -> list[Future[Answer]]:
-        """Send one command to each object at the same time, and return without waiting for the answers."""
-        commands = [op for key in self.keys if (op := self._source.command(key)) is not None]
-        return [self._session.beside(partial(self._send, op, via)) for op in commands]
+    def commands(self) -> list[Invocation]:
+        """Return one command for each object that suits its present state, without sending it."""
+        return [op for key in self.keys if (op := self._source.command(key)) is not None]
+
+    def submit(self, via: Via = None, commands: Sequence[Invocation] | None = None) -> list[Future[Answer]]:
+        """Send one command to each object at the same time, and return without waiting for the answers.
+
+        The commands are new ones, unless an earlier result of `commands` is given.
+        """
+        chosen = self.commands() if commands is None else commands
+        return [self._session.beside(partial(self._send, op, via)) for op in chosen]
 
     def send_repeatable(self, via: Via = None) -> Callable[[Via], int]:
         """Send one command to each object; return a function that sends these commands again, with their request ids.
@@ -95,8 +102,7 @@ class Objects:
         session = self._session
         if not deduplicates(session.run.plan.system):
             raise Refused(f"send_repeatable {NEEDS_REQUEST_IDS}")
-        ops = [op for key in self.keys if (op := self._source.command(key)) is not None]
-        commands = [session.run.clients.new_repeatable(op) for op in ops]
+        commands = [session.run.clients.new_repeatable(op) for op in self.commands()]
         node = self._receiver(via)
         for sending in [session.beside(partial(command.send, node)) for command in commands]:
             sent = sending.result()

@@ -90,6 +90,7 @@ def paused_leader(session: Session) -> None:
 def _replace_while_paused(session: Session, fault: str, objects: Objects) -> None:
     old = session.subject_leader()
     objects.query(old)
+    outdated = objects[:8].commands()  # they will succeed only at a node that answers from its old state
     paused = session.nemesis.strike(fault, on=old)
     answers: list[Future[Any]] = [*objects[-1:].submit(old)]
     with session.cut(old):
@@ -98,7 +99,7 @@ def _replace_while_paused(session: Session, fault: str, objects: Objects) -> Non
         objects.remove(new)
         session.reached(old, f"was replaced as the leader by {new.name} during {fault}")
         answers += [session.beside(partial(each.query, old)) for each in objects[:8]]
-        answers += objects[8:-1].submit(old)
+        answers += [*objects[8:-1].submit(old), *objects[:8].submit(old, outdated)]
         session.sleep(REPLICATION_S)
         session.nemesis.heal(paused)
         session.until(lambda: all(answer.done() for answer in answers), ANSWER_S)

@@ -13,6 +13,8 @@ from capsize.run.scenarios.session import Session
 
 WRITES_S = 0.3
 """How long clients write before the power fails, or while writes fail."""
+MAX_TEARS = 3
+"""How often the power fails during a write. The writes of some servers never tear."""
 SLOW_SYNC_ELECTIONS = 0.04
 """The delay of each fsync after a restart. The second try halves it.
 
@@ -110,9 +112,9 @@ def restart_on_slow_disks(session: Session) -> None:
 
 
 def power_loss(session: Session) -> None:
-    """Cut the power of all nodes three times: soon after they renamed files, during a write, and soon after that.
+    """Cut the power of all nodes: soon after they renamed files, during a write, and soon after that.
 
-    The third power loss shows whether a node can read the records that it appended after a torn record.
+    The last power loss shows whether a node can read the records that it appended after a torn record.
     """
     objects = session.objects().fill()
     session.snapshot(session.voters(), verify=False)
@@ -121,12 +123,27 @@ def power_loss(session: Session) -> None:
         objects.change()  # the last writes should go to the objects that are queried next
         lost = _cut_power(session, "power-loss:renames")
     _recover(session, lost, objects)
-    with _unsynced_writes(session, objects[:4]):
-        lost = _cut_power(session, "power-loss:all")
-    _recover(session, lost, objects[:4])
+    _tear_writes(session, objects[:4])
     objects[4:8].add()
     _recover(session, _cut_power(session, "power-loss"), objects)
     objects.examine()
+
+
+def _tear_writes(session: Session, objects: Objects) -> None:
+    """Cut the power during writes, until a majority has had a torn one: the others would repair a minority.
+
+    A write tears only if it crosses the end of a sector, which a short record seldom does.
+    """
+    torn: set[str] = set()
+    for attempt in range(MAX_TEARS):
+        if attempt:  # an object takes only a few commands whose outcome is unknown
+            objects = session.objects(len(objects))
+        with _unsynced_writes(session, objects):
+            lost = _cut_power(session, "power-loss:all")
+        _recover(session, lost, objects)
+        torn |= lost.torn
+        if len(torn) > len(session.voters()) // 2 or not session.can("power-loss:all"):
+            return
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""A query that seems wrong is repeated after one more commit, before a command overwrites its key."""
+"""Which requests a scenario's objects send."""
 
 from unittest.mock import MagicMock
 
@@ -13,6 +13,7 @@ from capsize.workloads.framework.objects import source_of
 
 @pytest.mark.parametrize("is_stale", [False, True])
 def test_only_a_query_that_seems_wrong_is_repeated(is_stale):
+    """It is repeated after one more commit, before a command overwrites its key."""
     source, session, sent, values = source_of(plan_run(RunConfig(seed=1, faults=())).workload), MagicMock(), [], []
 
     def send(op, via):
@@ -28,3 +29,16 @@ def test_only_a_query_that_seems_wrong_is_repeated(is_stale):
     objects.query()
     objects.drain()
     assert sent[:-1] == (["read", "commit", "read"] if is_stale else ["read"])
+
+
+def test_commands_that_were_chosen_earlier_are_submitted_unchanged():
+    source, session = source_of(plan_run(RunConfig(seed=1, faults=())).workload), MagicMock()
+    session.beside = lambda send: send()
+    session.send.return_value = MagicMock(Answer, outcome="ok", result=None)
+    objects = Objects(session, source, source.new_keys(3), MagicMock()).fill()
+    outdated = objects.commands()
+    objects.change()
+    session.send.reset_mock()
+    objects.submit("n1", outdated)
+    assert [op.key for op in outdated] == objects.keys
+    assert [call.args for call in session.send.call_args_list] == [(op, "n1") for op in outdated]
