@@ -57,6 +57,7 @@ class Locks(Workload):
     name = "lock"
     model = FencedLock
     checkers = (locks_without_lease,)
+    acquiring = frozenset({"acquire"})
     lease_s = 0.0
     """The lease of the system's locks, if clients shall keep one for longer; set by `fit`."""
 

@@ -35,6 +35,7 @@ MAELSTROMS = {"lin-kv": "register", "txn-list-append": "txn-append", "txn-rw-reg
 TRIAL_REQUESTS = 200
 """How many requests of a user's workload are tried out."""
 LATER_MEMBERS: LaterMembers = {
+    "acquiring": lambda value: isinstance(value, frozenset),
     "answers_refusals": lambda value: value in (True, False),
     "explain_unsent": None,
     "kept_keys": lambda value: False,

@@ -73,6 +73,11 @@ class Workload(ABC):
 
     Then any request that keeps failing proves a stall. Otherwise capsize allows for a lock that is held.
     """
+    acquiring: ClassVar[frozenset[str]] = frozenset()
+    """Operations that take something, such as a lock, which the thread's next request releases.
+
+    If one succeeds, that request is sent even if the load pauses or ends. Otherwise a lease could run out unnoticed.
+    """
     kept_keys: KeptKeys | None = None
     """Old keys that stay in use while a fault aims at their Raft group; set by a run with several groups."""
     query_rules: Mapping[str, QueryRule] = {}

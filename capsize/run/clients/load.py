@@ -138,7 +138,10 @@ class Load:
                     self._launch(thread)
 
     def pause(self, passing: Collection[str] = ()) -> None:
-        """Start no operations until `resume`. The clients that only read still send the kinds in `passing`."""
+        """Start no operations until `resume`. The clients that only read still send the kinds in `passing`.
+
+        A client that has just acquired something still releases it, here and after `end`. See `Workload.acquiring`.
+        """
         self._passing = passing
 
     def resume(self) -> None:
@@ -246,10 +249,11 @@ class Load:
     def _ask(self, number: int, epoch: int) -> None:
         worker, requests = self._workers[number], self._requests[number]
         failures, turns = 0, itertools.cycle(range(REPEAT_EVERY))
+        must_release = False
         while worker.epoch == epoch:
             if failures >= FAILING_FROM and isinstance(worker.raised, NotLeader) and self._group_of is None:
                 self._waiter.until(self._is_leader_silent, FOLLOWER_PAUSE_S, IDLE)
-            if self._passing is not None:
+            if self._passing is not None and not must_release:
                 is_watcher = bool(self._passing) and (self.workload.only_reads(number) or self._is_alone)
                 self._waiter.until(
                     lambda: self._passing is None, PASSING_S if is_watcher else math.inf, IDLE, every_s=1
@@ -262,17 +266,17 @@ class Load:
                 due_ns = self._pace.next_ns(number, now_ns)
             if due_ns > now_ns:
                 self._waiter.sleep((due_ns - now_ns) / 1e9, IDLE)
-            if self._waiter.is_cancelled:
+            if self._waiter.is_cancelled and not must_release:
                 return
             request = None
             with self._guarding_workload():
                 request = next(itertools.islice(requests, missed, None), None)
             if request is None:
                 return
-            if (passing := self._passing) is not None and request.f not in passing:
+            if (passing := self._passing) is not None and request.f not in passing and not must_release:
                 continue
             route, call_ns = self._route(worker, request), self._clock.now_ns()
-            if route is not None and not self._silent[worker.node].admit(number, route):
+            if route is not None and not self._silent[worker.node].admit(number, route) and not must_release:
                 continue
             is_repeatable = self._may_repeat is not None and next(turns) == 0
             try:
@@ -292,5 +296,6 @@ class Load:
             elif outcome == "ok" and request.f in self._leaders_kinds:
                 self._served_ns = self._clock.now_ns()
             failures = 0 if outcome == "ok" else failures + 1
+            must_release = not must_release and outcome == "ok" and request.f in self.workload.acquiring
             if outcome == "ok" and request.f not in worker.reads:
                 self.has_written = True

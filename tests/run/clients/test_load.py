@@ -26,6 +26,7 @@ from capsize.run.clients.load import Load
 from capsize.run.clients.worker import Worker
 from capsize.waiter import Waiter
 from capsize.workloads import Workload
+from capsize.workloads.lock import Locks
 
 WRITE, READ = Invocation("write", 1, 5), Invocation("read", 1)
 
@@ -260,6 +261,26 @@ def test_a_workload_that_breaks_ends_the_load_with_its_own_words(tmp_path: Path)
         time.sleep(0.01)
     load.stop()
     assert str(load.failure) == "the workload finite broke: KeyError: 'nothing comes to mind'"
+
+
+@pytest.mark.parametrize("interrupt", [Load.pause, Load.end])
+@pytest.mark.parametrize(("skipped", "following"), [("", "release"), ("release", "acquire")])
+def test_a_lock_is_released_although_the_load_pauses_or_ends(tmp_path, interrupt, skipped, following):
+    sent = []
+
+    class Interrupts(Client):
+        def invoke(self, op):
+            sent.append(op)
+            interrupt(load)
+            return Reply(1)
+
+    workload = Locks(1, 1)
+    workload.skip_operations(skipped)
+    load = load_of(tmp_path, workload, lambda node, process: Interrupts())
+    load.start()
+    assert wait_until(lambda: len(sent) >= 2, 30)
+    load.stop()
+    assert [op.f for op in sent] == ["acquire", following]
 
 
 def test_final_reads_go_on_with_a_new_client_when_one_never_lets_go(tmp_path: Path) -> None:
