@@ -59,6 +59,15 @@ def test_one_failed_write_of_a_received_snapshot_loses_nothing(tmp_path, mutant,
     assert any(each.name == "fail-operation" and each.landed for each in faults)
 
 
+@pytest.mark.fuse
+def test_a_node_that_crashed_and_will_vote_meets_a_restarted_leader(tmp_path):
+    verdict, faults = play(tmp_path, faults=("follower/cut/commands/one/crash/votes",))
+    expect_verdict(verdict.valid, True, verdict.axes)
+    crash, restart = [each for each in faults if each.name == "kill" and each.landed][1:3]
+    assert restart.targets != crash.targets
+    assert crash.start_ns < restart.start_ns < restart.over_ns < crash.over_ns
+
+
 def test_a_stall_that_is_arranged_for_a_voter_that_never_stands_is_no_bug(tmp_path):
     body = """
         import contextlib

@@ -87,6 +87,8 @@ def _play_parts(session: Session, parts: Combination, point: str | None, unfinis
             unfinished.callback(armed.discard)
             session.require(armed.wait(POINT_S), f"{node.name} did not come {point}")
             _record_fault(stage, before_return, str(point))
+            if parts.back == "crash" and parts.then == "votes":
+                _restart_leader(stage)
     session.caught_up(node)
     if parts.meanwhile == "snapshot" and point is None:
         is_received = session.received_snapshot(before_return)
@@ -139,6 +141,16 @@ def _record_fault(stage: Stage, before_return: NodeWatch, point: str) -> None:
     if parts.back != "crash":
         session.until(session.beside(lambda: stage.objects[-2:].add()).done, AFTER_FAILURE_S)
         session.sleep(AFTER_FAILURE_S)
+
+
+def _restart_leader(stage: Stage) -> None:
+    """Let the crashed node meet a leader that knows nothing of it, and so believes what it says about its log.
+
+    The old leader would repeat what it was sending, and that would overwrite what the crash has left.
+    """
+    session = stage.session
+    session.restart(session.leader(without=stage.node), wait=True)
+    session.leader(without=stage.node)
 
 
 def _require_overwritten(stage: Stage, watch: NodeWatch) -> None:
