@@ -2,7 +2,7 @@
 
     python bench/hunts.py planted --figures FILE                    ten minutes for each bug that default runs missed
     python bench/hunts.py planted --figures FILE --command COMMAND  the same with another capsize; use another FILE
-    python bench/hunts.py planted --figures FILE --set second       ten minutes for each held-out bug
+    python bench/hunts.py planted --figures FILE --set second       ten minutes for each bug of the second set
     python bench/hunts.py sound --figures FILE                      ten minutes and two seeds for each sound server
     python bench/hunts.py shipped --figures FILE                    published bugs of state machines; needs micromamba
 
@@ -97,7 +97,7 @@ def end_hunt(hunt: subprocess.Popen[bytes]) -> dict[str, Any]:
 def chosen_bugs(bug_set: str, only: str | None) -> Iterator[tuple[str, str]]:
     """Yield servers and the named bugs.
 
-    Without names, these are all held-out bugs, or those of the first set that three default runs missed at first.
+    Without names, these are all bugs of the second set, or those of the first that three default runs missed.
     """
     for server in SERVERS:
         names = [bug["name"] for bug in planted_bugs(server, bug_set)]

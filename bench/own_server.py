@@ -5,7 +5,7 @@
     python bench/own_server.py raftkv --figures FILE --campaign      # and the rest of a default campaign
     python bench/own_server.py raftkv --figures FILE --control 6     # six default runs of the server without a bug
     python bench/own_server.py raftkv --figures FILE --table         # only print what FILE holds
-    python bench/own_server.py raftkv --figures FILE --set second    # the held-out bugs instead of the first set
+    python bench/own_server.py raftkv --figures FILE --set second    # the second set of bugs instead of the first
     python bench/own_server.py raftkv --figures FILE --liveness-of FIRST --without election_s
 
 Each run adds a line to FILE, so the same command continues after an interruption. A bug counts as found if a run is
