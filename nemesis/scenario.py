@@ -42,6 +42,8 @@ class Scenario(Fault):
     faults: ClassVar[tuple[str, ...]] = ()
     """The faults that it cannot do without. It may inject another one only if `Session.can` allows that."""
     takes_quorum: ClassVar[bool] = False
+    shares: ClassVar[int] = 1
+    """The number of tests among which its crash points are split; see `Session.share`."""
     about: ClassVar[str] = "follower"
     """The target that describes its nodes. A step can name the node that becomes this follower or leader."""
     parts: ClassVar[Combination | None] = None
@@ -118,7 +120,9 @@ def _scenario(
     return name, _kind(name, description, faults=faults, needs=needs, hooks=all_hooks, nodes=nodes, **more)
 
 
-def _generated(parts: str, name: str | None = None, description: str | None = None) -> tuple[str, type[Scenario]]:
+def _generated(
+    parts: str, name: str | None = None, description: str | None = None, *, shares: int = 1
+) -> tuple[str, type[Scenario]]:
     """Return the row of the generated scenario `parts`, perhaps under a name of its own."""
     combination = Combination.parse(parts)
     values = combination.values
@@ -131,6 +135,7 @@ def _generated(parts: str, name: str | None = None, description: str | None = No
         takes_quorum=any(value.takes_quorum for value in values),
         about={"leader": "leader", "founder": "first"}.get(combination.who, "follower"),
         parts=combination,
+        shares=shares,
     )
 
 
@@ -220,11 +225,13 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
             "crash-point",
             nodes=1,
             snapshots=True,
+            shares=2,
         ),
         _generated(
             "follower/cut/snapshot/few/crash/leads",
             "snapshot-crash:received",
             "Crash a node between the file operations of a snapshot that it receives",
+            shares=2,
         ),
         _scenario(
             "broken-transfer", "Break off and delay a snapshot while the leader stays", "partition", snapshots=True

@@ -70,6 +70,8 @@ class Session(ClusterControl):
         self.has_used_subject = False
         self.tries = 1
         """Which try of the scenario this is."""
+        self.share: tuple[int, int] = (0, 1)
+        """If several tests split the crash points of a scenario: the index of this one, and their number."""
         self.notes: dict[str, Any] = {}
         """For what one scenario has learned about the system, and a later one can use."""
         self._lagging = Lagging(self, self.compaction, self.fill_log)
@@ -309,13 +311,16 @@ class Session(ClusterControl):
     def each_point(self, operations: Sequence[str], *, before: bool = False) -> Iterator[str]:
         """Yield the best crash points among these file operations; with `before`, the point before each of them.
 
-        The checklist shows at how many of them a fault of `arm` has landed.
+        It yields only those of this test's `share`, which may be none. The checklist shows at how many of them a fault
+        of `arm` has landed.
         """
         points = [f"before {each}" for each in operations] if before else crash_points.points_between(operations)
         self._known_points, end_s = points, self.waiter.now_s() + crash_points.POINTS_S
         most = crash_points.MAX_POINTS_IN_SCHEDULE if self.run.config.schedule else crash_points.MAX_POINTS
-        for point in points[:most]:
-            if self.waiter.now_s() > end_s or self.left_behind or self.waiter.is_cancelled:
+        index, count = self.share
+        for point in points[:most][index::count]:
+            self.require(not self.waiter.is_cancelled, "the run ended first")
+            if self.waiter.now_s() > end_s or self.left_behind:
                 return
             yield point
 

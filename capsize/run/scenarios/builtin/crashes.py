@@ -18,9 +18,11 @@ def crash_in_own_snapshot(session: Session) -> None:
     session.snapshot(node)  # a node's first snapshot creates files, which later ones overwrite
     session.fill_log(4)
     operations = session.snapshot(node)
-    session.require(operations, f"the snapshot of {node.name} showed no file operation of its own")
-    has_crashed = False
+    changes = [each for each in operations if not each.startswith("sync")]
+    session.require(changes, f"the snapshot of {node.name} showed no file operation of its own")
+    has_crashed = has_points = False
     for point in session.each_point(operations):
+        has_points = True
         objects, node = session.objects(6).fill(), session.follower()
         objects.add()
         session.caught_up(node)
@@ -32,4 +34,4 @@ def crash_in_own_snapshot(session: Session) -> None:
             session.reached(node, f"crashed {point}")
         session.caught_up(node)
         session.examine(node, objects)
-    session.require(has_crashed, f"{node.name} reached no file operation of a snapshot again")
+    session.require(has_crashed or not has_points, f"{node.name} reached no file operation of a snapshot again")

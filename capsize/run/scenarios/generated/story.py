@@ -42,7 +42,8 @@ def play(parts: Combination, session: Session) -> None:
     if _note_of(parts) not in session.notes:
         _play_round(session, parts, None)
     verb = parts.back.removeprefix("failed-")
-    operations = [each for each in session.notes[_note_of(parts)] if verb == "crash" or each.startswith(verb)]
+    seen = session.notes[_note_of(parts)]
+    operations = [each for each in seen if (not each.startswith("sync") if verb == "crash" else each.startswith(verb))]
     if not operations:
         raise Refused(f"the return showed no {'file operation' if verb == 'crash' else verb}")
     reasons: list[NotLanded | None] = []
@@ -53,8 +54,8 @@ def play(parts: Combination, session: Session) -> None:
         except NotLanded as reason:  # not every return takes the same steps
             reasons.append(reason)
             session.nemesis.heal()
-    if None not in reasons:
-        raise next(filter(None, reasons), NotLanded("no time was left for a crash point"))
+    if reasons and None not in reasons:
+        raise next(filter(None, reasons))
 
 
 def _note_of(parts: Combination) -> str:
