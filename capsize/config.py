@@ -376,11 +376,6 @@ class RunConfig:
     )
     skip_faults: str = option("", "Comma-separated default faults and scenarios to skip.", metavar="NAMES")
     skip_operations: str = option("", "Comma-separated operations that clients do not send.", metavar="NAMES")
-    aim: str = option(
-        "",
-        "First play the scenarios of these events, such as collision or restart:renew#2; none skips all scenarios.",
-        metavar="NAMES",
-    )
     seed: int = field(
         metadata={
             "option": Option("Seed for the faults and requests.", short="-s", left_out="random", between=(0, 2**63 - 1))

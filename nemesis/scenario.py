@@ -16,7 +16,6 @@ from capsize.class_loader import load_object
 from capsize.history.cluster.roster import MIN_VOTERS
 from capsize.nemesis.active import ActiveFaults, Errors
 from capsize.nemesis.fault import Fault, Plan, Probe
-from capsize.nemesis.old_names import current_name
 from capsize.nemesis.parts import Combination, is_generated_name
 from capsize.nemesis.target import Target
 
@@ -286,18 +285,14 @@ SCENARIOS: Mapping[str, type[Scenario]] = dict(
 
 @cache
 def built_in_scenario(name: str) -> type[Scenario] | None:
-    """Return capsize's scenario of this name, or None. Under an old name, it keeps that name as its `word`.
+    """Return capsize's scenario of this name, or None.
 
     Raises UsageError for a name that has the form of a generated scenario, but is none.
     """
-    kind = SCENARIOS.get(current_name(name))
+    kind = SCENARIOS.get(name)
     if kind is None and is_generated_name(name):
         return _generated(name)[1]
-    if kind is None or kind.word == name:
-        return kind
-    alias = cast("type[Scenario]", type(name, (kind,), {"__module__": __name__, "__doc__": kind.__doc__}))
-    alias.word = name
-    return alias
+    return kind
 
 
 @cache

@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 from capsize.config import SchedulePattern, is_given
 from capsize.errors import CapsizeError, UsageError, no_such
 from capsize.history.cluster.crash_points import KnownPoints
+from capsize.history.migrations.scenario_names import migrate_step
 from capsize.history.store import SCHEDULE, VERSION
 from capsize.history.versions import check_version
 from capsize.nemesis import brisk, scenario
@@ -366,7 +367,7 @@ def _step(item: object, counts: dict[str, int], where: str, nodes: Sequence[str]
         for key in item:
             if key not in KEYS:
                 raise no_such("key of a step", str(key), KEYS)
-        item = _convert_old_weather(item)
+        item = migrate_step(_convert_old_weather(item))
         when = trigger_from_json(item["when"]) if "when" in item else None
         until = trigger_from_json(item["until"]) if "until" in item else None
         if isinstance(until, Failpoint):

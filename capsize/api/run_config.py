@@ -30,7 +30,6 @@ class RunOptions(TypedDict, total=False):
     faults: Names | Sequence[str | Callable[..., object]]
     skip_faults: Names
     skip_operations: Names
-    aim: Names
     seed: int
     time_limit: float
     nodes: int

@@ -47,8 +47,6 @@ class Bisection:
     """Results by version."""
     missing: dict[str, str] = field(default_factory=dict[str, str])
     """Versions that cannot be installed or tested, with the reason."""
-    loads: int = 1
-    """The number of loads that the attempts use in turn. Perhaps only one of them shows the bug."""
 
     def search(self) -> Bisected:
         """Find both changes. Raises UsageError if `versions` lacks the known one."""
@@ -87,7 +85,7 @@ class Bisection:
     def _shows(self, version: str) -> bool | None:
         """Return whether a version has the bug; None if it cannot be tested."""
         if version not in self.tallies and version not in self.missing:
-            self._try(version, 1, self.loads * min(self.rate.clean_runs_needed or MAX_TRIES, MAX_TRIES))
+            self._try(version, 1, min(self.rate.clean_runs_needed or MAX_TRIES, MAX_TRIES))
         return None if version in self.missing else self.tallies[version].came_back > 0
 
     def _try(self, version: str, failures: int, tries: int) -> Tally:

@@ -12,7 +12,6 @@ from typing import Any
 
 from capsize.campaign.milder_faults import milder_steps, severity, with_length
 from capsize.campaign.trial import Trial
-from capsize.checker.cases.aim import NO_AIM
 from capsize.history.cluster.upgrades import UPGRADES
 from capsize.nemesis.crash_points.steps import chooses_point
 from capsize.nemesis.scenario import Scenario
@@ -100,12 +99,6 @@ class Candidate:
         """The kinds of operations that its load leaves out."""
         return str(self.others.get("skip_operations", "")).replace(",", " ").split()
 
-    @property
-    def aim(self) -> str:
-        """The scripts to which its load is narrowed; "" if it has the usual ones, or none."""
-        aim = str(self.others.get("aim", ""))
-        return "" if aim == NO_AIM else aim
-
     def without_setting(self, name: str) -> Candidate:
         """Return the candidate with one setting at its default."""
         return replace(self, settings={other: value for other, value in self.settings.items() if other != name})
@@ -131,7 +124,7 @@ class Candidate:
         steps, nodes = self.schedule.steps, self.others.get("nodes", 0)
         harm = sum(severity(step.fault) for step in steps)
         kinds = len(self.kinds) + NAMED_KINDS * any(map(chooses_point, steps))  # any crash point stands for many
-        return kinds, len(self.settings), nodes, len(steps), harm, not self.aim, -len(self.skipped_operations)
+        return kinds, len(self.settings), nodes, len(steps), harm, -len(self.skipped_operations)
 
     @cached_property
     def digest(self) -> str:
@@ -155,8 +148,6 @@ class Candidate:
             parts.append(self.others["workload"])
         if self.skipped_operations:
             parts.append(f"no {' or '.join(self.skipped_operations)}")
-        if self.aim:
-            parts.append(self.aim if "," not in self.aim else count(self.aim.count(",") + 1, "script"))
         if "rate" in self.others and not self.has_only_scenarios:
             parts.append(f"{self.others['rate']:g}/s")
         parts += [f"{name}={value}" for name, value in self.settings.items()]

@@ -90,7 +90,7 @@ GROUPS: Mapping[str, str] = {
     "How to read": "--format --field --word --read",
     "What to check": "--model --level --checker --budget --twice --only",
     "Runs": "--seed --for --runs --rounds --minutes --time-limit --stop-at-anomaly",
-    "Clients": "--workload --skip-operations --aim --concurrency --rate --operations --timeout",
+    "Clients": "--workload --skip-operations --concurrency --rate --operations --timeout",
     "Faults": "--faults --skip-faults --schedule --trial --scripts --scenario --profile --mix --fault-interval "
     "--fault-duration --quiet-start --quiet-period --quorum --recovery-timeout",
     "Where it runs": "--nodes --backend --disk --workers --jobs",

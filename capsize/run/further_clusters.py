@@ -184,11 +184,8 @@ class FurtherClusters:
         return None
 
     def _trial_alone(self) -> NextCluster | None:
-        """Return a cluster for one scenario whose failure may be due to another one, or to a random fault.
-
-        With --aim there is none: only the first cluster sends the requests that it asks for.
-        """
-        if self._given.aim or is_given(self._given, "time_limit_s") or len(self._alone) >= MAX_ALONE:
+        """Return a cluster for one scenario whose failure may be due to another one, or to a random fault."""
+        if is_given(self._given, "time_limit_s") or len(self._alone) >= MAX_ALONE:
             return None
         for cluster in (each for each in self.ended if self._exit_code(each) == 1):
             for result in results_of(cluster.verdict):

@@ -20,7 +20,7 @@ NEAR_DEADLINE_S = 0.25
 
 
 class Event(StrEnum):
-    """What a case can meet. The values are names for --aim."""
+    """What a case can meet."""
 
     LEADER_CHANGE = "leader-change"
     RESTART = "restart"
@@ -32,12 +32,6 @@ class Event(StrEnum):
     COLLISION = "collision"
     DEADLINE = "deadline"
     LOST_ANSWER = "lost-answer"
-
-    def is_possible(self, nodes: int, *, upgrades: bool) -> bool:
-        """Return whether the event can happen in a cluster of this size."""
-        if self is Event.UPGRADE:
-            return upgrades
-        return nodes > 1 or self not in (Event.LEADER_CHANGE, Event.INSTALLED_SNAPSHOT, *STALE)
 
 
 SPANNED = (Event.LEADER_CHANGE, Event.RESTART, Event.SNAPSHOT_RESTART, Event.INSTALLED_SNAPSHOT, Event.UPGRADE)

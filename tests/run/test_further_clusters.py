@@ -278,9 +278,7 @@ def test_a_scenario_that_is_missed_again_does_not_spoil_a_run_that_passes_by_ign
     assert run.clusters.deciding == 0
 
 
-@pytest.mark.parametrize(
-    "settings", [{"ignore": ["stale-read"]}, {"stop_at_anomaly": True}, {"time_limit_s": 300}, {"aim": "restart"}]
-)
+@pytest.mark.parametrize("settings", [{"ignore": ["stale-read"]}, {"stop_at_anomaly": True}, {"time_limit_s": 300}])
 def test_no_scenario_is_played_alone_if_the_user_wants_no_more(settings):
     assert Run(**settings).end(in_doubt("restart"), passed("join")) is None
 

@@ -9,9 +9,7 @@ from functools import cached_property
 from random import Random
 from typing import Any
 
-from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import Event, Script, Send
-from capsize.history.cluster.script_lines import UNSCRIPTED
 from capsize.history.operation import Invocation, Outcome
 from capsize.seed import stream
 from capsize.workloads.framework.spec_objects import MAX_UNKNOWN, ServerObject
@@ -26,7 +24,6 @@ REPEATS, MAX_DRAIN = 2, 8
 CYCLES = 3
 OUT_OF_TURN = 1e-6
 """The weight of fallback commands, which are chosen only if an object cannot take the wanted command."""
-RACES = (Event.COLLISION, Event.DEADLINE)
 
 
 @dataclass
@@ -42,8 +39,8 @@ class _Object:
 class ClassObjects:
     """The `ObjectSource` for a workload that is defined by a user's class."""
 
-    def __init__(self, workload: SpecWorkload, aim: str = "") -> None:
-        self._workload, self._aim = workload, Aim.parse(aim)
+    def __init__(self, workload: SpecWorkload) -> None:
+        self._workload = workload
         self._objects: dict[Any, _Object] = {}
         self._weights = {name: each.weight for name, each in workload.definition.methods.items() if not each.is_query}
         self._turns = itertools.count()
@@ -51,11 +48,10 @@ class ClassObjects:
 
     @cached_property
     def _scripts(self) -> list[Script]:
-        """The scripts that --aim selects, and that wait for no timer. Races are left to the scenario `no-fault`."""
+        """The scripts that wait for no timer. Races are left to the scenario `no-fault`."""
         if not self._workload.has_scripts:
             return []
-        events = [Event.RESTART] if self._aim.targets is None else [each for each in Event if each not in RACES]
-        scripts = [each for event in events for each in self._aim.scripts(self._workload.exploration, event).values()]
+        scripts = self._workload.exploration.scripts(Event.RESTART).values()
         return [each for each in scripts if all(isinstance(action, Send) for action in each.setup)]
 
     def new_keys(self, count: int) -> list[int]:
@@ -63,9 +59,6 @@ class ClassObjects:
         for target in targets:
             self._objects.setdefault(target.key, _Object(target, stream(self._workload.seed, "objects", target.key)))
         return [target.key for target in targets]
-
-    def script_of(self, key: int) -> str:
-        return UNSCRIPTED
 
     def filling(self, key: int) -> Iterator[Invocation]:
         each, growing = self._objects[key], self._workload.growing_commands

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import copy
 import itertools
 import threading
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from random import Random
 from typing import Any
 
-from capsize.history.cluster.script_lines import UNSCRIPTED
 from capsize.history.operation import Invocation, Outcome, Value
 from capsize.seed import stream
 from capsize.workloads.framework.workload import Workload
@@ -42,9 +40,6 @@ cas is preferred because its answer shows what the key held, and whether the cas
 class _Key:
     commands: list[str]
     rng: Random
-    event: str | None = None
-    method: str | None = None
-    """For --aim: the event that the key is to meet, and the kind of request with which it does."""
     value: Value = None
     """The register's value after the last successful command."""
     is_in_doubt: bool = False
@@ -61,25 +56,6 @@ class KeyObjects:
         self._keys: dict[Any, _Key] = {}
         self._numbers = itertools.count(FIRST_VALUE)
         self._lock = threading.Lock()
-        self._aims: list[tuple[str | None, str | None]] = [(None, None)]
-
-    def aimed_at(self, events: Sequence[tuple[str, Collection[str]]]) -> KeyObjects:
-        """Return a source whose keys meet these events, each with some methods or else with all.
-
-        It shares its keys and values with this one, so none is used twice.
-        """
-        aimed = copy.copy(self)
-        aimed._aims = [
-            (event, method)
-            for event, named in events
-            for method in [f for f in self.methods if f in named] or self.methods
-        ]
-        return aimed
-
-    @property
-    def methods(self) -> list[str]:
-        """The kinds of requests that its keys can get."""
-        return [*dict.fromkeys(itertools.chain(*self._kinds)), *sorted(self._workload.reads)]
 
     @property
     def _kinds(self) -> list[list[str]]:
@@ -93,13 +69,8 @@ class KeyObjects:
         with self._lock:
             keys = list(range(FIRST_KEY + len(self._keys), FIRST_KEY + len(self._keys) + count))
             for key in keys:
-                aim = self._aims[key % len(self._aims)]
-                self._keys[key] = _Key(kinds[key % len(kinds)], stream(workload.seed, "objects", key), *aim)
+                self._keys[key] = _Key(kinds[key % len(kinds)], stream(workload.seed, "objects", key))
         return keys
-
-    def script_of(self, key: int) -> str:
-        each = self._keys[key]
-        return UNSCRIPTED if each.event is None else f"{each.event}:{each.method}"
 
     def enlarge(self, keys: Sequence[int]) -> None:
         """Give these keys only numbers for which the workload `large` sends its longest texts."""
@@ -116,13 +87,7 @@ class KeyObjects:
         yield from self._one(key, next(iter(self._keys[key].commands), None))
 
     def command(self, key: int) -> Invocation | None:
-        each = self._keys[key]
-        f = each.method if each.method in each.commands else self._choose(key, without="delete")
-        return next(self._one(key, f), None)
-
-    def _request(self, key: int, f: str) -> Invocation | None:
-        """Return a request of one of the `methods`."""
-        return next(iter(self.queries(key)) if f in self._workload.reads else self._one(key, f), None)
+        return next(self._one(key, self._choose(key, without="delete")), None)
 
     def change(self, key: int, *, rare: bool = False) -> Iterator[Invocation]:
         return self._one(key, self._choose(key))
@@ -147,8 +112,7 @@ class KeyObjects:
 
     def rivals(self, key: int) -> tuple[Invocation, Invocation] | None:
         f = "cas" if "cas" in self._keys[key].commands else self._choose(key)
-        first, method = next(self._one(key, f), None), self._keys[key].method
-        second = next(self._one(key, f), None) if method is None else self._request(key, method)
+        first, second = next(self._one(key, f), None), next(self._one(key, f), None)
         return None if first is None or second is None else (first, second)
 
     def queries(self, key: int) -> list[Invocation]:

@@ -27,10 +27,6 @@ class ObjectSource(Protocol):
         """Return consecutive keys that no request has used."""
         ...
 
-    def script_of(self, key: int) -> str:
-        """Return the name under which the history lists the object."""
-        ...
-
     def filling(self, key: int) -> Iterable[Invocation]:
         """Yield at least 5 varied commands."""
         ...
@@ -83,8 +79,8 @@ def has_objects(workload: Workload) -> bool:
     return workload.name in COMMANDS and type(workload).__module__.startswith("capsize.workloads.")
 
 
-def source_of(workload: Workload, aim: str = "") -> ObjectSource | None:
-    """Return a new source of objects; None if the workload has none. `aim` is the value of --aim."""
+def source_of(workload: Workload) -> ObjectSource | None:
+    """Return a new source of objects; None if the workload has none."""
     if isinstance(workload, SpecWorkload):
-        return ClassObjects(workload, aim)
+        return ClassObjects(workload)
     return KeyObjects(workload) if has_objects(workload) else None

@@ -8,11 +8,9 @@ from functools import cached_property
 from random import Random
 from typing import Any
 
-from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.exploration import Exploration, explore
 from capsize.checker.cases.script import Event, Send
 from capsize.checker.spec.arguments import Supply
-from capsize.errors import no_such
 from capsize.history.operation import Invocation
 from capsize.seed import stream
 from capsize.workloads.framework.spec_objects import ServerObject
@@ -46,12 +44,6 @@ class SpecScripts(SpecRequests):
     def script_clients(self) -> int:
         """The number of clients that the scripts have on each node. A collision needs two."""
         return max(2, min(3, self.clients_per_node))
-
-    def check_aim(self, text: str) -> None:
-        """Raise UsageError if a value of --aim names an unknown event or method."""
-        for name in sorted(Aim.parse(text).methods):
-            if not hasattr(self.definition.cls, name):
-                raise no_such("method", name, self.definition.methods, flag="--aim")
 
     def script_objects(self, count: int) -> list[ServerObject]:
         """Return unused objects with consecutive keys; with one state, always the only object."""

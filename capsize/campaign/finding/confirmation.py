@@ -55,11 +55,7 @@ class Replay:
     """The first run that may show the bug; without one, the latest run that does not count."""
     ended_by: str | None = None
     seconds: float = 0.0
-    aims: tuple[str, ...] = ()
-    """The values of --aim under which the failure rate may have been measured. Each needs its own clean runs."""
-    clean_by_aim: Counter[str] = field(default_factory=Counter[str])
     points: PointEvidence = field(init=False)
-    _planned: int = 0
 
     def __post_init__(self) -> None:
         self.points = PointEvidence(self.finding, self.needed or 0)
@@ -68,10 +64,7 @@ class Replay:
         """Return the setup of the next real run, chosen so that it adds the evidence that is still missing."""
         reproducer = self.finding.reproducer
         assert isinstance(reproducer, RealReproducer)
-        reproducer = self.points.next_reproducer(reproducer, has_clean_runs=self._has_clean_runs())
-        aims = self._aims_without(self._wanted_factor) or self.aims
-        self._planned += 1
-        return reproducer.with_aim(aims[(self._planned - 1) % len(aims)]) if aims else reproducer
+        return self.points.next_reproducer(reproducer, has_clean_runs=self._has_clean_runs())
 
     def add_points(self, of_run: KnownPoints, schedule: Schedule) -> None:
         """Take the crash points of the last real run. If a point was only rare, the runs without it prove nothing."""
@@ -80,7 +73,7 @@ class Replay:
         removed, missed = set(self.points.removed), self.points.missed.copy()
         self.points.add(of_run, schedule, self.last)
         if removed.difference(self.points.removed):
-            self.clean, self.clean_before, self.clean_by_aim = 0, 0, Counter()
+            self.clean, self.clean_before = 0, 0
         if self.points.missed - missed:  # the next runs wait at other points
             self.doubtful_in_a_row = 0
 
@@ -99,7 +92,6 @@ class Replay:
             return
         if outcome.doubt is None:
             self.clean += 1
-            self.clean_by_aim[outcome.aim] += 1
             self.doubtful_in_a_row = 0
             return
         self.doubtful += 1
@@ -125,20 +117,14 @@ class Replay:
     @property
     def needed(self) -> int | None:
         """The clean runs that confirm a fix; None if no number does."""
-        needed = self.finding.clean_runs_needed
-        return needed and needed * max(1, len(self.aims))
+        return self.finding.clean_runs_needed
 
     @property
     def _wanted_factor(self) -> int:
         return 1 if self.may_be_fixed else UNCHANGED_FACTOR
 
     def _has_clean_runs(self, factor: int = 1) -> bool:
-        return self.needed is not None and self.clean >= factor * self.needed and not self._aims_without(factor)
-
-    def _aims_without(self, factor: int) -> list[str]:
-        """Return the loads that have had too few clean runs."""
-        needed = factor * (self.finding.clean_runs_needed or 0)
-        return [aim for aim in self.aims if self.clean_by_aim[aim] < needed]
+        return self.needed is not None and self.clean >= factor * self.needed
 
     @property
     def may_be_fixed(self) -> bool:
@@ -224,22 +210,12 @@ def _lack_of_chances(outcome: Outcome, finding: Finding) -> str | None:
     if lack := _lack_of_faults(outcome, finding, finding.reproducer.schedule) or _lack_of_last_look(outcome, finding):
         return lack
     config = finding.reproducer.config
-    script = finding.script or _event_of_only_script(config.aim)
-    if script not in (None, *outcome.played):
-        return f"no script met the event {script}, which showed the anomaly"
+    if finding.script not in (None, *outcome.played):
+        return f"no script met the event {finding.script}, which showed the anomaly"
     usual = min(finding.after_answers, round(config.rate * config.time_limit_s))  # a stall prolongs the load
     if outcome.answers < MIN_ANSWERS * usual:
         return f"only {count(outcome.answers, 'operation')} succeeded, but the anomaly usually took {usual:,}"
     return None
-
-
-def _event_of_only_script(aim: str) -> str | None:
-    """Return the event of the script that `aim` names; None unless it names exactly one script.
-
-    Findings of release 0.9 record their event only in `aim`.
-    """
-    event, _, name = aim.partition(":")
-    return event if name and "," not in aim else None
 
 
 def _lack_of_last_look(outcome: Outcome, finding: Finding) -> str | None:

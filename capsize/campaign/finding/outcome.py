@@ -25,7 +25,7 @@ from capsize.diagnosis.crash_points import by_suspicion, last_right_ns
 from capsize.diagnosis.suspect_scenarios import shown_ns, suspect_scenarios, with_time
 from capsize.history import store
 from capsize.history.cluster.crash_points import CRASH_POINT, KnownPoints, crashes_of
-from capsize.history.cluster.scenarios import AIMED_AT, EVERY_NODE
+from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.history.cluster.schedule_steps import begun_scenarios, scheduled_faults
 from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import SCENARIO, RecordedFault, Timeline
@@ -143,11 +143,9 @@ class Outcome:
     points: tuple[SuspectPoint, ...] = ()
     """The crash points that may have caused the anomaly, the most suspect first."""
     script: str | None = None
-    """The script on whose object the anomaly showed, as --aim names it."""
+    """The script on whose object the anomaly showed, such as "collision:renew#2.1"."""
     played: tuple[str, ...] = ()
     """The events that scripts have met."""
-    aim: str = ""
-    """The run's value of --aim."""
     file_operations: tuple[str, ...] = ()
     """What the disks saw, if the run had crash points."""
     scenarios: tuple[int, ...] = ()
@@ -286,7 +284,6 @@ def observe(
         steps_before=steps_before(timeline, scheduled[scenarios[0]], _proved_ns(shown)) if scenarios else None,
         script=_failed_script(timeline, shown),
         played=played_events(timeline),
-        aim=run.facts.child("config").text("aim"),
         file_operations=tuple(sorted(KnownPoints.of(timeline).seen)),
         failed_step=next(filter(None, (JsonObject.of(each.details).text("step") for each in shown)), None),
         survived=tuple(JsonObject.of(figures).child(SURVIVAL).texts("survived")),
@@ -397,12 +394,8 @@ def _suspect_points(
 
 
 def played_events(timeline: Timeline) -> tuple[str, ...]:
-    """Return the events that had scripts, without those whose scenarios of --aim all missed their state."""
-    events = {name.partition(":")[0] for name in scripted_objects(timeline).values()}.intersection(Event)
-    aimed = [(each, JsonObject(each.lines[0].value).texts(AIMED_AT)) for each in begun_scenarios(timeline)]
-    met = {event for each, aimed_at in aimed if each.landed for event in aimed_at}
-    missed = {event for _, aimed_at in aimed for event in aimed_at} - met
-    return tuple(sorted(events - missed))
+    """Return the events that had scripts."""
+    return tuple(sorted({name.partition(":")[0] for name in scripted_objects(timeline).values()}.intersection(Event)))
 
 
 def _failed_script(timeline: Timeline, anomalies: Sequence[Anomaly]) -> str | None:

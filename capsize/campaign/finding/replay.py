@@ -86,8 +86,7 @@ def replay_finding(
         time_limit(seconds, pool) as interruption,
     ):
         has_changed = changed or not with_old_settings.reproducer.has_settings(options or {})
-        aims = finding.reproducer.possible_aims() if isinstance(finding.reproducer, RealReproducer) else ()
-        replay = Replay(for_this_release(finding), has_changed=has_changed, aims=aims)
+        replay = Replay(for_this_release(finding), has_changed=has_changed)
         session = _Session(replay, root, shown_runs, pool, interruption, log, trusts_fingerprint=not changed)
         with contextlib.suppress(EndedEarly):
             if isinstance(finding.reproducer, RealReproducer):
@@ -196,7 +195,7 @@ def repeat(
 ) -> Generator[Outcome, None, None]:
     """Yield the outcomes of runs on real nodes, in the order of their starts.
 
-    `reproducers` may differ from the finding's own in their faults, their length and their `aim`. Any failure of a
+    `reproducers` may differ from the finding's own in their faults and their length. Any failure of a
     `guilty` scenario counts as the finding's bug.
     After the interruption, yield those of the runs that it has cut short, and then raise EndedEarly.
     """
@@ -204,7 +203,7 @@ def repeat(
     assert isinstance(reproducer, RealReproducer)
     testbed = replace(reproducer.testbed(root, name), returns_cut_runs=True)
     trials = (
-        replace(each.trial, options={"aim": each.config.aim, "time_limit_s": each.config.time_limit_s})
+        replace(each.trial, options={"time_limit_s": each.config.time_limit_s})
         for each in itertools.takewhile(lambda _: not interruption.by, reproducers)
     )
     with contextlib.closing(in_order(workers, testbed, trials)) as futures:

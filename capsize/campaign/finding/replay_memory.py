@@ -27,8 +27,6 @@ class ReplayMemory:
             self._replay.clean_before = stored.whole("clean") or 0
             self._replay.clean += self._replay.clean_before
             self._replay.doubtful += stored.whole("doubtful") or 0
-            by_aim = stored.child("clean_by_aim")
-            self._replay.clean_by_aim.update({aim: by_aim.whole(aim) or 0 for aim in by_aim})
             self._replay.points.restore(stored.child("points"))
 
     def save(self) -> None:
@@ -39,7 +37,7 @@ class ReplayMemory:
         replay = self._replay
         counts: dict[str, object] = {}
         if not replay.is_settled and not replay.is_suspect:
-            counts = {"clean": replay.clean, "doubtful": replay.doubtful, "clean_by_aim": dict(replay.clean_by_aim)}
+            counts = {"clean": replay.clean, "doubtful": replay.doubtful}
             counts["points"] = replay.points.to_json()
         # A simulated failure needs no memory: the same seeds will show it again.
         failed = replay.failed_before or (replay.came_back and not replay.finding.exact)

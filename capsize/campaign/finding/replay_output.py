@@ -26,7 +26,7 @@ def sentences_of(replay: Replay) -> list[str]:
         return [f"the scenario {finding.shown_in} still fails: run {replay.runs} showed {replay.anomaly}"]
     if replay.came_back:
         under_name = "" if replay.anomaly == finding.anomaly else f", as {replay.anomaly}"
-        cost = cost_sentence(finding, len(replay.aims) or 1)
+        cost = cost_sentence(finding)
         return [f"{finding.anomaly} reproduced in run {replay.runs}{under_name}", *filter(None, [cost])]
     if replay.anomaly is not None:
         return [f"run {replay.runs} showed {replay.anomaly}, a different failure than {finding.anomaly}"]
@@ -38,8 +38,6 @@ def sentences_of(replay: Replay) -> list[str]:
     sentences = [answer, _strength(replay)]
     if replay.points.removed:
         sentences.append(str(replay.points))
-    if len(replay.aims) > 1:
-        sentences.append("the finding does not state its `aim`, so it needs its clean runs with and without scripts")
     if replay.clean_before:
         sentences.append(f"this includes {count(replay.clean_before, 'run')} of earlier replays of the same program")
     if replay.uncounted is not None and not replay.is_suspect:
@@ -74,7 +72,7 @@ def _strength(replay: Replay) -> str:
         elif covers_no_file(finding.fingerprint):
             reason = "the finding covers no file of its program, because the command names none"
         return f"{reason}; if capsize missed your fix, pass --changed (in Python, changed=True)"
-    missing = replay.points.lack or str(cost_sentence(finding, len(replay.aims) or 1))
+    missing = replay.points.lack or str(cost_sentence(finding))
     if replay.ended_by is None:
         return missing
     return f"ended by {replay.ended_by}; {missing}. Run the command again, or raise --for"

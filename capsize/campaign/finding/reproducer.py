@@ -12,37 +12,29 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from capsize.campaign.candidate import Candidate, is_scenario
+from capsize.campaign.candidate import Candidate
 from capsize.campaign.testbeds.library import simulated_library
 from capsize.campaign.testbeds.real_nodes import RealNodes
 from capsize.campaign.testbeds.simulated import SimulatedCore, simulated_testbed
 from capsize.campaign.trial import TRIAL, Trial
 from capsize.campaign.workers import Workers, open_workers
-from capsize.checker.cases.aim import NO_AIM
-from capsize.checker.cases.script import STALE, Event
 from capsize.class_loader import file_of, relocate, same_class
 from capsize.cluster.loading.find import load, make
 from capsize.config import GIVEN, MAELSTROM, RunConfig, check_between
 from capsize.credentials import is_stored_as
-from capsize.history.cluster.fault_table import fault_facts
-from capsize.history.versions import FIRST, check_version
+from capsize.history.versions import check_version
 from capsize.nemesis.schedule import DAY_S, Schedule, parse
-from capsize.run.plan.planner import plan_run
 from capsize.run.plan.upgrade import option_value
 from capsize.simulator.drivers.reference import WORD
-from capsize.workloads.framework.spec_workload import SpecWorkload
-from capsize.workloads.register import Registers
 
 STATED = (
-    *("system", "options", "workload", "skip_operations", "aim", "nodes", "concurrency", "rate"),
+    *("system", "options", "workload", "skip_operations", "nodes", "concurrency", "rate"),
     *("timeout_s", "recovery_timeout_s", "time_limit_s", "seed"),
 )
 """The fields of a config that the file always states, as a later release may have other defaults."""
 UNUSED = ("name", "faults", "schedule", "pattern", "stop_at_anomaly", GIVEN)
 LOAD_FIELDS = ("workload", "skip_operations", "concurrency", "rate", "timeout_s")
 MIN_EVERY_S = 0.1
-VERSION_WITH_AIMED_SCENARIOS = 6
-"""In a finding of an earlier version, a load without scenarios had scripts that waited for its faults."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,39 +44,6 @@ class RealReproducer:
     config: RunConfig
     schedule: Schedule
     every_s: float | None = None
-    states_aim: bool = True
-    """False if it comes from a file that does not say which scripts the load had."""
-
-    def possible_aims(self) -> tuple[str, ...]:
-        """Return the values of --aim that stand for the loads under which its rate may have been measured.
-
-        Release 0.8 had no scripts. Later ones played them unasked: a class for all events, and registers for stale
-        nodes. Raises as `plan_run`.
-        """
-        if self.states_aim:
-            return (self.config.aim,)
-        config = self.config
-        workload = plan_run(replace(config, faults=(), then={})).workload
-        events: Sequence[Event] = ()
-        if isinstance(workload, SpecWorkload):
-            events = list(Event)
-        elif type(workload) is Registers:
-            events = STALE
-        aim = ",".join(event for event in events if self._may_have_met(event))
-        return (NO_AIM, aim) if aim else (NO_AIM,)
-
-    def _may_have_met(self, event: Event) -> bool:
-        """Return whether its own faults can bring an event about. A replay must not add faults of another kind."""
-        if not event.is_possible(self.config.nodes, upgrades=bool(self.config.then)):
-            return False
-        faults = [fault_facts(step.fault.word) for step in self.schedule.steps]
-        if event in (Event.DEPOSED_LEADER, Event.LOST_ANSWER) and self.config.nodes > 1:
-            return any(fault.state != "down" for fault in faults)  # their scenarios replace a leader that lives on
-        return bool(faults) or event in (Event.COLLISION, Event.DEADLINE)
-
-    def with_aim(self, aim: str) -> RealReproducer:
-        """Return the reproducer with this value of --aim."""
-        return replace(self, config=replace(self.config, aim=aim), states_aim=True)
 
     @property
     def trial(self) -> Trial:
@@ -106,8 +65,6 @@ class RealReproducer:
         varied = {name for name, values in system.drawn.items() if len(values) > 1 and name not in config.then}
         settings = {name: value for name, value in config.options.items() if name in varied}
         others = {name: getattr(config, name) for name in LOAD_FIELDS}
-        if config.aim:
-            others["aim"] = config.aim
         if not system.node_count:
             others["nodes"] = config.nodes
         fixed = replace(config, options={name: value for name, value in config.options.items() if name not in varied})
@@ -172,7 +129,7 @@ class RealReproducer:
         """Return the reproducer's keys of a finding's file."""
         config, usual = self.config.to_json(), RunConfig(seed=0).to_json()
         chosen = [name for name in config if name not in UNUSED and config[name] != usual[name]]
-        data = {name: config[name] for name in (*STATED, *chosen) if name != "aim" or self.states_aim}
+        data = {name: config[name] for name in (*STATED, *chosen)}
         if self.schedule.seed != self.config.seed:
             data["schedule_seed"] = self.schedule.seed
         return data | {"every_s": self.every_s, "faults": [step.to_json() for step in self.schedule.steps]}
@@ -188,19 +145,7 @@ class RealReproducer:
         steps = {"seed": data.get("schedule_seed", config.seed), "steps": data["faults"]}
         if (every_s := data.get("every_s")) is not None:
             check_between("every_s", every_s, MIN_EVERY_S, DAY_S, "seconds")
-        reproducer = cls(config, parse(json.dumps(steps), where="faults"), every_s, "aim" in data)
-        is_earlier = data.get("version", FIRST) < VERSION_WITH_AIMED_SCENARIOS
-        if is_earlier and data.get("aim") == "" and not any(map(is_scenario, reproducer.schedule.steps)):
-            return reproducer._with_former_scripts(data)
-        return reproducer
-
-    def _with_former_scripts(self, data: Mapping[str, Any]) -> RealReproducer:
-        """Return the reproducer of a finding of release 0.10, whose load played scripts without any --aim."""
-        if script := data.get("script"):
-            return self.with_aim(str(script))
-        if self.config.workload == Registers.name and data.get("operations"):  # it showed on keys of the random load
-            return self
-        return replace(self, states_aim=False)
+        return cls(config, parse(json.dumps(steps), where="faults"), every_s)
 
 
 @dataclass(frozen=True, slots=True)

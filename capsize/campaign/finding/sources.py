@@ -12,22 +12,22 @@ from typing import Any
 from capsize.analysis import library_verdict
 from capsize.analysis.ignoring import finding_name, first_ignored, names_of
 from capsize.analysis.simulation.evidence import is_simulated
-from capsize.campaign.candidate import is_scenario
 from capsize.campaign.finding.file import FILE, MARK, Finding
-from capsize.campaign.finding.outcome import played_events, related_anomalies, witness_of
+from capsize.campaign.finding.outcome import related_anomalies, witness_of
 from capsize.campaign.finding.project_folder import in_project
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.recorded_schedule import only_struck, read_timeline
+from capsize.campaign.finding.recorded_schedule import only_struck
 from capsize.campaign.finding.reproducer import RealReproducer, SimulatedReproducer
 from capsize.campaign.testbeds.alarms import anomaly_names
 from capsize.campaign.trial import TRIAL, Trial, read_trial
-from capsize.checker.cases.aim import NO_AIM
 from capsize.cluster.fetch.versions import is_release
 from capsize.config import RunConfig, replay_limit_s
 from capsize.diagnosis.catalog import anomaly_name
 from capsize.errors import UsageError
 from capsize.history import store
 from capsize.history.json_object import JsonObject
+from capsize.history.migrations.findings import migrate_finding
+from capsize.history.migrations.scenario_names import migrate_config
 from capsize.nemesis.schedule import Schedule, parse
 from capsize.report.stored_run import FINDING, StoredRun
 from capsize.run.origin.program_files import is_finding
@@ -46,7 +46,7 @@ def read_finding(path: Path) -> Finding:
         directory = path.resolve().parent / data.text("directory")
         path = path.absolute()
         with in_project(directory.resolve() if directory.is_dir() else Path.cwd()):  # a fault may be the user's class
-            finding = Finding.from_json(data, path)
+            finding = Finding.from_json(JsonObject(migrate_finding(data)), path)
         if finding.exact and "first" in data:  # a hunt of release 0.6 has the unshrunk trial only there
             return with_first_trial(finding, Trial.from_json(data["first"]["trial"]))
         return finding
@@ -149,8 +149,6 @@ def finding_of_run(folder: Path, anomaly: str) -> Finding:
     with contextlib.chdir(directory):
         schedule = only_struck(schedule_of(folder), folder / store.HISTORY)
     config = config_of(run)
-    if not config.aim and not any(map(is_scenario, schedule.steps)):  # earlier releases then played scripts unasked
-        config = replace(config, aim=",".join(played_events(read_timeline(folder / store.HISTORY))))
     reproducer = RealReproducer(config, schedule)
     return Finding(anomaly, reproducer, directory, run.text("fingerprint") or None, origin=folder.name)
 
@@ -171,8 +169,7 @@ def schedule_of(folder: Path) -> Schedule:
 
 def config_of(run: Mapping[str, Any]) -> RunConfig:
     """Return the settings of a stored run. If it tested a default release, name that: the default may have changed."""
-    stored = {"aim": NO_AIM, **run.get("config", {})}  # releases without that key had no scripts
-    config = replace(RunConfig.from_json(stored), time_limit_s=replay_limit_s(run))
+    config = replace(RunConfig.from_json(migrate_config(run.get("config", {}))), time_limit_s=replay_limit_s(run))
     product, _, release = str(run.get("tested", "")).partition(" ")
     if product != config.system or not is_release(release) or "version" in config.options:
         return config

@@ -8,7 +8,6 @@ from capsize.campaign.finding.file import Finding
 from capsize.campaign.finding.rate import Tally
 from capsize.campaign.finding.reproducer import RealReproducer
 from capsize.campaign.milder_faults import with_length
-from capsize.checker.cases.aim import NO_AIM
 from capsize.diagnosis.cause.sentences import general_clause
 from capsize.nemesis.scenario import built_in_scenario
 from capsize.text.formatting import count
@@ -28,12 +27,11 @@ def rate_sentence(finding: Finding) -> str:
     return f"{anomaly} reproduces in {tally.came_back} of {count(tally.tries, 'run')}{after}"
 
 
-def cost_sentence(finding: Finding, loads: int = 1) -> str | None:
-    """Return what it takes to confirm a fix under this many loads; None if the finding cannot confirm one."""
+def cost_sentence(finding: Finding) -> str | None:
+    """Return what it takes to confirm a fix; None if the finding cannot confirm one."""
     needed = finding.clean_runs_needed
     if needed is None:
         return None
-    needed *= loads
     sentence = f"confirming a fix takes {count(needed, 'clean run')}"
     if finding.run_s is None:
         return sentence
@@ -65,8 +63,6 @@ def facts_of(finding: Finding) -> list[tuple[str, str]]:
         lines.append(("or", f"the scenario also failed as {', '.join(finding.symptoms)}; that counts as the same bug"))
     if config.skip_operations:
         lines.append(("load", f"leaves out these operations: {config.skip_operations.replace(',', ', ')}"))
-    if config.aim not in ("", NO_AIM):
-        lines.append(("load", f"plays only these scripts, each on many objects: {config.aim.replace(',', ', ')}"))
     if finding.causes:
         best, *weaker = finding.causes
         rest = f" (or {count(len(weaker), 'other cause')})" if weaker else ""

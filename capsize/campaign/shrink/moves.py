@@ -120,12 +120,6 @@ def _leading_to(suspect: SuspectPoint, steps: Sequence[Step]) -> list[Step]:
     return [replace(step, when=Serving(for_s=LEAD_S, at_most_s=SERVING_WITHIN_S))]
 
 
-def one_script(failure: Try) -> Candidate:
-    """Return the script that failed, alone and on many objects. The scenario of its event takes the place of faults."""
-    assert failure.outcome.script is not None
-    return replace(without_faults(failure.candidate.with_options(aim=failure.outcome.script)), time_limit_s=LOOP_S)
-
-
 def last_steps(failure: Try) -> Candidate:
     """Return the faults just before the anomaly in a loop, with the overlaps and distances that they had."""
     strikes, steps = failure.outcome.strikes, failure.candidate.unrolled.steps
@@ -188,8 +182,7 @@ def under_load_alone(base: Candidate, seen_s: float) -> Candidate:
 
 def with_workload(base: Candidate, workload: str) -> Candidate:
     """Return `base` with another workload, and all of its operations."""
-    other = base.with_options(workload=workload, skip_operations="")
-    return other.with_options(aim="") if base.aim else other
+    return base.with_options(workload=workload, skip_operations="")
 
 
 def concentrations(best: Candidate, suspects: Suspects) -> Iterator[Candidate]:

@@ -17,7 +17,7 @@ def other_workloads(config: RunConfig, witness: Collection[str]) -> list[str]:
     """
     if ":" in config.workload:  # no built-in workload sends the user's own operations
         return []
-    config = replace(config, faults=(), schedule="", skip_operations="", aim="")
+    config = replace(config, faults=(), schedule="", skip_operations="")
     usual = list_default_workloads(config)
     if config.workload not in usual:  # then the adapter's list is no guide, as for a Maelstrom program
         return []

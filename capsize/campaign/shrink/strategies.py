@@ -22,7 +22,7 @@ SELDOM = 0.5
 """If the leader fails in fewer of its tries, one clean try of a simpler candidate says nothing."""
 QUICK_S = 5.0
 """Other loads cannot gain much if the anomaly shows within this time."""
-MAX_LOOPS, MAX_SCRIPTS = 200, 3
+MAX_LOOPS = 200
 ORIGINAL_EVERY, WORKLOAD_EVERY, WIDE_EVERY = 8, 6, 3
 """After this many candidates, the search gives a turn to the original run, a further workload, and a wide mixture."""
 
@@ -49,7 +49,6 @@ class Strategies:
             return chain([(self._best, CONTENDER_TRIES)], self._confirm_contenders(), concentrations, self._simplify())
         return chain(
             self._repeat_scenario(),
-            self._repeat_script(),
             self._try_last_point(),
             self._open(),
             self._confirm_contenders(),
@@ -86,12 +85,6 @@ class Strategies:
                 points = moves.single_points(self.original, failure)
                 is_suspect = any(chooses_point(step) for step in self._suspects.steps(self._suspects.kinds[:1]))
                 yield from _once(points if is_suspect or self._is_small else islice(points, self.turn // 2))
-
-    def _repeat_script(self) -> Wishes:
-        """If the anomaly showed on the object of a script, that script and its event are the likeliest cause."""
-        failures = [each for each in self._failures if each.outcome.script not in (None, each.candidate.aim)]
-        if not (self._best.aim and self._has_good_leader):
-            yield from _once(map(moves.one_script, failures[:MAX_SCRIPTS]))
 
     def _open(self) -> Wishes:
         """Repeat the run, and try it without faults. That comes first if an anomaly came before any fault."""
@@ -135,7 +128,7 @@ class Strategies:
         """Make a frequent failure easier to understand."""
         if self.leader.share >= SELDOM:
             yield from _once(moves.simplifications(self._best))
-        if self._is_reliable and not self._best.aim:  # with fewer operations, the scripts get other names
+        if self._is_reliable:
             yield from _once(moves.fewer_operations(self._best, self.leader.failures))
 
     def _speed_up(self) -> Wishes:

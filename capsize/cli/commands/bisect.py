@@ -80,12 +80,12 @@ def bisect(
             raise UsageError(f"--option: {config.system} has no option {option!r}; its options: {known_ones}")
         system = make(config.system, config.options)
         known = config.options.get(option) or option_value(system, option) or str(getattr(system, option, ""))
-        aims, finding = reproducer.possible_aims(), for_this_release(finding)
+        finding = for_this_release(finding)
 
         def attempts(version: str) -> Generator[bool, None, None]:
             """Yield the version's tries. Earlier ones count once a run has shown that its program is the same."""
             of_version, yielded = reproducer.changed(None, {option: version}), 0
-            changed, reproducers = replace(finding, reproducer=of_version), cycle(map(of_version.with_aim, aims))
+            changed, reproducers = replace(finding, reproducer=of_version), cycle([of_version])
             uncounted, is_suspect = 0, False
             with closing(repeat_finding(changed, reproducers, root, RUNS, pool, interruption)) as outcomes:
                 for outcome in outcomes:
@@ -103,7 +103,7 @@ def bisect(
                     yield from sorted(tries[yielded:] or tries[-1:], reverse=True)
                     yielded = len(tries)
 
-        search = Bisection(versions, known, finding.tally, attempts, loads=len(aims))
+        search = Bisection(versions, known, finding.tally, attempts)
         result = search.search()
     repeat = shlex.join(["capsize", *sys.argv[1:]])
     if as_json:

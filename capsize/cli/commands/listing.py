@@ -205,15 +205,14 @@ def _scenarios(backend: str | None) -> list[dict[str, Any]]:
 
 
 def _faults(backend: str | None) -> list[dict[str, Any]]:
-    """Return every name that --faults takes: the faults, the scenarios, and the old names of scenarios."""
+    """Return every name that --faults takes: the faults and the scenarios."""
     from capsize.nemesis.faults import FAULTS
-    from capsize.nemesis.old_names import OLD_NAMES
     from capsize.nemesis.scenario import SCENARIOS
 
     rows = {row["name"]: row for row in _with_needs({**FAULTS, **SCENARIOS}, backend)}
     for name in SCENARIOS:
         rows[name]["says"] = f"Scenario: {rows[name]['says']}"
-    return [*rows.values(), *(rows[name] | {"name": old, "now": name} for old, name in OLD_NAMES.items())]
+    return list(rows.values())
 
 
 def _with_needs(kinds: Mapping[str, type[Fault]], backend: str | None) -> list[dict[str, Any]]:

@@ -7,7 +7,7 @@ from capsize.history.cluster.timeline import RecordedFault
 EVERY_NODE = "every-node"
 """The name under which the history has the last act of a default run."""
 AIMED_AT = "aimed_at"
-"""In the lines of a scenario that is no step of the schedule: the events of --aim that it was played for."""
+"""In the lines of a scenario that is no step of the schedule: the events that it was played for."""
 LACKS = "lacks"
 """In the detail of a scenario's probe line: the fields of `status` that would have shown its state, or "disk"."""
 

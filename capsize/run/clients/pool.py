@@ -60,7 +60,7 @@ class ClientPool:
         recorder.listeners.append(self.routing.note)
         self.player = self._new_player(plan.workload) if isinstance(plan.workload, SpecWorkload) else None
         """Sends the scripts of a class."""
-        self.objects: ObjectSource | None = source_of(plan.workload, plan.config.aim)
+        self.objects: ObjectSource | None = source_of(plan.workload)
         """All scenarios share it, so that no key is given out twice."""
 
     def _new_player(self, workload: SpecWorkload) -> Player:

@@ -84,8 +84,6 @@ class LoadPhase:
     def _play_scenarios(self) -> bool:
         """Play the scenarios; return whether the load goes on afterwards."""
         session, config, scenarios = self._session, self._config, self._scenarios
-        for event, reason in session.plan.aimed.unplayable.items():
-            session.warn(f"--aim {event} was not played: {reason}")
         if not session.plan.has_scenarios:
             return True
         while self._elapsed_s() < quiet_start_s(config):

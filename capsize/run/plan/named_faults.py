@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from capsize.nemesis.faults.skip_time import SkipTime
-from capsize.nemesis.old_names import current_name
 from capsize.run.output.record import RunRecord
 from capsize.run.plan.planner import RunPlan
 
 
 def require_named_faults(first_plan: RunPlan, record: RunRecord) -> None:
     """Let the verdict require the faults of the first plan, also those that the running servers have ruled out."""
-    steps, skipped = first_plan.schedule.steps, set(map(current_name, first_plan.config.skipped_faults))
-    named = [step.kind for step in steps if not step.optional and current_name(step.fault.word) not in skipped]
+    steps, skipped = first_plan.schedule.steps, first_plan.config.skipped_faults
+    named = [step.kind for step in steps if not step.optional and step.fault.word not in skipped]
     record.update(kinds=list(dict.fromkeys([*record.metadata["kinds"], *named])))
 
 

@@ -18,7 +18,6 @@ from functools import partial
 from pathlib import Path
 from random import Random
 
-from capsize.checker.cases.aim import NO_AIM
 from capsize.cluster.backends.backend import Backend
 from capsize.cluster.backends.choose import backend_for, backend_for_run, fallback_backend
 from capsize.cluster.cluster import Cluster
@@ -37,14 +36,12 @@ from capsize.nemesis.faults import FAULTS, choose, find
 from capsize.nemesis.faults.crash_point import AtCrashPoint
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.faults.upgrade import Upgrade
-from capsize.nemesis.old_names import current_name
 from capsize.nemesis.scenario import SCENARIOS, Scenario, built_in_scenario
 from capsize.nemesis.schedule import Schedule, parse, step_of
 from capsize.nemesis.target import check_target
 from capsize.nemesis.trigger import BecomesLeader
 from capsize.run.phases.load_time import random_share_s
 from capsize.run.plan import requirements, scenarios, time_faults
-from capsize.run.plan.aim import ACROSS_UPGRADE, RESTART_ALL, AimedScenarios, check_aim, choose_scenarios
 from capsize.run.plan.assignment import Assignment
 from capsize.run.plan.defaults import DefaultFaults, explain_no_outage, profile_of, resolve_defaults, scenarios_of
 from capsize.run.plan.generated import generated_for_campaign
@@ -84,8 +81,6 @@ class RunPlan:
     """The scenarios of a default run that it does not play here, each with the reason."""
     chosen_options: Mapping[str, str] = field(default_factory=dict[str, str])
     """The options whose values capsize chose instead of the adapter's defaults."""
-    aimed: AimedScenarios = field(default_factory=AimedScenarios)
-    """The scenarios of --aim, once the backend is known."""
     has_groups: bool = False
     """Whether the running cluster has shown several Raft groups."""
     assignment: Assignment = field(default_factory=Assignment)
@@ -98,8 +93,8 @@ class RunPlan:
 
     @property
     def has_scenarios(self) -> bool:
-        """Whether the run plays a scenario, of its schedule or for --aim."""
-        return bool(self.aimed.events) or any(isinstance(step.fault, Scenario) for step in self.schedule.steps)
+        """Whether the run plays a scenario."""
+        return any(isinstance(step.fault, Scenario) for step in self.schedule.steps)
 
     @property
     def scenario_timeout_s(self) -> float:
@@ -123,7 +118,7 @@ class RunPlan:
     def needs(self) -> frozenset[str]:
         """The capabilities that the scheduled faults need of the backend; those of all named faults if none is yet."""
         needs = [step.needs for step in self.schedule.steps] or [fault.needs for fault in self.faults]
-        return self.aimed.needs.union(*needs)
+        return frozenset[str]().union(*needs)
 
 
 def plan_run(config: RunConfig) -> RunPlan:
@@ -142,7 +137,6 @@ def plan_run(config: RunConfig) -> RunPlan:
     workload = loading.make(config.workload, config.seed, max(1, len(client_nodes)) * config.concurrency)
     workload.clients_per_node = config.concurrency
     workload.skip_operations(config.skip_operations)
-    check_aim(config, workload)
     requirements.check_system(config, system, workload)
     plan = RunPlan(config, workload.fit(system), workload, Schedule((), config.seed), config.faults)
     chosen_options = {name: value for name, value in config.options.items() if name not in given_options}
@@ -165,28 +159,8 @@ def plan_for_backend(plan: RunPlan, backend: Backend) -> RunPlan:
     """
     if plan.default_faults is None:
         check_backend(plan, backend)
-    else:
-        plan = _plan_defaults(plan, backend)
-    return _plan_aim(plan, backend)
-
-
-def _plan_aim(plan: RunPlan, backend: Backend) -> RunPlan:
-    """Return the plan with the scenarios that --aim stands for. Only the first cluster of a run plays them."""
-    if plan.assignment.scenarios is not None:
         return plan
-
-    def explain(name: str) -> str:
-        if name == RESTART_ALL:
-            reason = "" if has_objects(plan.workload) else f"the workload {plan.config.workload} has no objects"
-            return reason or explain_left_out("kill-all", plan, backend)
-        if name != ACROSS_UPGRADE:
-            return explain_unplayable(name, plan, backend)
-        if plan.upgraded is None or plan.config.nodes == 1:
-            return "it needs --then, and a second node for the fault upgrade"
-        return explain_unplayable("restart", plan, backend)
-
-    in_use = replace(plan, aimed=AimedScenarios()).needs
-    return replace(plan, aimed=choose_scenarios(plan.config.aim, in_use, explain))
+    return _plan_defaults(plan, backend)
 
 
 def check_backend(plan: RunPlan, backend: Backend) -> None:
@@ -217,13 +191,11 @@ def _plan_defaults(plan: RunPlan, backend: Backend) -> RunPlan:
 def _list_unplayable(plan: RunPlan, backend: Backend) -> dict[str, str]:
     names = scenarios_of(plan.config)
     reasons = {name: explain_unplayable(name, plan, backend) for name in names}
-    as_given = {current_name(name): name for name in (*profile_of(plan.system).without, *plan.config.skipped_faults)}
-    return {as_given.get(name, name): reason for name, reason in reasons.items() if reason}
+    return {name: reason for name, reason in reasons.items() if reason}
 
 
 def _playable(plan: RunPlan, unplayable: Mapping[str, str]) -> list[type[Scenario]]:
-    left_out = {current_name(name) for name in unplayable}
-    return [SCENARIOS[name] for name in scenarios_of(plan.config) if name not in left_out]
+    return [SCENARIOS[name] for name in scenarios_of(plan.config) if name not in unplayable]
 
 
 def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
@@ -239,8 +211,6 @@ def explain_unplayable(name: str, plan: RunPlan, backend: Backend) -> str:
 
 
 def _explain_no_scenarios(plan: RunPlan) -> str:
-    if plan.config.aim == NO_AIM:
-        return "--aim none asks for random requests only"
     if plan.has_groups and not (has_objects(plan.workload) and "group_of" in plan.system.capabilities()):
         return "with several Raft groups, it needs a workload with objects, and the hook group_of"
     return ""
@@ -442,7 +412,7 @@ def plan_for_running_servers(plan: RunPlan, cluster: Cluster) -> RunPlan:
 
     Raises Refused if the user named such a fault. In a given schedule, its steps are skipped with the reason.
     """
-    plan = _plan_aim(replace(plan, has_groups=len(cluster.groups.names) > 1), cluster.backend)
+    plan = replace(plan, has_groups=len(cluster.groups.names) > 1)
     unplayable = _list_unplayable(plan, cluster.backend)
     if plan.default_faults is not None and (plan.has_groups or unplayable.keys() != plan.unplayable.keys()):
         plan = _plan_defaults(plan, cluster.backend)

@@ -15,7 +15,6 @@ from capsize.errors import Refused, UsageError
 from capsize.history.cluster.fault_table import fault_facts
 from capsize.nemesis.fault import Fault
 from capsize.nemesis.faults import FAULTS, fault_names, find
-from capsize.nemesis.old_names import current_name
 from capsize.nemesis.scenario import MAX_PLAY_S, QUEUE, Scenario
 from capsize.nemesis.schedule import Schedule, Step
 from capsize.nemesis.step import role_in
@@ -128,8 +127,8 @@ def explain_unwanted_scenario(kind: type[Scenario], config: RunConfig, system: S
 
 def name_in(name: str, given: Collection[str]) -> bool:
     """Return whether a scenario or one of its faults is among the names that a user has given."""
-    names = {current_name(each) for each in fault_names(given)} if given else set[str]()
-    return not names.isdisjoint((current_name(name), *OTHER_NAMES.get(name, ())))
+    names = set(fault_names(given)) if given else set[str]()
+    return not names.isdisjoint((name, *OTHER_NAMES.get(name, ())))
 
 
 def explain_unlisted(name: str, system: System) -> str:

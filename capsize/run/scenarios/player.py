@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import logging
 from collections.abc import Callable
 from functools import partial
@@ -11,13 +10,11 @@ from functools import partial
 from capsize.errors import Refused, StoreError, UsageError, in_words, line_of
 from capsize.history.cluster.scenarios import EVERY_NODE
 from capsize.history.cluster.timeline import SCENARIO
-from capsize.nemesis.scenario import MAX_PLAY_S, SCENARIOS, Scenario
+from capsize.nemesis.scenario import MAX_PLAY_S, Scenario
 from capsize.nemesis.step import Step
 from capsize.run.cluster_run import ClusterRun
 from capsize.run.monitors.proxy_check import connections_warning
-from capsize.run.plan.aim import ACROSS_UPGRADE
 from capsize.run.plan.scenarios import SUBJECTS
-from capsize.run.scenarios.aimed import aimed_recording, aimed_scenario
 from capsize.run.scenarios.builtin import function_of
 from capsize.run.scenarios.control import LeftBehind
 from capsize.run.scenarios.every_node import look_at_every_node, still_serves
@@ -36,8 +33,6 @@ TRIES = 2
 NO_TIME, ENDED = "no time was left", "the run ended first"
 END_S = 10.0
 """How long a scenario may take to notice that the run ends."""
-AIM_S = 15.0
-"""Beside named faults, the scenarios of --aim are repeated for this time, or for a shorter --time-limit."""
 
 
 class ScenarioPlayer:
@@ -115,30 +110,7 @@ class ScenarioPlayer:
         if self._thread is not None and not self._is_abandoned:
             self._waiter.detached().join([self._thread], END_S, "the end of a scenario")
 
-    def _play_aimed(self, has_anomaly: Callable[[], bool]) -> None:
-        """Play the scenarios of --aim in rounds. One that misses its state gets no further round."""
-        run, left = self._run, dict(self._run.plan.aimed.events)
-        repeat_s = min(AIM_S, run.config.time_limit_s) if run.plan.default_faults is None else 0.0
-        until_s = self._waiter.now_s() + repeat_s
-        for nth in itertools.count():
-            for name, events in list(left.items()):
-                if self._waiter.is_cancelled or self.problem is not None:
-                    return
-                number = run.nemesis.next_number()
-                recording = aimed_recording(run.recorder, name, events, number)
-                self._session.rng = stream(run.plan.schedule.seed, "aim", name, nth)
-                self._play(
-                    recording, number, aimed_scenario(name, events), MAX_PLAY_S, tries=TRIES, kind=SCENARIOS.get(name)
-                )
-                if name == ACROSS_UPGRADE or not recording.seen:
-                    del left[name]
-                if has_anomaly():
-                    self._waiter.cancel()
-            if not left or self._waiter.now_s() >= until_s:
-                return
-
     def _play_all(self, seconds: float, has_anomaly: Callable[[], bool]) -> None:
-        self._play_aimed(has_anomaly)
         steps, until_s = self._steps, self._waiter.now_s() + seconds
         required = [number for number, step in steps if not step.optional and self._run.config.schedule]
         for index, (number, step) in enumerate(steps):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from random import Random
 
-from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.script import Event
 from capsize.run.scenarios.control import ClusterControl
 from capsize.run.scripts.deck import Deck
@@ -26,8 +25,10 @@ def race_with_scripts(session: ClusterControl, rng: Random) -> None:
     if scripts is None or not scripts.workload.has_scripts:
         return
     player = replace(scripts, clients=session.sender.clients, waiter=session.waiter)
-    aim, exploration = Aim.parse(session.run.config.aim), player.workload.exploration
-    collisions, deadlines = (Deck(aim.scripts(exploration, each), rng) for each in (Event.COLLISION, Event.DEADLINE))
+    collisions, deadlines = (
+        Deck({f"{event}:{name}": script for name, script in player.workload.exploration.scripts(event).items()}, rng)
+        for event in (Event.COLLISION, Event.DEADLINE)
+    )
     until_s = session.waiter.now_s() + COLLISIONS_S
     timers = session.beside(lambda: meet_deadlines(deadlines, player, rng, until_s))
     collide(collisions, player, rng, COLLISIONS, until_s)

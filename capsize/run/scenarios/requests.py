@@ -9,6 +9,7 @@ from functools import cached_property
 
 from capsize.checker.spec.timers import WATCH
 from capsize.errors import in_words
+from capsize.history.cluster.script_lines import UNSCRIPTED
 from capsize.run.clients.load import Load
 from capsize.run.clients.optional_operations import can_delete
 from capsize.run.monitors.key_groups import TRIES_PER_GROUP
@@ -39,8 +40,6 @@ class Requests:
         self._session, self._run = session, session.run
         self.paused_load: Load | None = None
         """The run's random load, while scenarios are played."""
-        self.aimed: ObjectSource | None = None
-        """Where a scenario's objects come from while it is played for --aim."""
         self.latest: Objects | None = None
         """The objects that the scenario has asked for last."""
         self._unread_fillers: list[Objects] = []
@@ -67,7 +66,7 @@ class Requests:
 
     def new_objects(self, count: int, *, large: bool = False) -> Objects:
         """Return objects for the scenario itself. Watchers follow the first few."""
-        objects = self.latest = self._new_objects(count, self.aimed)
+        objects = self.latest = self._new_objects(count)
         if large and isinstance(self._source, KeyObjects):
             self._source.enlarge(objects.keys)
         if self._source is not None:
@@ -78,8 +77,8 @@ class Requests:
         if isinstance(workload := self._run.plan.workload, SpecWorkload):
             workload.watch_also(keys, are_busy=True)
 
-    def _new_objects(self, count: int, source: ObjectSource | None = None) -> Objects:
-        if (source := source or self._source) is None:
+    def _new_objects(self, count: int) -> Objects:
+        if (source := self._source) is None:
             return LoadObjects(self._session, self.load, self._tally, count)
         cluster = self._run.cluster
         if source.has_own_keys and len(cluster.groups.names) > 1 and self._session.has("group_of"):
@@ -87,7 +86,7 @@ class Requests:
         else:
             batches = [source.new_keys(count)]
         for keys in batches if source.has_own_keys else ():
-            self._run.recorder.scripts(keys[0], [source.script_of(key) for key in keys])
+            self._run.recorder.scripts(keys[0], [UNSCRIPTED] * len(keys))
         return Objects(self._session, source, [key for keys in batches for key in keys], self.answers)
 
     def _keys_of_one_group(self, source: ObjectSource, count: int) -> list[int]:

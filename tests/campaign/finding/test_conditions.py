@@ -8,22 +8,17 @@ from types import SimpleNamespace
 import pytest
 from stand_in_bug import Bug, new_search, original, run_search
 
-from capsize.campaign.finding.confirmation import Replay, weigh
+from capsize.campaign.finding.confirmation import weigh
 from capsize.campaign.finding.file import Finding
-from capsize.campaign.finding.outcome import Outcome, Strike, SuspectPoint, _lacks_only, observe, played_events
+from capsize.campaign.finding.outcome import Outcome, Strike, SuspectPoint, _lacks_only, observe
 from capsize.campaign.finding.rate import Tally
-from capsize.campaign.finding.replay_memory import ReplayMemory
 from capsize.campaign.finding.reproducer import RealReproducer
-from capsize.campaign.finding.sources import config_of, read_finding
+from capsize.campaign.finding.sources import read_finding
 from capsize.campaign.trial import Trial, TrialResult
-from capsize.checker.cases.script import Event
 from capsize.config import RunConfig
 from capsize.history import store
-from capsize.history.cluster.schedule_steps import scheduled_faults
-from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis, Verdict
 from capsize.history.verdict import Finding as OnAxis
-from capsize.nemesis.faults import FAULTS
 from capsize.nemesis.faults.process import Kill
 from capsize.nemesis.faults.skip_time import SkipTime
 from capsize.nemesis.schedule import Schedule, Step
@@ -42,8 +37,7 @@ def stored(folder, finding=FINDING, without=()):
 
 def test_the_file_states_the_load_even_where_it_is_the_default(tmp_path):
     data = FINDING.to_json(tmp_path)
-    assert (data["version"], data["aim"], data["skip_operations"], data["recovery_timeout_s"]) == (6, "", "", 30)
-    assert stored(tmp_path).reproducer.possible_aims() == ("",)
+    assert (data["version"], data["skip_operations"], data["recovery_timeout_s"]) == (6, "", 30)
 
 
 def test_the_file_keeps_all_conditions(tmp_path):
@@ -51,87 +45,6 @@ def test_the_file_keeps_all_conditions(tmp_path):
     conditions = {"landed": {"kill on leader": 2}, "script": "restart", "point": "after write log", "after_crashes": 2}
     finding = replace(FINDING, reproducer=reproducer, directory=tmp_path, file_operations=("write log",), **conditions)
     assert stored(tmp_path, finding) == finding
-
-
-ON_ONE_NODE = "restart,snapshot-restart,collision,deadline,lost-answer"
-
-
-@pytest.mark.parametrize(
-    ("stated", "aims"),
-    [
-        ({"version": 5, "script": "deposed-leader"}, ("deposed-leader",)),
-        ({"version": 5, "operations": []}, ("none", "lagging-follower")),
-        ({"version": 5, "operations": ["read"]}, ("",)),
-        ({"version": 6, "operations": []}, ("",)),
-    ],
-)
-def test_a_finding_whose_load_played_scripts_unasked_gets_their_scenarios(tmp_path, stated, aims):
-    assert RealReproducer.from_json(FINDING.to_json(tmp_path) | stated).possible_aims() == aims
-
-
-@pytest.mark.parametrize("landed", [True, False])
-def test_scripts_have_met_their_event_only_if_its_scenario_was_played_to_its_end(landed):
-    scenario = {"id": 2, "step": "scenario", "aimed_at": ["restart"]}
-    values = [
-        ("restart", {**scenario, "phase": "intend"}),
-        ("scripts", {"first_key": 9, "names": ["restart:add#1.1", "objects"]}),
-        ("restart", {**scenario, "phase": "probe" if landed else "skip", "landed": landed}),
-    ]
-    timeline = Timeline({"process": "nemesis", "f": f, "time_ns": 1, "value": value} for f, value in values)
-    assert played_events(timeline) == (("restart",) if landed else ())
-    assert not scheduled_faults(timeline)
-
-
-@pytest.mark.parametrize(
-    ("config", "aims"),
-    [
-        ({"system": "etcd", "workload": "etcd-expiry", "nodes": 1}, ("none", ON_ONE_NODE)),
-        ({}, ("none", "lagging-follower")),
-        ({"nodes": 1}, ("none",)),
-        ({"workload": "kv"}, ("none",)),
-    ],
-)
-def test_a_file_without_aim_may_mean_either_load_if_the_workload_has_scripts(tmp_path, config, aims):
-    finding = replace(FINDING, reproducer=replace(REPRODUCER, config=replace(REPRODUCER.config, **config)))
-    old = stored(tmp_path, finding, without=["aim"])
-    assert old.reproducer.possible_aims() == aims
-    assert "aim" not in old.to_json(tmp_path)
-
-
-@pytest.mark.parametrize(
-    ("steps", "aim"),
-    [
-        ((), "collision,deadline"),
-        ((KILL,), "leader-change,restart,snapshot-restart,installed-snapshot,lagging-follower,collision,deadline"),
-        (
-            (replace(KILL, kind="partition", fault=FAULTS["partition"]("leader")),),
-            ",".join(Event).replace("upgrade,", ""),
-        ),
-    ],
-)
-def test_a_file_without_aim_gets_no_faults_of_another_kind_than_its_own(steps, aim):
-    config = RunConfig(seed=1, system="etcd", workload="etcd-expiry", faults=())
-    assert RealReproducer(config, Schedule(steps, 1), states_aim=False).possible_aims() == ("none", aim)
-
-
-def test_a_run_from_before_scripts_is_repeated_without_them():
-    assert [config_of({"config": {"seed": 1, **more}}).aim for more in ({}, {"aim": ""})] == ["none", ""]
-
-
-def test_each_possible_load_needs_its_own_clean_runs(tmp_path):
-    def replay(aims):
-        replay = Replay(FINDING, aims=("none", ""))
-        memory = ReplayMemory(tmp_path, replay, "new")
-        memory.recall()
-        for aim in aims:
-            replay.add(Outcome(fingerprint="new", aim=aim))
-        memory.save()
-        return replay, [replay.next_reproducer().config.aim for _ in range(2)]
-
-    assert replay([])[1] == ["none", ""]
-    one_sided, aims = replay([""] * 9)
-    assert (one_sided.valid, one_sided.is_settled, aims) == ("unknown", False, ["none", "none"])
-    assert replay(["none"] * 3)[0].valid is True
 
 
 @pytest.mark.parametrize(("optional", "doubt"), [(False, "skip-time never landed"), (True, None)])
@@ -147,9 +60,8 @@ def test_other_faults_do_not_make_up_for_one_that_the_anomaly_took():
     assert weigh(Outcome(strikes=(ON_LEADER, ON_LEADER, ON_FOLLOWER)), finding).doubt is None
 
 
-@pytest.mark.parametrize("stated", [{"script": "collision"}, {"reproducer": REPRODUCER.with_aim("collision:add#1.1")}])
-def test_a_run_without_the_scripts_that_showed_the_anomaly_does_not_count(stated):
-    finding, outcome = replace(FINDING, **stated), Outcome(strikes=(ON_LEADER,), played=("restart",))
+def test_a_run_without_the_scripts_that_showed_the_anomaly_does_not_count():
+    finding, outcome = replace(FINDING, script="collision"), Outcome(strikes=(ON_LEADER,), played=("restart",))
     assert "collision" in weigh(outcome, finding).doubt
     assert weigh(replace(outcome, played=("collision", "restart")), finding).doubt is None
 
@@ -167,7 +79,7 @@ def test_the_conditions_of_a_run_come_from_its_files(tmp_path):
     lines = [fault(1, True), fault(2, False), fault(3, True, crash_point={"point": "after write log", "node": "n1"})]
     lines += [line("scripts", first_key=9, names=["collision:add#1.1"]), line("file-operations", seen={"sync log": 2})]
     (tmp_path / store.HISTORY).write_text("".join(lines))
-    (tmp_path / store.RUN).write_text('{"config": {"aim": "collision"}}')
+    (tmp_path / store.RUN).write_text('{"config": {}}')
     (tmp_path / store.VERDICT).write_text(json.dumps(Verdict("run", {Axis.SAFETY: OnAxis(True)}).to_json()))
     result = TrialResult(Trial(1, {}, Schedule((KILL,) * 3, 1)), True, evidence=tmp_path.name)
     outcome = observe("stale-read", result, tmp_path.parent)
@@ -175,7 +87,7 @@ def test_the_conditions_of_a_run_come_from_its_files(tmp_path):
         ("kill on leader", None),
         ("kill", "after write log"),
     ]
-    assert (outcome.aim, outcome.played) == ("collision", ("collision",))
+    assert outcome.played == ("collision",)
     assert outcome.file_operations == ("sync log", "write log")
     assert Outcome.from_json(json.loads(json.dumps(outcome.to_json()))) == outcome
 

@@ -6,14 +6,12 @@ from random import Random
 import pytest
 from leases import Lease
 
-from capsize.checker.cases.aim import Aim
 from capsize.checker.cases.dry_run import DryRun
 from capsize.checker.cases.exploration import explore
 from capsize.checker.cases.script import Event
 from capsize.checker.cases.search import Search
 from capsize.checker.spec.arguments import Supply
 from capsize.checker.spec.definition import Definition
-from capsize.errors import UsageError
 from capsize.spec import Spec, command, query, seen, unique
 from capsize.workloads.etcd_expiry import Expiry
 from capsize.workloads.framework.spec_workload import workload_of
@@ -122,26 +120,6 @@ def test_a_class_that_raises_in_a_deep_state_keeps_its_other_cases():
             return self.count
 
     assert list(explore(Definition.of(Fragile)).names.values()) == ["add#1", "get#1"]
-
-
-@pytest.mark.parametrize(
-    ("aim", "cases"),
-    [
-        ("restart:release#2.1", {"release#2"}),
-        ("restart:release#2.99", {"release#2"}),
-        ("restart:release#9.1", {"release#1", "release#2"}),
-        ("collision, restart:get,restart:expire#1", {"get#1", "expire#1"}),
-        ("collision", set()),
-        ("none", set()),
-    ],
-)
-def test_an_aim_names_scripts_or_what_an_edit_has_left_of_them(lease, aim, cases):
-    assert {lease.names[each.case] for each in Aim.parse(aim).scripts(lease, Event.RESTART).values()} == cases
-
-
-def test_an_unknown_event_is_refused():
-    with pytest.raises(UsageError, match="collision"):
-        Aim.parse("colision")
 
 
 @pytest.mark.slow

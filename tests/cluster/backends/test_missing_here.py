@@ -11,7 +11,6 @@ from capsize.cli import invoke
 from capsize.cluster.backends.backend import CAPABILITIES
 from capsize.cluster.backends.choose import missing_here
 from capsize.nemesis.faults import FAULTS
-from capsize.nemesis.old_names import OLD_NAMES
 from capsize.nemesis.scenario import SCENARIOS
 
 
@@ -59,7 +58,7 @@ def test_the_list_names_every_word_what_it_needs_and_where_it_is_refused(
     monkeypatch.setenv("DOCKER_HOST", "unix:///nowhere/docker.sock")
     assert invoke(["list", "faults", "--json"]) == 0
     rows = {row["name"]: row for row in json.loads(capsys.readouterr().out)["faults"]}
-    assert set(rows) == {*FAULTS, *SCENARIOS, *OLD_NAMES}
+    assert set(rows) == {*FAULTS, *SCENARIOS}
     assert rows["cut-clients"]["needs"] == ["clients"]
     assert set(rows["cut-clients"]["refused"]) == {"docker"}
     assert invoke(["list", "faults"]) == 0

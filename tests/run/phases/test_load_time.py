@@ -13,6 +13,7 @@ from capsize.campaign.finding.sources import config_of
 from capsize.config import LOAD_KEY, MAX_DEFAULT_LOAD_S, RunConfig
 from capsize.errors import Refused
 from capsize.history import store
+from capsize.nemesis.scenario import SCENARIOS
 from capsize.run import runner
 from capsize.run.phases import load_phase
 from capsize.run.phases.load_time import LATE_S, late_allowance_s
@@ -64,7 +65,13 @@ def test_a_run_goes_on_for_its_faults_names_them_and_stores_its_length(
 ) -> None:
     monkeypatch.setattr(RunConfig, "is_open_ended", True)  # so that a limit of 1 s stands for the usual 30 s
     monkeypatch.setattr(load_phase, "LATE_S", 0.0)
-    config = RunConfig(seed=1, system="fake_cluster:FakeSystem", faults=("default-2",), aim="none", time_limit_s=1.0)
+    config = RunConfig(
+        seed=1,
+        system="fake_cluster:FakeSystem",
+        faults=("default-2",),
+        skip_faults=",".join(SCENARIOS),
+        time_limit_s=1.0,
+    )
     listener = Mock()
 
     def create(plan, label) -> CreatedCluster:

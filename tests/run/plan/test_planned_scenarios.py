@@ -71,7 +71,6 @@ def test_a_default_run_plays_every_scenario_and_then_its_faults(seed: int) -> No
         ("--time-limit 300", 240, 80),
         ("--system zookeeper", 30, 10),
         ("--system zookeeper --time-limit 30", 18, 6),
-        ("--aim none --time-limit 30", 30, 10),
     ],
 )
 def test_the_random_faults_get_a_share_of_the_time(words: str, share_s: float, outage_s: float) -> None:
@@ -134,13 +133,6 @@ def test_commands_are_sent_again_only_to_a_server_that_recognises_ids(monkeypatc
     assert "deduplicates_requests" in planned().unplayable["resent-commands"]
     with pytest.raises(Refused, match="deduplicates_requests"):
         planned("--faults resent-commands")
-
-
-def test_aim_none_leaves_the_scenarios_out_of_a_default_run() -> None:
-    plan = planned("--aim none")
-    assert not played(plan)
-    assert set(plan.fault_names) == {*planned("--workload bank").fault_names, *POWER_LOSSES}
-    assert played(planned("--aim none --faults restart")) == ["restart"]
 
 
 def test_a_quiet_start_comes_before_the_scenarios_and_out_of_the_time_limit() -> None:
@@ -214,7 +206,8 @@ def test_a_target_that_describes_the_scenarios_node_is_accepted(tmp_path: Path, 
 def test_a_workload_without_objects_gets_the_scenarios_and_keeps_all_its_faults() -> None:
     plan = planned("--workload bank")
     assert played(plan) == [name for name in SCENARIOS if name != "resent-commands"]
-    assert ({*plan.fault_names, *POWER_LOSSES}, plan.random_share_s) == (set(planned("--aim none").fault_names), 30)
+    assert set(plan.fault_names) >= set(planned().fault_names)
+    assert plan.random_share_s == 30
 
 
 def test_a_system_without_status_gets_more_time_for_its_faults(monkeypatch: pytest.MonkeyPatch) -> None:

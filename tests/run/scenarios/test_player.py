@@ -16,7 +16,6 @@ from capsize.checker.liveness.limits import Limits
 from capsize.config import RunConfig, SchedulePattern
 from capsize.errors import DefiniteError, UsageError
 from capsize.history import load_history
-from capsize.history.cluster.script_lines import scripted_objects
 from capsize.history.cluster.timeline import Timeline
 from capsize.history.verdict import Axis
 from capsize.nemesis.faults import find
@@ -58,15 +57,6 @@ def test_a_users_scenario_is_recorded_with_its_faults(tmp_path):
     assert finished.verdict.figures["scenarios"]["reached"] == [scenario.name]
     assert len(json.loads((finished.folder / "schedule.json").read_text())["steps"]) == 1
     expect_same_verdict(finished.folder)
-
-
-def test_aim_lets_requests_collide_and_says_what_it_cannot_play(tmp_path):
-    finished, faults = play(tmp_path, World(3), "pass", aim="collision:cas,upgrade", time_limit_s=1)
-    assert [fault.lines[0].fault_id for fault in faults] == ["1"]
-    timeline = Timeline.of(load_history(finished.folder / "history.jsonl"))
-    assert set(scripted_objects(timeline).values()) == {"collision:cas"}
-    (note,) = json.loads((finished.folder / "run.json").read_text())["notes"]
-    assert note.startswith("--aim upgrade was not played")
 
 
 def test_a_scenario_waits_for_the_quiet_start(tmp_path):

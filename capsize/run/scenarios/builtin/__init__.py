@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from capsize.nemesis.old_names import current_name
 from capsize.nemesis.scenario import Scenario
 from capsize.run.scenarios.builtin import crashes, joins, leaders, no_fault, resends, restarts, snapshots, tails
 from capsize.run.scenarios.generated import story
@@ -36,4 +35,4 @@ def function_of(kind: type[Scenario]) -> Callable[[Session], object]:
     """Return the function that plays a scenario: a user's, a generated one, or one of these."""
     if kind.parts is not None:
         return partial(story.play, kind.parts)
-    return kind.function or FUNCTIONS[current_name(kind.word)]
+    return kind.function or FUNCTIONS[kind.word]
