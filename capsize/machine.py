@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
+import math
 import os
 from contextlib import suppress
 from pathlib import Path
-
-import psutil
 
 
 class Machine:
@@ -33,11 +32,15 @@ class Machine:
                 return used_us / 1e6
             if used_ns := _numbers(group / "cpuacct.usage"):
                 return used_ns[0] / 1e9
+        import psutil  # here, so that a check starts faster
+
         times = [each for number, each in enumerate(psutil.cpu_times(percpu=True)) if number in self._processors]
         return float(sum(sum(each) - each.idle - getattr(each, "iowait", 0.0) for each in times))
 
     def free_bytes(self) -> int:
         """Return how much more memory programs can get. Cached files count as free."""
+        import psutil
+
         free = [int(psutil.virtual_memory().available)]
         for group in self._groups("memory"):
             limit = _numbers(group / "memory.max", group / "memory.limit_in_bytes")
@@ -55,6 +58,11 @@ class Machine:
                 mount, own = self._root / "sys/fs/cgroup" / controllers, Path(path.lstrip("/"))
                 groups += [mount / folder for folder in (own, *own.parents)]
         return groups
+
+
+def usable_cores(root: Path = Path("/")) -> int:
+    """Return how many threads or processes can compute at once."""
+    return math.ceil(Machine(root).cores)
 
 
 def _cached_bytes(statistics: Path) -> int:

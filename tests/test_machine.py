@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from capsize.machine import Machine
+from capsize.machine import Machine, usable_cores
 
 VERSION_2 = {
     "pod/job/cpu.max": "max 100000",
@@ -37,6 +37,7 @@ def test_the_limits_of_a_group_or_its_parents_count(tmp_path: Path, groups: str,
         (tmp_path / name).write_text(text)
     machine = Machine(tmp_path)
     assert (machine.cores, machine.busy_s(), machine.free_bytes()) == (0.5, 3.0, 400)
+    assert usable_cores(tmp_path) == 1
 
 
 def test_without_control_groups_the_whole_machine_counts(tmp_path: Path) -> None:

@@ -7,9 +7,10 @@ from dataclasses import dataclass
 import numpy as np
 
 from capsize.checker.linearizability.automaton import Automaton
-from capsize.checker.linearizability.jit.compiled import in_threads, sealed, usable_cores, worth_compiling
+from capsize.checker.linearizability.jit.compiled import in_threads, sealed, worth_compiling
 from capsize.checker.linearizability.kernels import depth_first as kernel
 from capsize.checker.linearizability.key_columns import Ints, Mask, Slots
+from capsize.machine import usable_cores
 
 COMPILE_FROM = 2_000
 MAX_STALL_STEPS = 2_000

@@ -15,7 +15,7 @@ from capsize.checker.linearizability.depth_first import find_orders
 from capsize.checker.linearizability.encoding import KINDS, by_key, encode, slotted
 from capsize.checker.linearizability.frontier import COMPILE_FROM, check_frontier
 from capsize.checker.linearizability.general import decide_general
-from capsize.checker.linearizability.jit.compiled import compilation_allowed, in_threads, usable_cores
+from capsize.checker.linearizability.jit.compiled import compilation_allowed, in_threads
 from capsize.checker.linearizability.kernels.depth_first import FIND_ORDERS, GROUP_EVENTS
 from capsize.checker.linearizability.kernels.encoding import ENCODE_ROWS, NUMBER_SLOTS, ORDER_BY_KEY
 from capsize.checker.linearizability.kernels.frontier import ADVANCE
@@ -28,6 +28,7 @@ from capsize.checker.linearizability.unique import check_unique
 from capsize.checker.models import Model
 from capsize.history.assembly.ordering import own_order
 from capsize.history.columns import History
+from capsize.machine import usable_cores
 
 KERNELS = (
     *(ENCODE_ROWS, ORDER_BY_KEY, NUMBER_SLOTS, WRITTEN_ONCE, SPLIT_READINGS, GROW_STATES),

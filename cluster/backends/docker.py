@@ -20,6 +20,7 @@ import json
 import logging
 import os
 import zlib
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property, partial
@@ -65,6 +66,8 @@ GATEWAY_HOST, RELAY_HOST, FIRST_HOST = 1, 2, 11
 ROOT = "/capsize"
 LOOP_CONTROL = "/dev/loop-control"
 FUSE = "/dev/fuse"
+DISK_TRIES = 3
+"""A busy engine fails now and then, with the same kind of error as one that cannot give a container this disk."""
 NO_LOG = {"type": "none"}
 """Else the engine would write everything that an agent or the relay sends to a file."""
 MAIN = f'"$@" || fsfreeze --unfreeze {ROOT}/disk 2>/dev/null'
@@ -161,11 +164,16 @@ class DockerBackend(Backend):
     def _create_nodes(self, names: Sequence[str], image: str) -> None:
         """Create the nodes, with the first kind of disk that Docker and its kernel support."""
         addresses, refused = self._addresses(names), dict[str, str]()
+        failures = Counter[str]()
         while reason := self._make_hosts(addresses, image):
-            refused[self.disk] = f"no {self.disk} disks ({reason})"
-            self.disk = self._asked
-            self.settle_disk(refused)
-            log.warning("docker: %s", self.why_no_disks() or f"{'; '.join(refused.values())}; using {self.disk}")
+            failures[self.disk] += 1
+            if failures[self.disk] < DISK_TRIES:
+                log.info("docker: trying %s disks again: %s", self.disk, reason)
+            else:
+                refused[self.disk] = f"no {self.disk} disks ({reason})"
+                self.disk = self._asked
+                self.settle_disk(refused)
+                log.warning("docker: %s", self.why_no_disks() or f"{'; '.join(refused.values())}; using {self.disk}")
             self._disconnect()
             self._quit()
             self._remove_containers()

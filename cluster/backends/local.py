@@ -8,7 +8,6 @@ of the node's agent: other processes do not see it, and the kernel removes it af
 from __future__ import annotations
 
 import contextlib
-import itertools
 import json
 import os
 import secrets
@@ -32,7 +31,8 @@ from capsize.cluster.agent.launch import command
 from capsize.cluster.agent.limits import ControlGroup
 from capsize.cluster.agent.links.probes import send_token
 from capsize.cluster.backends.backend import Backend
-from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest, run_manifests
+from capsize.cluster.backends.ports import HOST, take_port
+from capsize.cluster.backends.run_manifest import ProcessIdentity, RunManifest
 from capsize.cluster.disk import sync_calls
 from capsize.cluster.disk.fuse import open_kernel, unmount
 from capsize.cluster.link_quality import LinkQuality
@@ -44,11 +44,8 @@ from capsize.supervisor import Part
 if TYPE_CHECKING:  # it imports asyncio, which takes long
     from capsize.cluster.network.proxy import Proxy
 
-HOST = "127.0.0.1"
 PROXY_HOST = "127.0.0.2"
 """Where the proxy listens for servers that cannot advertise another port than their own."""
-PORTS = range(20000, 32000)
-"""Below the range that Linux uses for outgoing connections, so that a port is still free after a node's restart."""
 SOCKET_PATH_BYTES = 103
 """The longest path of a Unix socket on macOS; Linux allows four bytes more."""
 SOCKET_NAME_BYTES = 32
@@ -271,22 +268,14 @@ class LocalBackend(Backend):
         """Return the number of a node's named port, such as "n1/peer"; it never changes during a run."""
         with self._lock:
             if port not in self._ports:
-                self._ports[port] = self._find_port()
-                self._record("port", number=self._ports[port])
+                if self._manifest is None:
+                    raise BackendError(f"local: there is no port {port}, because the cluster was removed")
+                self._ports[port] = take_port(self._manifest)
             return self._ports[port]
 
     def _port_names(self) -> dict[int, str]:
         with self._lock:
             return {number: port.partition("/")[2] for port, number in self._ports.items()}
-
-    def _find_port(self) -> int:
-        taken = {int(thing["number"]) for manifest in run_manifests() for thing in manifest.all("port")}
-        taken.update(self._ports.values())
-        first = PORTS.start + (os.getpid() * 97) % len(PORTS)
-        for number in itertools.chain(range(first, PORTS.stop), range(PORTS.start, first)):
-            if number not in taken and _free(number):
-                return number
-        raise BackendError(f"local: no free port between {PORTS.start} and {PORTS.stop - 1} of {HOST}")
 
     def heal(self) -> Sequence[str]:
         problems: list[str] = []
@@ -388,16 +377,6 @@ def _why_no_pressure() -> str:
 def _has_room(folder: Path) -> bool:
     """Return whether the path is short enough for Unix sockets below this folder."""
     return len(os.fsencode(folder)) + SOCKET_NAME_BYTES <= SOCKET_PATH_BYTES
-
-
-def _free(number: int) -> bool:
-    with socket.socket() as trial:
-        trial.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            trial.bind((HOST, number))
-        except OSError:
-            return False
-    return True
 
 
 def _writer(pipe: IO[bytes]) -> Callable[[bytes], None]:

@@ -139,8 +139,8 @@ class Callers:
                 return CONTROLLER
             with contextlib.suppress(psutil.Error):
                 environment = relative.environ()
-                if NODE in environment and environment.get(RUN) == self.run:
-                    return environment[NODE]
+                if NODE in environment:  # the nodes of another cluster may descend from the controller, too
+                    return environment[NODE] if environment.get(RUN) == self.run else None
         return None
 
 

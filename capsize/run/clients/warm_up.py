@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import os
 from collections.abc import Iterator
 from functools import partial
 from itertools import islice
@@ -17,6 +16,7 @@ from capsize.cluster.cluster import READY_PROCESS, Cluster
 from capsize.cluster.protocols.json_lines import NotKnown
 from capsize.errors import DefiniteError
 from capsize.history.operation import Invocation
+from capsize.machine import usable_cores
 from capsize.run.clients.load import client_settings
 from capsize.run.plan.planner import RunPlan
 from capsize.run.plan.scenarios import OBJECTS_AT_ONCE
@@ -49,7 +49,7 @@ def _pooled_clients(plan: RunPlan, cluster: Cluster, in_use: contextlib.ExitStac
 
 
 def _start(clients: Iterator[Client], cluster: Cluster) -> None:
-    while batch := list(islice(clients, os.cpu_count() or 1)):
+    while batch := list(islice(clients, usable_cores())):
         query = cluster.probe_requests.query()
         for task in [in_background("warm-up", partial(_warm_up, client, query)) for client in batch]:
             task.result()

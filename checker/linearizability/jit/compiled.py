@@ -206,13 +206,6 @@ def compilation_allowed() -> bool:
     return os.environ.get("CAPSIZE_COMPILE", "1") != "0" and os.environ.get("NUMBA_DISABLE_JIT", "0") in ("", "0")
 
 
-def usable_cores() -> int:
-    """Return the number of cores that this process may use."""
-    if sys.platform == "linux":
-        return len(os.sched_getaffinity(0))
-    return os.cpu_count() or 1
-
-
 def in_threads(function: Callable[[T], R], items: Sequence[T], threads: int) -> Iterator[R]:
     """Yield the result for each item, in order. Threads pay only for compiled kernels, which release the GIL."""
     if min(threads, len(items)) < 2:

@@ -6,6 +6,7 @@ import os
 import subprocess
 from hashlib import sha256
 
+import docker.errors
 import pytest
 
 from capsize.cluster.backends.docker import SUBNETS, DockerBackend
@@ -169,3 +170,21 @@ def test_an_image_is_built_once_and_a_base_that_cannot_be_had_is_one_clear_error
     assert node_image(client) == node_image(client)
     with pytest.raises(BackendError, match=r"docker: cannot build the node image: .*make image-base"):
         node_image(client, "no-such-base:0")
+
+
+@pytest.mark.long
+def test_a_passing_error_of_the_engine_does_not_cost_the_disk(monkeypatch: pytest.MonkeyPatch) -> None:
+    errors, start = [docker.errors.APIError("the engine is busy")], docker.APIClient.start
+
+    def start_or_fail(api: docker.APIClient, container: str) -> None:
+        if errors:
+            raise errors.pop()
+        start(api, container)
+
+    monkeypatch.setattr(docker.APIClient, "start", start_or_fail)
+    backend = DockerBackend(LABEL)
+    try:
+        backend.create(1)
+        assert (backend.disk, errors) == ("fuse", [])
+    finally:
+        backend.destroy()

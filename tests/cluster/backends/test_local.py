@@ -22,7 +22,7 @@ LABEL = f"test-plain-{os.getpid()}"
 def test_without_a_free_port_there_is_one_clear_error_and_nothing_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.create_server((HOST, 0)) as taken:
         port = taken.getsockname()[1]
-        monkeypatch.setattr("capsize.cluster.backends.local.PORTS", range(port, port + 1))
+        monkeypatch.setattr("capsize.cluster.backends.ports._usable_ports", lambda: [port])
         with pytest.raises(BackendError, match=rf"local: no free port between {port} and {port} of {HOST}"):
             LocalBackend(LABEL, disk="plain").create(2)
     assert not list(Path("/tmp").glob(f"capsize-{LABEL}-*"))

@@ -112,3 +112,7 @@ def test_nobody_is_guessed(server: socket.socket, monkeypatch: pytest.MonkeyPatc
         caller.sendall(b"vote")
         end, _ = server.accept()
     assert found.name(end) == UNNAMED  # closed meanwhile
+
+
+def test_a_node_of_another_cluster_of_the_same_controller_is_refused(found: Callers, server: socket.socket) -> None:
+    assert named(found, server, **{NODE: "n1", RUN: "another-run"}) is None

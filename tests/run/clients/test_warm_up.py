@@ -74,7 +74,7 @@ def test_other_clients_are_only_closed():
 
 
 def test_a_program_that_does_not_start_ends_the_warm_up_but_not_the_run(monkeypatch):
-    monkeypatch.setattr("os.cpu_count", lambda: 1)
+    monkeypatch.setattr("capsize.run.clients.warm_up.usable_cores", lambda: 1)
     make_client = Mock(return_value=PooledClient(ProgramPool(), ProgramClient(["no-such-client-program"])))
     warm_up(make_client)
     assert make_client.call_count == 1
